@@ -17,6 +17,10 @@ public enum ClusterLevel {
     public static let formTags = 6
     /// The first level at which there are transactions, and with them registers of partitions.
     public static let transactions = 7
+    /// The first level at which a second replica confirms versions, and quarantined replicas are announced to peers.
+    public static let verification = 8
+    /// The first level at which an increment can set the expiry of the key that it creates.
+    public static let expiringIncrements = 8
     /// The highest level that this program knows.
-    public static let newest = 7
+    public static let newest = 8
 }
