@@ -197,7 +197,7 @@ import Testing
         }
         let bucket: UInt64 = 1 << UInt64(PartitionDigest.bucket(of: key))
         #expect(store.digest.differing(from: before) == bucket)
-        let page = try #require(store.walk(buckets: .max, after: nil))
+        let page = store.walked(try #require(store.versions(after: nil, limit: 100).value), after: nil)
         #expect(page.entries.filter { $0.version == .zero }.map(\.key) == [key])
         store.put(key, Fixture.record(key, sequence), replacing: .damaged)
         #expect(store.record(of: key).value == Fixture.record(key, sequence))
@@ -222,7 +222,7 @@ import Testing
         let before = store.digest
         _ = store.damaged.insert(key)
         store.put(key, Fixture.record(key, 5), replacing: .damaged)
-        #expect(store.digest == before)
+        #expect(store.digest != before, "the replaced version is unknown, so the replica has to be rebuilt")
         #expect(store.record(of: key).value == Fixture.record(key, 5))
         try fixture.end()
     }

@@ -101,6 +101,7 @@ final class Script {
         while now < end {
             now += 20
             for node in nodes { step(node, .tick) }
+            for node in nodes where machines[node]?.auditWork != AuditWork.none { step(node, .continueAudit) }
             settle()
         }
     }

@@ -86,6 +86,8 @@ struct CrashChecker {
             let storage = try NodeStorage(
                 folder: folder, backend: backend, partitions: partitions, settings: settings, driver: .caller
             ) { events.append($0) }
+            storage.raisedLevel = ClusterLevel.newest
+            #expect(storage.changedPartitions.isEmpty, "a crash is not corruption")
             storage.tick(nowMilliseconds: 1)
             return storage
         } catch {

@@ -187,8 +187,7 @@ import Testing
         fixture.flush()
         backend.state.withLock { _ = $0.damaged.insert(broken) }
         #expect { try storage.read(partition, broken) } throws: { ($0 as? StorageError)?.code == .damaged }
-        storage.put(partition, broken, record(broken, 5, "v"), replacing: nil)
-        storage.doubtDigest(of: partition)
+        storage.put(partition, broken, record(broken, 5, "v"), replacing: try storage.version(partition, broken))
         #expect(storage.digest(of: partition) == digest(of: try storage.everything(partition)))
         fixture.sync()
         fixture.crash()

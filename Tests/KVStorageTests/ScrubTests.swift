@@ -123,7 +123,8 @@ import Testing
         #expect(scrub.step() == .ended)
     }
 
-    @Test func `a damaged state is written anew, and a lost record shows in the digest once that is doubted`() throws {
+    @Test func `a damaged state is written anew, and a lost record shows in the digest once that is recomputed`() throws
+    {
         let backend = FakeBackend()
         let fixture = try StorageFixture(place, backend: backend, settings: settings)
         let storage = fixture.storage
@@ -153,7 +154,7 @@ import Testing
             }
         }
         #expect(storage.digest(of: partition) == before)
-        storage.doubtDigest(of: partition)
+        try storage.recomputeDigest(of: partition)
         #expect(storage.digest(of: partition) == digest(of: try storage.everything(partition)))
         fixture.flush()
         let repeated = StorageOperation.metadata(
@@ -172,7 +173,7 @@ import Testing
         backend.state.withLock { $0.damaged.formUnion(keys) }
         for key in keys {
             storage.put(partition, key, record(key, 6, "v"), replacing: nil)
-            storage.doubtDigest(of: partition)
+            try storage.recomputeDigest(of: partition)
         }
         // The flush stores the right one although nobody asked for it.
         fixture.flush()

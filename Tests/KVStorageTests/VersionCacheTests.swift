@@ -74,14 +74,12 @@ import Testing
         fixture.flush()
         backend.state.withLock { _ = $0.damaged.insert(broken) }
         #expect(try storage.version(partition, broken) != nil)
-        storage.doubtDigest(of: partition)
-        _ = storage.digest(of: partition)
+        try storage.recomputeDigest(of: partition)
         #expect { try storage.version(partition, broken) } throws: { ($0 as? StorageError)?.code == .damaged }
         // One that is gone is in the new digest no more either.
         let lost = try key("c")
         backend.state.withLock { $0.content.records[partition]?[lost] = nil }
-        storage.doubtDigest(of: partition)
-        _ = storage.digest(of: partition)
+        try storage.recomputeDigest(of: partition)
         #expect(try storage.version(partition, lost) == nil)
         fixture.crash()
     }

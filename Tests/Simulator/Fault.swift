@@ -13,6 +13,8 @@ public enum Fault: String, CaseIterable, Sendable {
     // Members: a random move, or what a person asks of the controller
     case reconfigure, join, drain, leave
     case controllerCrash
+    // A backend that returns wrong results without an error
+    case hideRecord, revertRecord, loseState
 }
 
 /// Which faults a run may see and how its clients behave. All numbers are drawn from the seed.
@@ -34,6 +36,8 @@ public enum Weather: String, CaseIterable, Sendable {
     case tombstones
     /// Several keys at a time, all or nothing.
     case transactions
+    /// One backend at a time silently hides records, returns older ones, or loses the partition's state.
+    case corruption
     /// Long runs with many operations at a time, checked by versions.
     case busy
 
@@ -42,6 +46,8 @@ public enum Weather: String, CaseIterable, Sendable {
         switch fault {
         case .join, .drain, .leave, .controllerCrash: return self == .controller ? nil : 0
         case .reconfigure where self == .controller: return 0
+        case .hideRecord, .revertRecord: return self == .corruption ? 6 : self == .controller ? 1 : 0
+        case .loseState: return self == .corruption ? 1 : 0
         default: break
         }
         switch self {
@@ -55,6 +61,7 @@ public enum Weather: String, CaseIterable, Sendable {
         case .membership, .quorums: return fault == .reconfigure ? 12 : Self.ofOld.contains(fault) ? nil : 0
         case .transactions:
             return [.crash, .isolate, .oneWay, .split, .resign, .pause, .reconfigure].contains(fault) ? nil : 0
+        case .corruption: return [.crash, .isolate, .resign, .pause, .reconfigure, .damage].contains(fault) ? nil : 0
         case .contention: return [.crash, .isolate, .resign, .pause].contains(fault) ? nil : 0
         case .tombstones:
             if fault == .resign { return 3 }

@@ -32,7 +32,7 @@ struct Profile {
         let policies = [
             (3, 2, 2), (3, 2, 2), (3, 2, 2), (3, 2, 2), (1, 1, 1), (5, 3, 3), (3, 3, 1), (3, 1, 3), (2, 2, 1),
         ]
-        let (n, w, r) = random.pick(policies)
+        let (n, w, r) = random.pick(policies.filter { options.weather != .corruption || $0.1 > 1 && $0.2 > 1 })
         policy = options.policy ?? (try? ReplicationPolicy(replicas: n, write: w, read: r)) ?? .standard
         let count = policy.replicas + random.pick([0, 1, 1, 2])
         nodes = (1...count).map { NodeID(UInt32($0)) }
@@ -65,6 +65,9 @@ struct Profile {
         if options.weather == .quorums || policy.write < 2 || policy.replicas < 3 || policy.read >= policy.replicas {
             faults.removeAll { $0.0 == .damage }
         }
+        // A read quorum of one is not verified.
+        if policy.write < 2 || policy.read < 2 { faults.removeAll { [.hideRecord, .revertRecord].contains($0.0) } }
+        settings.rangeKeys = max(1, walkPage / 4)
     }
 
     private static func faults(of weather: Weather, random: inout Random) -> [(Fault, Int)] {
@@ -97,6 +100,9 @@ struct Profile {
             operations = 120
             operationInterval = random.pick([100_000, 300_000])
             faultInterval = random.pick([400_000, 2_000_000])
+        case .corruption:
+            operations = 120
+            if random.chance(0.3) { deleteOften() }
         case .contention:
             keys = Array(keys.prefix(2))
             mix = [30, 10, 10, 20, 10, 12, 0, 8]

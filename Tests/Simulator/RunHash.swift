@@ -69,6 +69,8 @@ struct RunHash {
         case .copiedAll(let round): add(34, round)
         case .confirm(let round): add(9, round)
         case .confirmed(let round): add(10, round)
+        case .verify(let round, let claim): add(36, round, claim.buckets ^ claim.versions)
+        case .verified(let round): add(37, round)
         case .query(let round, let key):
             add(11, key.bytes)
             add(round)

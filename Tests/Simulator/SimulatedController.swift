@@ -13,6 +13,7 @@ struct SimulatedController {
         var lagging: [NodeID] = []
         /// It can make writes durable.
         var isHealthy: Bool
+        var isQuarantined = false
     }
 
     /// What it published last, as far as it remembers: an older disk may have been put in.
@@ -86,14 +87,16 @@ struct SimulatedController {
             guard let report = reports[node], let ballot = report.ballot else { continue }
             if leader.map({ $0.ballot < ballot }) ?? true { leader = (ballot, report) }
         }
-        let input = MovePlanner.Input(
+        var input = MovePlanner.Input(
             partitions: [map], nodes: nodes, policy: policy,
             leaders: [
                 leader.map {
                     .init(
-                        epoch: $0.report.membership.epoch, isSynced: $0.report.isSynced, lagging: $0.report.lagging)
+                        epoch: $0.report.membership.epoch, isSynced: $0.report.isSynced, node: $0.ballot.node,
+                        lagging: $0.report.lagging)
                 }
             ])
+        input.quarantined[0] = Set(reports.filter(\.value.isQuarantined).keys)
         return planner.plan(input).first?.membership
     }
 }

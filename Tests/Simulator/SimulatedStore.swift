@@ -35,6 +35,17 @@ public struct SimulatedStore: ReplicaStore {
         var newest = Version.zero
         var register: Register?
         var isRegisterDamaged = false
+        /// Of the records that the store was given. Corruption changes `slots` and leaves this alone.
+        var digest = PartitionDigest()
+        var quarantine: Version?
+
+        var recomputedDigest: PartitionDigest {
+            var result = PartitionDigest()
+            for (key, slot) in slots {
+                result.update(key, from: nil, to: slot.version, seed: SimulatedStore.digestSeed)
+            }
+            return result
+        }
     }
 
     enum Change: Hashable {
@@ -43,6 +54,7 @@ public struct SimulatedStore: ReplicaStore {
         case save(PartitionState)
         case register(Register)
         case wipe
+        case quarantine(Version?)
     }
 
     static let digestSeed: UInt64 = 0x1234_5678_9ABC_DEF0
@@ -56,9 +68,12 @@ public struct SimulatedStore: ReplicaStore {
     private var stateAt: UInt64 = 0
     /// What the last sync took from the disk, among it what it had put there itself.
     private var passed: [Key: Version] = [:]
-    public private(set) var digest = PartitionDigest()
-    /// Keys that one page of a walk looks at.
-    var pageLimit = 4
+    /// The digest after each staged change.
+    private var stagedDigests: [PartitionDigest] = []
+    /// The keys that the scrub has reported, until they are replaced or the process ends.
+    private var reported: Set<Key> = []
+    /// The last records that reached the disk, by key: what a reverted page may show.
+    private(set) var history: [Key: [Record]] = [:]
 
     public init(state: PartitionState) {
         visible = Image(state: state)
@@ -74,10 +89,19 @@ public struct SimulatedStore: ReplicaStore {
     }
     public var isStateDurable: Bool { durable >= stateAt }
     public var digestSeed: UInt64 { Self.digestSeed }
+    public var quarantine: Version? { visible.quarantine }
+
+    public var digest: PartitionDigest {
+        var digest = visible.digest
+        for key in reported { digest.update(key, from: nil, to: .zero, seed: Self.digestSeed) }
+        return digest
+    }
+
+    public func sum(ofBucket bucket: Int) -> UInt64 { visible.digest.buckets[bucket] }
 
     public func version(of key: Key) -> Found<Version> {
         guard let slot = visible.slots[key] else { return .absent }
-        return slot.damage == .whole ? .damaged : .found(slot.version)
+        return slot.damage == .whole || reported.contains(key) ? .damaged : .found(slot.version)
     }
 
     public func record(of key: Key) -> Found<Record> {
@@ -86,18 +110,20 @@ public struct SimulatedStore: ReplicaStore {
     }
 
     public mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>) {
+        let old = replacing == .absent ? nil : replacing.value ?? visible.slots[key]?.version
+        reported.remove(key)
+        visible.digest.update(key, from: old, to: record.version, seed: Self.digestSeed)
         stage(.put(key, record))
-        switch replacing {
-        case .found(let old): digest.update(key, from: old, to: record.version, seed: Self.digestSeed)
-        case .absent: digest.update(key, from: nil, to: record.version, seed: Self.digestSeed)
-        case .damaged, .unreadable: digest = recomputedDigest
-        }
     }
 
     public mutating func purge(_ key: Key, replacing: Version) {
+        visible.digest.update(key, from: replacing, to: nil, seed: Self.digestSeed)
         stage(.purge(key))
-        digest.update(key, from: replacing, to: nil, seed: Self.digestSeed)
     }
+
+    public mutating func save(quarantine: Version?) { stage(.quarantine(quarantine)) }
+
+    public mutating func acceptLoss() { visible.digest = recomputedDigest }
 
     public mutating func save(_ state: PartitionState) {
         stage(.save(state))
@@ -107,8 +133,9 @@ public struct SimulatedStore: ReplicaStore {
     public mutating func save(_ register: Register) { stage(.register(register)) }
 
     public mutating func wipe() {
+        visible.digest = PartitionDigest()
+        reported = []
         stage(.wipe)
-        digest = PartitionDigest()
     }
 
     public func lastChanges(limit: Int) -> [RecentVersions.Entry] {
@@ -118,21 +145,20 @@ public struct SimulatedStore: ReplicaStore {
         return entries.sorted { ($0.version ?? .zero) < ($1.version ?? .zero) }.suffix(limit)
     }
 
-    public func walk(buckets: UInt64, after: Key?) -> WalkPage? {
-        let keys = visible.slots.keys.filter { key in after.map { $0 < key } ?? true }.sorted()
-        let looked = keys.prefix(pageLimit)
-        let entries = looked.compactMap { key -> WalkPage.Entry? in
-            guard buckets & (1 << UInt64(PartitionDigest.bucket(of: key))) != 0, let slot = visible.slots[key] else {
-                return nil
-            }
-            return WalkPage.Entry(key: key, version: slot.version)
-        }
-        return WalkPage(entries: entries, next: looked.count < keys.count ? looked.last : nil)
+    public func versions(after: Key?, limit: Int) -> Found<WalkPage> {
+        let slots = visible.slots.filter { slot in after.map { $0 < slot.key } ?? true }.sorted { $0.key < $1.key }
+        let entries = slots.prefix(limit).map { WalkPage.Entry(key: $0.key, version: $0.value.version) }
+        return .found(WalkPage(entries: entries, next: entries.count < slots.count ? entries.last?.key : nil))
     }
 
-    public func tombstones(after: Key?) -> WalkPage? {
+    public func walked(_ page: WalkPage, after: Key?) -> WalkPage {
+        let entries = page.entries.map { reported.contains($0.key) ? .init(key: $0.key, version: .zero) : $0 }
+        return WalkPage(entries: entries, next: page.next)
+    }
+
+    public func tombstones(after: Key?, limit: Int) -> WalkPage? {
         let keys = visible.slots.keys.filter { key in after.map { $0 < key } ?? true }.sorted()
-        let looked = keys.prefix(pageLimit)
+        let looked = keys.prefix(limit)
         let entries = looked.compactMap { key -> WalkPage.Entry? in
             guard let slot = visible.slots[key], slot.damage == nil, slot.record.isTombstone else { return nil }
             return WalkPage.Entry(key: key, version: slot.record.version)
@@ -142,20 +168,14 @@ public struct SimulatedStore: ReplicaStore {
 
     // MARK: - As the simulator sees it
 
-    var recomputedDigest: PartitionDigest {
-        var result = PartitionDigest()
-        for (key, slot) in visible.slots {
-            result.update(key, from: nil, to: slot.version, seed: Self.digestSeed)
-        }
-        return result
-    }
+    var recomputedDigest: PartitionDigest { visible.recomputedDigest }
 
     /// Everything staged reached the disk.
     public mutating func syncAll() { sync(upTo: appended) }
 
     /// Spoils what is stored of the key: its value only, or its header too.
     public mutating func damage(_ key: Key, wholly: Bool) {
-        if spoil(key, wholly ? .whole : .value) { digest = recomputedDigest }
+        if spoil(key, wholly ? .whole : .value), wholly { reported.insert(key) }
     }
 
     /// Spoils the register, if there is one; a new one mends it.
@@ -174,6 +194,29 @@ public struct SimulatedStore: ReplicaStore {
         visible.slots.values.contains { $0.damage != nil } || disk.slots.values.contains { $0.damage != nil }
     }
 
+    /// Whether the replica has to be rebuilt, or would have to after a crash.
+    public var isCorrupt: Bool {
+        [visible, disk].contains { $0.quarantine != nil || $0.digest != $0.recomputedDigest }
+    }
+
+    /// Silently returns `record` for the key from now on; `nil` hides the key. Unflushed writes are out of reach.
+    /// - Returns: whether that changed anything.
+    @discardableResult
+    public mutating func falsify(_ key: Key, as record: Record?) -> Bool {
+        guard visible.slots[key] == disk.slots[key], disk.slots[key]?.record != record, !staged.contains(.wipe),
+            disk.slots[key]?.damage == nil
+        else { return false }
+        disk.slots[key] = record.map { Slot(record: $0) }
+        visible.slots[key] = disk.slots[key]
+        return true
+    }
+
+    /// The partition's state vanishes from the disk of a stopped node.
+    public mutating func loseState() {
+        disk.state = .empty
+        visible.state = .empty
+    }
+
     /// Whether the disk has this version of the key or a newer one, or had it for a moment during the last sync, which
     /// went on to a purge or a wipe: an acknowledgement is then as true as if it had been given at that moment.
     public func reached(_ key: Key, _ version: Version) -> Bool {
@@ -189,11 +232,14 @@ public struct SimulatedStore: ReplicaStore {
             switch change {
             case .purge(let key): passed[key] = disk.slots[key]?.record.version
             case .wipe: for (key, slot) in disk.slots { passed[key] = slot.record.version }
-            case .put, .save, .register: break
+            case .put(let key, let record): history[key] = history[key, default: []].suffix(3) + [record]
+            case .save, .register, .quarantine: break
             }
             Self.apply(change, to: &disk)
         }
         staged.removeFirst(count)
+        if count > 0 { disk.digest = stagedDigests[count - 1] }
+        stagedDigests.removeFirst(count)
         durable += UInt64(count)
     }
 
@@ -204,7 +250,7 @@ public struct SimulatedStore: ReplicaStore {
         appended = durable
         stateAt = durable
         visible = disk
-        digest = recomputedDigest
+        (stagedDigests, reported) = ([], [])
     }
 
     /// Another disk is put in.
@@ -224,18 +270,16 @@ public struct SimulatedStore: ReplicaStore {
 
     /// Reads everything and marks what fails verification, as a node does in quiet times. Returns the affected keys in
     /// ascending order.
-    mutating func scrub() -> [Key] {
+    @discardableResult
+    public mutating func scrub() -> [Key] {
         let keys = visible.slots.filter { $0.value.damage != nil }.keys.sorted()
-        for key in keys {
-            visible.slots[key]?.damage = .whole
-            if disk.slots[key]?.damage != nil { disk.slots[key]?.damage = .whole }
-        }
-        digest = recomputedDigest
+        reported.formUnion(keys)
         return keys
     }
 
     private mutating func stage(_ change: Change) {
         staged.append(change)
+        stagedDigests.append(visible.digest)
         appended += 1
         Self.apply(change, to: &visible)
     }
@@ -247,6 +291,7 @@ public struct SimulatedStore: ReplicaStore {
             image.newest = max(image.newest, record.version)
         case .purge(let key): image.slots[key] = nil
         case .save(let state): image.state = state
+        case .quarantine(let version): image.quarantine = version
         case .register(let register): (image.register, image.isRegisterDamaged) = (register, false)
         case .wipe: (image.slots, image.register, image.isRegisterDamaged) = ([:], nil, false)
         }

@@ -19,6 +19,8 @@ enum Words {
         case .copiedAll(let round): "copiedAll(\(round))"
         case .confirm(let round): "confirm(\(round))"
         case .confirmed(let round): "confirmed(\(round))"
+        case .verify(let round, let claim): "verify(\(round), \(claim.keys))"
+        case .verified(let round): "verified(\(round))"
         case .query(let round, let key): "query(\(round), \(key))"
         case .known(let round, let key, let record): "known(\(round), \(key) = \(record.map(text) ?? "nothing"))"
         case .digest(let round): "digest(\(round))"
@@ -117,6 +119,7 @@ enum Words {
         case .purge(let key): "purge \(key)"
         case .save(let state): "save b\(state.promised) p\(state.purgeEpoch) \(text(state.membership))"
         case .register(let register): "register \(text(register))"
+        case .quarantine(let version): version == nil ? "the end of its quarantine" : "its quarantine"
         case .wipe: "wipe"
         }
     }

@@ -26,6 +26,7 @@ extension World {
         var complaint: (Violation.Property, String)?
         repeat {
             runFor(500_000)
+            if let damagedNode { step(damagedNode, .beginAudit(isUrgent: false)) }
             complaint = whatIsStuck().map { (.liveness, $0) } ?? whatDiffers().map { (.convergence, $0) }
         } while complaint != nil && now < deadline && report.violations.isEmpty
         guard report.violations.isEmpty else { return }
@@ -80,6 +81,7 @@ extension World {
             }
             guard store.visible == store.disk else { return "\(node) is not durable" }
             guard !store.isDamaged else { return "\(node) is damaged and not repaired" }
+            guard store.quarantine == nil else { return "\(node) is quarantined and not rebuilt" }
             guard store.digest == store.recomputedDigest else { return "\(node)'s digest is wrong" }
             guard Self.versions(store) == Self.versions(reference) else {
                 return "\(node) holds other records than the leader \(leader)"

@@ -89,7 +89,8 @@ extension World {
         note("client asks \(node): #\(id) \(Words.text(operation))")
         let boot = nodes[index(node)].boot
         pending[id] = (node, boot)
-        if case .barrier = operation, self.node(node).isLeading {
+        // Listings are not verified.
+        if case .barrier = operation, self.node(node).isLeading, !self.node(node).turn.store.isCorrupt {
             let store = self.node(node).turn.store
             let entries: [(Key, Record?)] = profile.keys.compactMap { key in
                 switch store.record(of: key) {
@@ -216,6 +217,9 @@ extension World {
     func inspect(_ node: SimulatedNode, count: Int) {
         for change in node.turn.store.staged.suffix(count) {
             note("\(node.id) stages \(Words.text(change))")
+            if case .quarantine(.some) = change, node.id != damagedNode {
+                violation(.digests, "\(node.id) is quarantined although its backend is intact")
+            }
             if case .purge = change { report.figures.purges += 1 }
             guard case .put(_, let record) = change else { continue }
             hash.add(record.version)
@@ -227,7 +231,9 @@ extension World {
         }
         // Large states are examined as a whole only now and then.
         guard profile.keys.count <= 8 || report.figures.events & 31 == 0 else { return }
-        if node.turn.store.digest != node.turn.store.recomputedDigest, !node.turn.store.isDamaged {
+        if node.turn.store.digest != node.turn.store.recomputedDigest, !node.turn.store.isDamaged,
+            node.id != damagedNode
+        {
             violation(
                 .digests, "\(node.id)'s digest does not match what it holds")
         }

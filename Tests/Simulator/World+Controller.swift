@@ -1,3 +1,4 @@
+import KVPlacement
 import KVProtocols
 import KVReplication
 
@@ -40,6 +41,10 @@ extension World {
     func heartbeats() {
         queue.schedule(.heartbeats, at: now + 500_000)
         if isCalm { replaceLost() }
+        if options.weather != .controller, let next = rebuild.evicting(), isPossible(next), isCalm || random.chance(0.5)
+        {
+            publish(next)
+        }
         for node in profile.nodes {
             guard let machine = nodes[index(node)].process?.machine, isCalm || random.chance(0.7) else { continue }
             let membership = machine.state.membership
@@ -48,7 +53,8 @@ extension World {
             if machine.isLeading || isControlled {
                 let report = SimulatedController.Report(
                     membership: membership, ballot: machine.leadingBallot, isSynced: machine.isSynced,
-                    lagging: machine.lagging, isHealthy: !self.node(node).isFailed)
+                    lagging: machine.lagging, isHealthy: !self.node(node).isFailed, isQuarantined: machine.isQuarantined
+                )
                 queue.schedule(.heartbeat(from: node, report), at: now + delay)
             }
             if !isControlled, membership.epoch < published.epoch {
@@ -70,7 +76,9 @@ extension World {
         guard options.weather == .controller else {
             let epoch = report.membership.epoch
             guard report.isSynced, published.isJoint, published.epoch == epoch else { return }
-            return publish(published.finishingMove())
+            guard rebuild.mayFinish(under: .init(epoch: epoch, isSynced: true, node: node, lagging: report.lagging))
+            else { return }
+            return publish(rebuild.finishing(replicas: profile.policy.replicas) { _ in true })
         }
         guard controller.isUp else { return }
         controller.heard(from: node, report, now: now)
@@ -91,7 +99,7 @@ extension World {
         guard controller.isUp, let next = controller.plan(now: now) else { return }
         // After a restart with an older disk, the controller may only wait until a node reports a newer map: one epoch
         // must not name two memberships.
-        guard next.epoch == published.epoch + 1 else { return }
+        guard controller.map == published else { return }
         controller.map = next
         publish(next)
     }

@@ -43,7 +43,7 @@ extension World {
 
     /// One record of one node at a time: more would be a loss that no replication survives.
     func damage(_ node: NodeID) {
-        guard lostNode == nil else { return }
+        guard lostNode == nil, hasRedundancy else { return }
         if let damagedNode, nodes[index(damagedNode)].turn.store.isDamaged || damagedNode != node { return }
         let key = random.pick(profile.keys)
         let damage = random.pick([SimulatedStore.Damage.value, .version, .whole])
@@ -61,6 +61,7 @@ extension World {
             note("\(node)'s scrub finds the record of \(key) damaged")
             step(node, .damaged(key))
         }
+        step(node, .beginAudit(isUrgent: false))
     }
 
     /// The node's disk is empty, rolled back or another's. Its number, by which its promises and copies counted, is not
@@ -85,6 +86,7 @@ extension World {
         nodes[place].isGone = true
         lostNode = node
         if damagedNode == node { damagedNode = nil }
+        if image.digest != image.recomputedDigest { image = SimulatedStore.Image(state: .empty) }
         profile.nodes.removeAll { $0 == node }
         profile.nodes.append(number)
         addNode(number, image.state)
@@ -98,7 +100,7 @@ extension World {
 
     /// A copy may be lost when every chosen record is on another disk that is whole, and the members that are left can
     /// be a quorum of each kind.
-    private func canLose(_ node: NodeID) -> Bool {
+    func canLose(_ node: NodeID) -> Bool {
         if let lostNode, published.contains(lostNode) { return false }
         lostNode = nil
         guard profile.nodes.contains(node), !self.node(node).isGone else { return false }
@@ -112,7 +114,7 @@ extension World {
             policy.writeQuorum(of: count) >= 2
         else { return false }
         // What is damaged counts as lost already.
-        if let damagedNode, damagedNode != node, self.node(damagedNode).turn.store.isDamaged { return false }
+        if let damagedNode, damagedNode != node, !isIntact(damagedNode) { return false }
         let leader = published.members.first { self.node($0).isLeading }
         guard let leader, let machine = self.node(leader).process?.machine, machine.state.membership == published,
             machine.isSynced

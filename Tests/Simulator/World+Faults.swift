@@ -32,6 +32,8 @@ extension World {
             fillDisk(node)
         case .failedSync: failSync(node)
         case .damage: damage(node)
+        case .hideRecord, .revertRecord: falsify(node, isReverting: kind == .revertRecord)
+        case .loseState: loseState(node)
         case .replaceDisk: replaceDisk(node)
         case .clockJump: nodes[index(node)].wallOffset = 1_000_000 + random.below(6_000 as UInt64)
         case .leap: nodes[index(node)].clockStart += random.pick([5, 200, 900, 5_000])

@@ -8,7 +8,10 @@ final class SimulatedProcess {
     /// than its steps.
     private(set) var leadingBallot: Ballot?
 
-    init(_ machine: PartitionMachine) { self.machine = machine }
+    init(_ machine: PartitionMachine, verifiesReads: Bool) {
+        self.machine = machine
+        self.machine.verifiesReads = verifiesReads
+    }
 
     func step(_ input: Input, in turn: inout Turn<SimulatedStore>) {
         leadingBallot = Self.step(&machine, input, in: &turn)
@@ -72,8 +75,7 @@ final class SimulatedNode {
 /// Processes and their disks.
 extension World {
     func addNode(_ id: NodeID, _ state: PartitionState) {
-        var store = SimulatedStore(state: state)
-        store.pageLimit = profile.walkPage
+        let store = SimulatedStore(state: state)
         nodes.append(
             SimulatedNode(
                 id: id, store: store, clockStart: random.below(1 << 40), clockSpeed: random.pick([1_000, 950, 1_050]),
@@ -92,7 +94,8 @@ extension World {
             PartitionMachine(
                 node: id, policy: profile.policy, settings: profile.settings,
                 seed: seed &* 1_000_003 &+ UInt64(id.rawValue) &* 8_191 &+ UInt64(node.boot), now: node.clock(now),
-                store: node.turn.store))
+                store: node.turn.store),
+            verifiesReads: [.corruption, .controller].contains(options.weather) || seed % 4 != 0)
         note("\(id) starts")
         queue.schedule(.tick(id, boot: node.boot), at: now + random.below(50_000))
         if node.fullUntil > now { tellOfFullDisk(id) }

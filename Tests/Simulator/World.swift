@@ -128,6 +128,7 @@ final class World {
         case .tick(let node, let boot):
             guard nodes[index(node)].boot == boot else { return }
             step(node, .tick)
+            if self.node(node).process?.machine.auditWork != AuditWork.none { step(node, .continueAudit) }
             queue.schedule(.tick(node, boot: boot), at: now + 20_000 + random.below(25_000))
         case .turnEnd(let node, let boot):
             guard nodes[index(node)].boot == boot else { return }

@@ -24,7 +24,7 @@ extension Controller {
                 countRebalanced(now: now)
             case .finish:
                 countCopied(step.partition, under: old, leader: leaders[step.partition]?.node)
-            case .start(.drain), .revert:
+            case .start(.drain), .revert, .evict:
                 break
             }
         }

@@ -56,6 +56,8 @@ public struct MovePlanner: Sendable {
         public var quorum: Quorum?
         /// Nodes that are about to be stopped, and whose leadership others are to take.
         public var yielding: Set<NodeID> = []
+        /// The nodes whose replica is corrupt, by partition.
+        public var quarantined: [Int: Set<NodeID>] = [:]
         /// One entry for each partition; `nil` where no live node reports that it leads.
         public var leaders: [Leader?]
         /// Whether an alarm allows only to complete moves, not to start any.
@@ -93,6 +95,9 @@ public struct MovePlanner: Sendable {
             case retarget
             /// The move is reversed, as all previous members are up again.
             case revert
+            /// A corrupt replica leaves the partition. The step that finishes this move lets its node join again,
+            /// empty.
+            case evict
         }
 
         public var partition: Int
@@ -127,6 +132,7 @@ public struct MovePlanner: Sendable {
         for partition in input.partitions.indices where input.partitions[partition].isJoint {
             turn.endMove(partition, isRepair: repairing.contains(partition))
         }
+        turn.evictQuarantined()
         turn.yieldLeads()
         damaged = turn.repairAndDrain()
         if let seen = input.isHalted ? 0 : turn.rebalance() { uneven = seen }

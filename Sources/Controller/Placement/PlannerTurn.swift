@@ -81,10 +81,14 @@ struct PlannerTurn {
     mutating func endMove(_ partition: Int, isRepair: Bool) {
         let membership = partitions[partition]
         guard let previous = membership.previous else { return }
+        let rebuild = rebuild(of: partition)
+        if !input.isHalted, let next = rebuild.keepingIntactReplica(), hasQuorum(next) {
+            return take(partition, next, .evict)
+        }
         if let leader = input.leaders[partition], leader.epoch == membership.epoch, leader.isSynced,
-            !isAwaited(membership, leader)
+            !isAwaited(membership, leader, corrupt: rebuild.corrupt), rebuild.mayFinish(under: leader)
         {
-            let final = membership.finishingMove()
+            let final = rebuild.finishing(replicas: input.policy.replicas) { !isLost($0) && !draining.contains($0) }
             if hasQuorum(final) { take(partition, final, .finish) }
             return
         }
@@ -103,8 +107,10 @@ struct PlannerTurn {
     /// Whether a new member that is up is still being filled. The move could end with a quorum that excludes it, but
     /// until it is full a leaving member is still useful, and the copying counts towards the limits. A member that has
     /// no disk space left, or that the controller doesn't hear, is not waited for.
-    private func isAwaited(_ membership: Membership, _ leader: MovePlanner.Leader) -> Bool {
-        PlannerTurn.newcomers(of: membership).contains { condition[$0] == .up && leader.lagging.contains($0) }
+    private func isAwaited(_ membership: Membership, _ leader: MovePlanner.Leader, corrupt: Set<NodeID>) -> Bool {
+        PlannerTurn.newcomers(of: membership).contains {
+            condition[$0] == .up && leader.lagging.contains($0) && !corrupt.contains($0)
+        }
     }
 
     /// Previous members that are up come first, as they need not copy anything.
@@ -123,6 +129,21 @@ struct PlannerTurn {
     }
 
     // MARK: New moves
+
+    private func rebuild(of partition: Int) -> ReplicaRebuild {
+        ReplicaRebuild(
+            membership: partitions[partition], corrupt: input.quarantined[partition] ?? [],
+            live: partitions[partition].everyone.filter(isLive))
+    }
+
+    mutating func evictQuarantined() {
+        for partition in input.quarantined.keys.sorted() where !input.isHalted && partitions.indices ~= partition {
+            guard !isTaken[partition], let next = rebuild(of: partition).evicting(), hasQuorum(next),
+                hasRoom(partition, for: next)
+            else { continue }
+            take(partition, next, .evict)
+        }
+    }
 
     /// Transfers the leadership of nodes that are about to be stopped. This copies nothing, so no limit applies.
     mutating func yieldLeads() {

@@ -28,6 +28,7 @@ extension ClusterConfiguration {
                 ("bootstrap_wait_ms", .milliseconds(bootstrapWait)),
                 ("allow_insecure_network", .boolean(allowInsecureNetwork)),
                 ("allow_volatile_storage", .boolean(allowVolatileStorage)),
+                ("verify_reads", .boolean(verifyReads)),
                 ("hosts", .list(hosts.map { .string($0) })),
             ] + security)
     }
@@ -91,6 +92,7 @@ extension LimitsConfiguration {
             ("journal_segment_bytes", .whole(journalSegmentBytes)),
             ("max_inflight", .whole(maxInflight)),
             ("scrub_bytes_per_second", .whole(scrubBytesPerSecond)),
+            ("scrub_interval_ms", .milliseconds(scrubInterval)),
             ("disk_reserve_bytes", .whole(diskReserveBytes)),
             ("max_streams", .whole(maxStreams)),
             ("keep_alive_ms", .milliseconds(keepAlive)),

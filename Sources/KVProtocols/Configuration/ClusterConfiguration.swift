@@ -27,6 +27,8 @@ public struct ClusterConfiguration: Hashable, Sendable {
     /// Whether nodes may use a backend whose `capabilities.durable` is `false`, with which acknowledged writes are lost
     /// when enough processes end. Code that opens a backend must check this.
     public let allowVolatileStorage: Bool
+    /// Whether a second replica confirms the versions on which reads and conditions are decided.
+    public let verifyReads: Bool
     /// Names under which clients reach the servers of this cluster, beside those in its addresses: a proxy's, say. Host
     /// names without a port, in lower case; none unless configured.
     public let hosts: [String]
@@ -121,6 +123,8 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// How much of the backend the scrub reads, in bytes per second; each record counts 8 KiB more than its size. 4 MiB
     /// unless configured; 0: no scrub.
     public let scrubBytesPerSecond: Int
+    /// The minimum time from the start of one scrub pass to the next.
+    public let scrubInterval: Duration
     /// The free disk space under the data folder, in bytes, below which this node refuses clients' writes other than
     /// deletes where it leads, so that deletes and repairs have room. 128 MiB unless configured; 0: none.
     public let diskReserveBytes: Int

@@ -12,6 +12,7 @@ struct ClusterDraft {
     private(set) var allowInsecureNetwork: Located<Bool>?
     private(set) var securityFolder: Located<String>?
     private(set) var allowVolatileStorage: Located<Bool>?
+    private var verifyReads: Located<Bool>?
     private(set) var hosts: [String]?
     private(set) var controller: ServerDraft?
     private(set) var nodes: [NodeDraft] = []
@@ -20,7 +21,7 @@ struct ClusterDraft {
     static let rootKeys = ["$schema", "cluster", "controller", "nodes"]
     static let clusterKeys = [
         "name", "partitions", "replication", "heartbeat_ms", "fail_after_ms", "replace_after_ms", "bootstrap_wait_ms",
-        "security_folder", "allow_insecure_network", "allow_volatile_storage", "hosts",
+        "security_folder", "allow_insecure_network", "allow_volatile_storage", "verify_reads", "hosts",
     ]
     static let replicationKeys = ["replicas", "write_quorum", "read_quorum"]
 
@@ -49,7 +50,7 @@ struct ClusterDraft {
     /// `nil` when a part was reported.
     var value: ClusterConfiguration? {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
-            let allowInsecureNetwork, let allowVolatileStorage, let hosts, let controller,
+            let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let hosts, let controller,
             let listen = controller.listen, let advertise = controller.advertise, let publicURL = controller.publicURL,
             let backend = controller.backend.value, let log = controller.log
         else { return nil }
@@ -59,7 +60,8 @@ struct ClusterDraft {
             name: name.value, partitions: partitions.value, policy: policy, heartbeat: .milliseconds(heartbeat.value),
             failAfter: .milliseconds(failAfter.value), replaceAfter: .milliseconds(replaceAfter.value),
             bootstrapWait: .milliseconds(bootstrapWait.value), allowInsecureNetwork: allowInsecureNetwork.value,
-            securityFolder: securityFolder?.value, allowVolatileStorage: allowVolatileStorage.value, hosts: hosts,
+            securityFolder: securityFolder?.value, allowVolatileStorage: allowVolatileStorage.value,
+            verifyReads: verifyReads.value, hosts: hosts,
             controller: ControllerConfiguration(
                 listen: listen.value, advertise: advertise.value, publicURL: publicURL.value, backend: backend, log: log
             ),
@@ -101,6 +103,7 @@ struct ClusterDraft {
             text.isEmpty || text.utf8.contains(0) ? nil : text
         }
         allowVolatileStorage = fields.boolean("allow_volatile_storage", default: false, &problems)
+        verifyReads = fields.boolean("verify_reads", default: true, &problems)
         hosts = ClusterDraft.hosts(fields, &problems)
     }
 

@@ -51,7 +51,7 @@ struct NodeDraft {
 extension NodeDraft {
     static let limitKeys = [
         "max_value_bytes", "max_body_bytes", "overlay_bytes", "journal_segment_bytes", "max_inflight",
-        "scrub_bytes_per_second", "disk_reserve_bytes", "max_streams", "keep_alive_ms",
+        "scrub_bytes_per_second", "scrub_interval_ms", "disk_reserve_bytes", "max_streams", "keep_alive_ms",
     ]
 
     private static let mebibyte = 1 << 20
@@ -71,11 +71,13 @@ extension NodeDraft {
         let inflight = fields.integer("max_inflight", in: 1...65536, default: 4096, &problems)
         let scrub = fields.integer(
             "scrub_bytes_per_second", in: 0...1024 * mebibyte, default: 4 * mebibyte, &problems)
+        let scrubInterval = fields.integer("scrub_interval_ms", in: 100...604_800_000, default: 30_000, &problems)
         let reserve = fields.integer(
             "disk_reserve_bytes", in: 0...1 << 50, default: 128 * mebibyte, &problems)
         let streams = fields.integer("max_streams", in: 1...4096, default: 128, &problems)
         let keepAlive = fields.integer("keep_alive_ms", in: 1_000...3_600_000, default: 120_000, &problems)
-        guard let value, let body, let overlay, let segment, let inflight, let scrub, let reserve, let streams,
+        guard let value, let body, let overlay, let segment, let inflight, let scrub, let scrubInterval, let reserve,
+            let streams,
             let keepAlive
         else { return nil }
 
@@ -89,7 +91,7 @@ extension NodeDraft {
         return LimitsConfiguration(
             maxValueBytes: value.value, maxBodyBytes: body.value, overlayBytes: overlay.value,
             journalSegmentBytes: segment.value, maxInflight: inflight.value,
-            scrubBytesPerSecond: scrub.value,
+            scrubBytesPerSecond: scrub.value, scrubInterval: .milliseconds(scrubInterval.value),
             diskReserveBytes: reserve.value, maxStreams: streams.value, keepAlive: .milliseconds(keepAlive.value))
     }
 

@@ -17,7 +17,7 @@ public enum ClusterLevel {
     public static let formTags = 6
     /// The first level at which there are transactions, and with them registers of partitions.
     public static let transactions = 7
-    /// The first level at which a second replica confirms versions, and quarantined replicas are announced to peers.
+    /// The first level at which a second replica confirms versions, and backends hold a manifest of all partitions.
     public static let verification = 8
     /// The first level at which an increment can set the expiry of the key that it creates.
     public static let expiringIncrements = 8

@@ -54,6 +54,11 @@ public struct Membership: Hashable, Sendable, Codable {
 
     public var isJoint: Bool { previous != nil }
 
+    /// Whether a move is in progress that drops members without adding any.
+    package var isShrinking: Bool {
+        previous.map { members.count < $0.count && members.allSatisfy($0.contains) } ?? false
+    }
+
     /// Whether the membership carries quorum sizes, which programs of level 5 don't know.
     public var isSized: Bool { quorum != nil || previousQuorum != nil }
 

@@ -46,6 +46,7 @@ public final class Node: Sendable {
         let map: ClusterMap?
         let fence: UInt64
         do {
+            try storage.checkMetadata(partitions: settings.partitions)
             identity = try Self.identity(in: storage, name: settings.name)
             map = try storage.savedMap(partitions: settings.partitions)
             fence = try Self.fence(in: storage)

@@ -29,8 +29,8 @@ extension NodeCore {
             let partition = PartitionID(UInt16(index))
             if storage.state(of: partition) != .empty { _ = replica(partition) }
         }
+        for partition in storage.changedPartitions { step(partition, .corrupt) }
         if let map { install(map) }
-        storage.changedPartitions.forEach(reportChanged)
     }
 
     func adopt(_ map: ClusterMap) {
@@ -70,6 +70,7 @@ extension NodeCore {
     }
 
     private func install(_ map: ClusterMap) {
+        for replica in replicas { replica?.machine.verifiesReads = verifiesReads }
         unmetDeadline = now + Self.meetingMilliseconds
         for (index, membership) in map.partitions.enumerated() {
             let partition = PartitionID(UInt16(index))
@@ -92,6 +93,7 @@ extension NodeCore {
         if isAnother {
             for index in 0..<settings.partitions {
                 let partition = PartitionID(UInt16(index))
+                if quarantined.remove(partition) != nil { replicas[index]?.turn.store.save(quarantine: nil) }
                 replicas[index] = nil
                 guard storage.state(of: partition) != .empty || storage.digest(of: partition) != PartitionDigest()
                 else { continue }

@@ -19,7 +19,9 @@ extension NodeCore {
             store: store)
         let replica = Replica(machine: machine, store: store)
         replica.machine.fence = fence.epoch
+        replica.machine.verifiesReads = verifiesReads
         replicas[index] = replica
+        noteQuarantine(of: replica)
         if isDiskFull { step(partition, .disk(isFull: true)) }
         if !leavers.isEmpty { step(partition, .leaving(leavers)) }
         if unmetDeadline == nil {
@@ -27,6 +29,8 @@ extension NodeCore {
         }
         return replica
     }
+
+    var verifiesReads: Bool { settings.verifiesReads && map?.level ?? 0 >= ClusterLevel.verification }
 
     func step(_ partition: PartitionID, _ input: Input) {
         guard let replica = replica(partition) else { return }
@@ -78,6 +82,7 @@ extension NodeCore {
     private func statusChanged(_ replica: Replica) {
         let partition = replica.turn.store.partition
         leaderHints[Int(partition.rawValue)] = replica.machine.leader
+        noteQuarantine(of: replica)
         if replica.machine.isLeading, replica.machine.state.membership.isJoint { onMoveProgress() }
         logger.debug(
             "partition status changed",

@@ -20,8 +20,13 @@ extension NodeCore {
                 "a record fails verification and is to come from another replica",
                 metadata: ["kv.partition": "\(partition)", "code": "\(error.code.rawValue)"])
             logger.trace("the damaged record", metadata: ["kv.key": "\(key)", "error": "\(error)"])
+            // If the corruption is in the key itself, another key is missing.
+            step(partition, .beginAudit(isUrgent: false))
         }
-        step(partition, .damaged(key))
+        // Peers would drop every message about a key of another partition.
+        let isForeign = key.partition(of: replicas.count) != partition
+        let hasPeers = replica.machine.state.membership.everyone.count > 1
+        step(partition, isForeign && hasPeers ? .corrupt : .damaged(key))
     }
 
     /// When the overlay holds a newer record, or the key is gone, the damage no longer matters.
@@ -34,33 +39,43 @@ extension NodeCore {
         }
     }
 
-    /// The partition's records seem to differ from those that were stored. If they do, the digest is replaced by that
-    /// of the records present: a member then gets the missing records when its leader compares digests. A leader must
-    /// not judge the other members by incomplete records: it resigns, and the next leader, perhaps this node, first
-    /// learns the differing keys from a quorum.
-    func foundInconsistent(_ partition: PartitionID) {
-        guard let replica = replicas[Int(partition.rawValue)], replica.machine.isMember else { return }
-        let before = storage.digest(of: partition)
-        storage.doubtDigest(of: partition)
-        guard storage.digest(of: partition) != before else { return }
-        reportChanged(partition)
-        step(partition, .resign)
+    /// Has the replica compare its records with its digest, which it can do during writes.
+    func audit(_ partition: PartitionID, isUrgent: Bool) {
+        guard let machine = replicas[Int(partition.rawValue)]?.machine, machine.isMember else { return }
+        step(partition, .beginAudit(isUrgent: isUrgent && !machine.isQuarantined && machine.auditWork != .urgent))
     }
 
-    func reportChanged(_ partition: PartitionID) {
-        counters.scrubInconsistent += 1
-        logger.error(
-            "records of a partition are gone from the disk, or came back: it is compared with the other replicas",
-            metadata: ["kv.partition": "\(partition)"])
+    func continueAudits() {
+        guard !audits.isIdle, storage.failure == nil else { return }
+        var scheduler = audits
+        scheduler.run(isCalm: isCalm) { partition in
+            guard let replica = replicas[Int(partition.rawValue)] else { return .none }
+            run(replica, .continueAudit)
+            return replica.machine.auditWork
+        }
+        audits = scheduler
+    }
+
+    /// Publishes the beginning and the end of a quarantine.
+    func noteQuarantine(of replica: Replica) {
+        let partition = replica.turn.store.partition
+        if let error = replica.turn.store.failure.take() {
+            logger.error("failed to read a replica", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+        }
+        if !replica.machine.isQuarantined {
+            guard quarantined.remove(partition) != nil else { return }
+            logger.notice("quarantine ended", metadata: ["kv.partition": "\(partition)"])
+        } else if quarantined.insert(partition).inserted {
+            quarantines += 1
+            counters.scrubInconsistent += 1
+            logger.error(
+                "replica quarantined: its records differ from its digest", metadata: ["kv.partition": "\(partition)"])
+            onMoveProgress()
+        }
     }
 
     func foundUnreadable(_ partition: PartitionID, _ error: StorageError) {
-        logger.error(
-            """
-            a partition can't be read to its end, not even its keys: if this stays, start the node with an empty folder \
-            on a sound disk, and it gets its data from the other replicas
-            """,
-            metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+        logger.error("failed to scan a partition", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
     }
 
     func finishedScrub(_ pass: ScrubPass) {

@@ -25,7 +25,9 @@ extension NodeCore {
         case .unreadable(let partition, let error):
             foundUnreadable(partition, error)
         case .inconsistent(let partition):
-            foundInconsistent(partition)
+            audit(partition, isUrgent: true)
+        case .unverified(let partition):
+            audit(partition, isUrgent: false)
         case .damagedState(let partition, let error):
             logger.warning(
                 "the stored state of a partition fails verification and is written anew",

@@ -13,6 +13,8 @@ extension NodeCore {
     /// This many milliseconds after the last operation of a client, copies are assumed to delay nobody.
     private static let calmAfter: UInt64 = 500
 
+    var isCalm: Bool { now >= servedAt + Self.calmAfter }
+
     func tickMachines() {
         lastMachineTick = now
         watchJournal()
@@ -20,7 +22,6 @@ extension NodeCore {
         endExpired()
         let since = now - min(now, Self.repairTimeout)
         var repairs = replicas.count { $0?.machine.isRepairing(since: since) == true }
-        let isCalm = now >= servedAt + Self.calmAfter
         for (index, replica) in replicas.enumerated() {
             guard let replica else { continue }
             let partition = PartitionID(UInt16(index))
@@ -34,6 +35,7 @@ extension NodeCore {
             step(partition, .tick)
             if !wasRepairing, replica.machine.isRepairing(since: since) { repairs += 1 }
         }
+        audits.plan(replicas.lazy.compactMap { $0.map { ($0.turn.store.partition, $0.machine.auditWork) } })
     }
 
     /// Logs stalls of the journal. Full and failed disks are reported elsewhere.

@@ -85,6 +85,7 @@ final class NodeCore {
     var isStopped = false
     var departure = Departure()
     var lastScrub: ScrubPass?
+    var audits = AuditScheduler()
     var expiries = ExpiryQueue()
     var detours = Detours()
     var isDegradationLogged = false
@@ -120,6 +121,7 @@ final class NodeCore {
         if now >= lastDeadlineCheck + 20 { checkDeadlines() }
         if let deadline = unmetDeadline, now >= deadline { giveUpUnmetPeers() }
         retryWaiting()
+        continueAudits()
         watchDeparture()
         storage.tick(nowMilliseconds: now)
         watchRoom()

@@ -21,6 +21,8 @@ public struct NodeSettings: Sendable {
     public var maximumOperations: Int
     public var version: String
     public var machine: MachineSettings
+    /// Whether a second replica confirms the versions on which this node decides operations as a leader.
+    public var verifiesReads = true
 
     public init(
         name: String, clusterName: String, policy: ReplicationPolicy, partitions: Int, address: String,

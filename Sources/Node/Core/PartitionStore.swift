@@ -14,15 +14,23 @@ struct PartitionStore: ReplicaStore {
     private(set) var replacedDamaged: UInt64 = 0
     /// The progress of walks, for people.
     let walkCount = WalkCount()
-    /// Keys examined per page of a walk: bounds how long a page occupies the core.
-    private static let walkPage = 512
-    /// Keys examined per page of the search for tombstones, which is not urgent.
-    private static let searchPage = 64
+    private(set) var quarantine: Version?
+    /// The last failure of a call that can't throw, until the core has logged it.
+    var failure: StorageError?
 
     init(partition: PartitionID, storage: NodeStorage) {
         self.partition = partition
         self.storage = storage
+        do {
+            quarantine = try storage.node(quarantineName).map { Version(String(decoding: $0, as: UTF8.self)) ?? newest }
+        } catch {
+            failure = error
+            quarantine = newest
+        }
     }
+
+    /// A name in the node's metadata, which older versions ignore. The value is a version in its text form.
+    private var quarantineName: String { "quarantine_\(partition)" }
 
     var state: PartitionState { storage.state(of: partition) }
     var newest: Version { storage.newest(of: partition) }
@@ -34,6 +42,8 @@ struct PartitionStore: ReplicaStore {
         return digest
     }
     var digestSeed: UInt64 { storage.digestSeed }
+
+    func sum(ofBucket bucket: Int) -> UInt64 { storage.sum(ofBucket: bucket, in: partition) }
 
     var register: Found<Register> {
         do {
@@ -69,22 +79,13 @@ struct PartitionStore: ReplicaStore {
         }
     }
 
+    /// If the replaced version is wrong or unreadable, the digest stops matching the records and the replica is
+    /// rebuilt. Recomputing the digest instead would hide any other loss.
     private mutating func replaceDamaged(_ key: Key, _ record: Record) {
         _ = damaged.remove(key)
-        var old: Version?
-        switch version(of: key) {
-        case .absent:
-            break
-        case .found(record.version):
-            // A damaged header would not match the version that the other members have, so this version is right, and
-            // it is the one in the digest.
-            old = record.version
-            replacedDamaged += 1
-        case .found, .damaged, .unreadable:
-            storage.doubtDigest(of: partition)
-            replacedDamaged += 1
-        }
-        storage.put(partition, key, record, replacing: old)
+        let held = version(of: key)
+        if held != .absent { replacedDamaged += 1 }
+        storage.put(partition, key, record, replacing: held == .absent ? nil : held.value ?? .zero)
     }
 
     mutating func purge(_ key: Key, replacing old: Version) {
@@ -99,6 +100,19 @@ struct PartitionStore: ReplicaStore {
 
     mutating func save(_ register: Register) { storage.save(partition, register) }
 
+    mutating func save(quarantine: Version?) {
+        self.quarantine = quarantine
+        storage.saveNode(quarantineName, quarantine.map { Array($0.description.utf8) })
+    }
+
+    mutating func acceptLoss() {
+        do {
+            try storage.recomputeDigest(of: partition)
+        } catch {
+            failure = error
+        }
+    }
+
     mutating func wipe() {
         damaged.removeAll()
         storage.wipe(partition, keeping: state)
@@ -110,28 +124,34 @@ struct PartitionStore: ReplicaStore {
         return versions.suffix(limit).map { RecentVersions.Entry(key: $0.key, version: $0.version) }
     }
 
-    func walk(buckets: UInt64, after: Key?) -> WalkPage? {
-        let request = ScanRequest(partition: partition, after: after, limit: Self.walkPage, values: false)
-        let page: ScanPage
-        do {
-            page = try storage.scan(request)
-        } catch {
-            return nil  // the storage keeps the reason; a member that can't read gives no answer
-        }
+    func versions(after: Key?, limit: Int) -> Found<WalkPage> {
         var entries: [WalkPage.Entry] = []
-        for entry in page.entries where buckets & (1 << UInt64(PartitionDigest.bucket(of: entry.key))) != 0 {
-            // A record that fails verification has an unknown version: it must not pass for absent.
-            let record = damaged.contains(entry.key) ? nil : entry.record
-            entries.append(WalkPage.Entry(key: entry.key, version: record?.version ?? .zero))
+        while entries.count < limit {
+            let request = ScanRequest(
+                partition: partition, after: entries.last?.key ?? after, limit: limit - entries.count, values: false)
+            do {
+                let page = try storage.scan(request)
+                entries += page.entries.map { WalkPage.Entry(key: $0.key, version: $0.record?.version ?? .zero) }
+                if page.isLast { return .found(WalkPage(entries: entries, next: nil)) }
+            } catch {
+                return error.code == .damaged ? .damaged : .unreadable
+            }
         }
-        let result = WalkPage(entries: entries, next: page.isLast ? nil : page.entries.last?.key)
-        walkCount.read(result, after: after)
-        return result
+        return .found(WalkPage(entries: entries, next: entries.last?.key))
     }
 
-    func tombstones(after: Key?) -> WalkPage? {
+    func walked(_ page: WalkPage, after: Key?) -> WalkPage {
+        var page = page
+        for index in page.entries.indices where damaged.contains(page.entries[index].key) {
+            page.entries[index].version = .zero
+        }
+        walkCount.read(page, after: after)
+        return page
+    }
+
+    func tombstones(after: Key?, limit: Int) -> WalkPage? {
         guard storage.scansInOrder else { return nil }
-        let request = ScanRequest(partition: partition, after: after, limit: Self.searchPage, values: false)
+        let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
         let page: ScanPage
         do {
             page = try storage.scan(request)

@@ -43,6 +43,17 @@ enum Decision {
     }
 }
 
+extension Decision {
+    /// The decision for a write that does not depend on the key's record; `nil` for any other operation.
+    init?(unconditional operation: Operation) {
+        switch operation {
+        case .put(_, let value, let expiresAt, .none): self = .write(value, expiresAt: expiresAt, number: nil)
+        case .delete(_, .none): self = .write(nil, expiresAt: 0, number: nil)
+        default: return nil
+        }
+    }
+}
+
 extension Condition {
     /// - Parameter version: that of the key's value; `nil` when it has none, or an expired one.
     public func holds(for version: Version?) -> Bool {

@@ -18,7 +18,8 @@ extension Leadership {
         round += 1
         beaconAt = turn.now
         if let index = replica.electorate.index(of: replica.me) { answeredRounds[index] = round }
-        replica.sendToOthers(.confirm(round: round), in: &turn)
+        let claim = replica.claims.send(in: round, store: turn.store)
+        replica.sendToOthers(claim.map { .verify(round: round, $0) } ?? .confirm(round: round), in: &turn)
         if replica.electorate.isReadQuorum(mine) {
             // The leader's own promise is a read quorum by itself here, and was durable before it led: a full disk must
             // not prevent reads.
@@ -32,20 +33,25 @@ extension Leadership {
     ) {
         guard round <= self.round else { return }
         answeredRounds[index] = max(answeredRounds[index], round)
-        guard round > confirmedRound else { return }
         var set: Electorate.Set = 0
         for (index, answered) in answeredRounds.enumerated() where answered >= round {
             set |= Electorate.bit(at: index)
         }
-        guard replica.electorate.isReadQuorum(set) else { return }
-        confirmedRound = round
-        confirmedAt = turn.now
+        if round > confirmedRound, replica.electorate.isReadQuorum(set) {
+            confirmedRound = round
+            confirmedAt = turn.now
+        }
+        if replica.claims.firstOpenRound != nil {
+            let answered = roundAnsweredByAll(of: replica)
+            replica.claims.close(abandoningUpTo: answered)
+        }
         releaseConfirmed(of: &replica, in: &turn)
-        releaseBarriers(in: &turn)
+        releaseReads(in: &turn)
     }
 
-    private mutating func releaseConfirmed(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        while confirmingHead < confirming.count, confirming[confirmingHead].round ?? 0 <= confirmedRound {
+    mutating func releaseConfirmed(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+        let reached = min(confirmedRound, (replica.claims.firstOpenRound ?? .max) - 1)
+        while confirmingHead < confirming.count, confirming[confirmingHead].round ?? 0 <= reached {
             let waiting = confirming[confirmingHead]
             confirmingHead += 1
             proceed(waiting, of: &replica, in: &turn)
@@ -59,18 +65,15 @@ extension Leadership {
         }
     }
 
-    /// Answers the barriers whose earlier proposals are all chosen.
-    mutating func releaseBarriers(in turn: inout Turn<some ReplicaStore>) {
-        guard isComplete, !barriers.isEmpty else { return }
-        let reached = firstUnchosen
-        var left: [Waiting] = []
-        for waiting in barriers {
-            if isConfirmed(waiting), waiting.upTo < reached {
-                finish(waiting, .passed, in: &turn)
-            } else {
-                left.append(waiting)
-            }
+    /// Answers the reads and barriers whose earlier proposals are all chosen.
+    mutating func releaseReads(in turn: inout Turn<some ReplicaStore>) {
+        while let read = pendingReads.take(before: firstUnchosen) {
+            waitingCount -= 1
+            turn.answer(read.id, read.outcome)
         }
-        barriers = left
+        guard isComplete, !barriers.isEmpty else { return }
+        let passed = barriers.prefix { isConfirmed($0) && $0.upTo < firstUnchosen }.count
+        for index in 0..<passed { finish(barriers[index], .passed, in: &turn) }
+        barriers.removeFirst(passed)
     }
 }

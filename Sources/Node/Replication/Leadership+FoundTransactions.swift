@@ -37,7 +37,8 @@ extension Leadership {
             transactions.legacy = replica.electorate.isWriteQuorum(holders) ? .settled : .decided
             if !transactions.isSettled { writeRegister(of: &replica, in: &turn) }
         } else {
-            transactions.legacy = .undecided(newest, found: [:])
+            transactions.legacy = .undecided(newest)
+            transactions.missing = Set(keys)
             transactions.lock(keys)
             decideIfFound(of: &replica, in: &turn)
         }
@@ -48,19 +49,19 @@ extension Leadership {
     mutating func found(
         _ record: Record?, of key: Key, replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
-        guard case .undecided(let register, var found) = transactions.legacy else { return }
-        found.updateValue(record, forKey: key)
-        transactions.legacy = .undecided(register, found: found)
-        decideIfFound(of: &replica, in: &turn)
+        guard transactions.missing.remove(key) != nil else { return }
+        transactions.found[key] = record
+        if transactions.missing.isEmpty { decideIfFound(of: &replica, in: &turn) }
     }
 
     /// Asks for the locked keys that are not found; decides once all are.
     mutating func decideIfFound(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard case .undecided(let register, let found) = transactions.legacy, closing == nil else { return }
+        guard case .undecided(let register) = transactions.legacy, closing == nil else { return }
+        for key in transactions.missing.filter({ queries[$0] == nil }).sorted() { query(key, of: &replica, in: &turn) }
+        guard transactions.missing.isEmpty else { return }
         let keys = Set(register.entries.flatMap { $0.expected.map(\.key) })
-        let missing = keys.filter { !found.keys.contains($0) }.sorted()
-        for key in missing { query(key, of: &replica, in: &turn) }
-        guard missing.isEmpty else { return }
+        let found = transactions.found
+        transactions.found = [:]
         transactions.legacy = .decided
         carryOut(register, found, of: &replica, in: &turn)
         _ = transactions.unlock(keys.sorted())
@@ -71,10 +72,10 @@ extension Leadership {
     /// lacks what was expected: who wrote that had seen every chosen register. Those that may have been are carried out
     /// as one.
     private mutating func carryOut(
-        _ register: Register, _ found: [Key: Record?], of replica: inout Replica,
+        _ register: Register, _ found: [Key: Record], of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        var held = found.compactMapValues { $0 }
+        var held = found
         var expected: [Key: Version] = [:]
         var written: Set<Key> = []
         for entry in register.entries {

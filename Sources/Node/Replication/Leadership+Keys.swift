@@ -56,7 +56,7 @@ extension Leadership {
         replica.sendToOthers(.query(round: query.round, key), among: ~query.answered, in: &turn)
         guard !query.hasOwnAnswer else { return }
         let own: Record?
-        switch turn.store.record(of: key) {
+        switch replica.attestedRecord(of: key, store: turn.store) {
         case .found(let record): own = record
         case .absent: own = nil
         case .damaged, .unreadable: return
@@ -171,7 +171,7 @@ extension Leadership {
     mutating func tickKeys(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard !queries.isEmpty || !copies.isEmpty else { return }
         let due = queries.filter { turn.now >= $0.value.sentAt + replica.settings.retransmit }.keys.sorted()
-        for key in due.prefix(256) {
+        for key in due.prefix(2_048) {
             if let query = queries[key], replica.electorate.meetsEveryWrite(query.answered) {
                 // Some member can't answer, perhaps because its record is damaged: the other answers are enough.
                 conclude(key, query, of: &replica, in: &turn)

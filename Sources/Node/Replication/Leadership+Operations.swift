@@ -11,6 +11,8 @@ extension Leadership {
         var round: UInt64?
         /// A barrier waits for all proposals up to this one.
         var upTo: UInt64 = 0
+        /// The round for which the versions of its keys were claimed; 0 before that.
+        var claimedIn: UInt64 = 0
     }
 
     mutating func submit(
@@ -19,13 +21,17 @@ extension Leadership {
     ) {
         if let refusal = refusal(of: operation, replica: &replica) { return turn.answer(id, .refused(refusal)) }
         switch operation {
-        case .put(let key, let value, let expiresAt, .none) where !isLocked(key):
+        case .put(let key, let value, let expiresAt, .none)
+        where !mustYield(key) && !replica.claims.delaysWrites(of: key):
             propose(key, value: value, expiresAt: expiresAt, operation: id, of: &replica, in: &turn)
-        case .delete(let key, .none) where !isLocked(key):
+        case .delete(let key, .none) where !mustYield(key) && !replica.claims.delaysWrites(of: key):
             propose(key, value: nil, expiresAt: 0, operation: id, of: &replica, in: &turn)
         case .barrier:
             // While not every key is known, the store may show records that were replaced long ago on other members.
             guard isComplete, transactions.isSettled else { return turn.answer(id, .refused(.electing)) }
+            guard !replica.integrity.isQuarantined else {
+                return turn.answer(id, .refused(replica.isAlone ? .failed : .electing))
+            }
             barriers.append(
                 Waiting(id: id, operation: operation, wall: wall, round: roundToCome(), upTo: nextSequence - 1))
             waitingCount += 1
@@ -51,24 +57,40 @@ extension Leadership {
             return proceed(waiting, transaction, of: &replica, in: &turn)
         }
         guard let key = waiting.operation.key else { return }
-        guard !isLocked(key) else { return park(waiting, key) }
+        var waiting = waiting
+        let isWrite = waiting.operation.isWrite
+        guard isWrite ? !mustYield(key) : !isLocked(key) || transactions.isSettled && isKnown(key) else {
+            return park(waiting, key)
+        }
+        if let blind = Decision(unconditional: waiting.operation) {
+            if replica.claims.delaysWrites(of: key), awaitsClaim(&waiting, CollectionOfOne(key), of: &replica) {
+                return
+            }
+            return apply(blind, to: waiting, key, current: nil, of: &replica, in: &turn)
+        }
         guard isKnown(key) else {
             park(waiting, key)
             return query(key, of: &replica, in: &turn)
         }
-        if case .get = waiting.operation {
-            guard newestInFlight[key] == nil else { return park(waiting, key) }
-            guard isConfirmed(waiting) else { return confirming.append(waiting) }
-        }
-        let current: Record?
-        switch turn.store.record(of: key) {
-        case .found(let record): current = record
-        case .absent: current = nil
-        case .damaged, .unreadable:
-            park(waiting, key)
-            return foundDamaged(key, of: &replica, in: &turn)
-        }
-        switch Decision(waiting.operation, current: current, wall: waiting.wall) {
+        guard !awaitsClaim(&waiting, CollectionOfOne(key), of: &replica) else { return }
+        guard isWrite || isConfirmed(waiting) else { return confirming.append(waiting) }
+        let found = transactions.held[key].map { .verified($0) } ?? lookUp(key, for: waiting, of: &replica, in: &turn)
+        guard case .verified(let current) = found else { return }
+        let decision = Decision(waiting.operation, current: current, wall: waiting.wall)
+        apply(decision, to: waiting, key, current: current, of: &replica, in: &turn)
+    }
+
+    /// Whether a single-key write has to wait: for a transaction, or behind operations that need the key to be idle.
+    private func mustYield(_ key: Key) -> Bool {
+        isLocked(key) || reservation.contains(key)
+            || !parked.isEmpty && parked[key] != nil && newestInFlight[key] != nil
+    }
+
+    private mutating func apply(
+        _ decision: Decision, to waiting: Waiting, _ key: Key, current: Record?, of replica: inout Replica,
+        in turn: inout Turn<some ReplicaStore>
+    ) {
+        switch decision {
         case .write(let value, let expiresAt, let number):
             if let refusal = closing != nil ? .electing : replica.quorumRefusal(isWrite: true) {
                 return finish(waiting, .refused(refusal), in: &turn)
@@ -77,13 +99,23 @@ extension Leadership {
             propose(
                 key, value: value, expiresAt: expiresAt, operation: waiting.id, number: number, of: &replica, in: &turn)
         case .answer(let outcome):
+            if isConfirmed(waiting), expireIfDue(waiting, key, current, of: &replica, in: &turn) { return }
             // A failed condition reveals the value as a read does, so it needs the same confirmation.
-            var waiting = waiting
-            if waiting.round == nil { waiting.round = roundToCome() }
-            guard newestInFlight[key] == nil else { return park(waiting, key) }
-            guard isConfirmed(waiting) else { return confirming.append(waiting) }
-            guard !expireIfDue(waiting, key, current, of: &replica, in: &turn) else { return }
-            finish(waiting, outcome, in: &turn)
+            let isUnchosen = newestInFlight[key] != nil || transactions.held[key] != nil
+            show(outcome, to: waiting, unchosen: isUnchosen ? key : nil, in: &turn)
+        }
+    }
+
+    /// Answers an operation that only reveals values: after a confirmation, and once those values are chosen.
+    /// - Parameter unchosen: a key whose value is not chosen yet.
+    mutating func show(_ outcome: Outcome, to waiting: Waiting, unchosen: Key?, in turn: inout Turn<some ReplicaStore>)
+    {
+        var waiting = waiting
+        if waiting.round == nil { waiting.round = roundToCome() }
+        guard isConfirmed(waiting) else { return confirming.append(waiting) }
+        guard let unchosen else { return finish(waiting, outcome, in: &turn) }
+        if !pendingReads.add(.init(id: waiting.id, outcome: outcome, upTo: nextSequence - 1)) {
+            park(waiting, unchosen)
         }
     }
 
@@ -99,6 +131,7 @@ extension Leadership {
             finish(waiting, .refused(.electing), in: &turn)
         } else {
             park(waiting, key)
+            guard !isLocked(key), newestInFlight[key] == nil else { return true }
             // The tombstone keeps the expiry, which tells watchers why the value is gone.
             propose(key, value: nil, expiresAt: current.expiresAt, of: &replica, in: &turn)
         }
@@ -115,56 +148,76 @@ extension Leadership {
     /// Resumes the operations that waited for this key.
     mutating func wake(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard !parked.isEmpty, let parked = parked.removeValue(forKey: key) else { return }
-        for waiting in parked { proceed(waiting, of: &replica, in: &turn) }
+        // Transactions and single-key writes block each other, so they take turns in groups. In order of arrival, each
+        // change between the two kinds would cost a sync.
+        let isIdle = newestInFlight[key] == nil
+        var second: [Waiting] = []
+        for waiting in parked {
+            let isTransaction = if case .transaction = waiting.operation { true } else { false }
+            if !waiting.operation.isWrite || isTransaction == isIdle {
+                proceed(waiting, of: &replica, in: &turn)
+            } else {
+                second.append(waiting)
+            }
+        }
+        for waiting in second { proceed(waiting, of: &replica, in: &turn) }
+    }
+
+    mutating func wakeUnreserved(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+        while case let keys = reservation.takeReleased(), !keys.isEmpty { wake(keys, of: &replica, in: &turn) }
     }
 
     // MARK: - Letting go
 
-    /// The waiting operations, sorted by id only so that runs repeat exactly.
-    var allWaiting: [Waiting] {
-        (parked.values.flatMap { $0 } + confirming.dropFirst(confirmingHead) + barriers).sorted { $0.id < $1.id }
+    /// The waiting operations, sorted only so that runs repeat exactly.
+    var allWaiting: [UInt64] {
+        let undecided: [Waiting] = parked.values.flatMap { $0 } + confirming.dropFirst(confirmingHead) + barriers
+        return (undecided.map(\.id) + pendingReads.reads.map(\.id)).sorted()
     }
 
     /// Refuses all waiting operations at once, as too few members are left to answer them. Proposed writes stay
     /// undecided until their timeout, because a lost member may come back.
     mutating func refuseWaiting(_ refusal: Refusal, in turn: inout Turn<some ReplicaStore>) {
-        for waiting in allWaiting { turn.answer(waiting.id, .refused(refusal)) }
+        for id in allWaiting { turn.answer(id, .refused(refusal)) }
         parked = [:]
         confirming = []
         confirmingHead = 0
         barriers = []
+        pendingReads = PendingReads()
+        reservation = KeyReservation()
         waitingCount = 0
     }
 
-    /// Answers an operation whose timeout has passed.
-    mutating func cancel(_ id: UInt64, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
-        if let position = flights[head...].firstIndex(where: { $0.operation == id && !$0.isChosen }) {
+    /// Answers the operations whose timeout has passed. Proposals and transactions continue without their clients.
+    mutating func cancel(_ ids: Set<UInt64>, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
+        for position in Int(firstUnchosen - firstSequence)..<flights.count {
+            guard let id = flights[position].operation, !flights[position].isChosen, ids.contains(id) else { continue }
             flights[position].operation = nil
-            let acked = electorate.count(flights[position].acks)
-            return turn.answer(id, .unknown(acked: acked, required: electorate.writeQuorum))
+            turn.answer(id, .unknown(acked: electorate.count(flights[position].acks), required: electorate.writeQuorum))
         }
-        if cancelTransaction(id, electorate: electorate, in: &turn) { return }
-        let waitsForRepair = damagedKeys.contains { key in parked[key]?.contains { $0.id == id } == true }
-        if remove(id) { turn.answer(id, .refused(waitsForRepair ? .failed : .timeout)) }
+        for id in transactions.abandon(ids) { turn.answer(id, .unknown(acked: 0, required: electorate.writeQuorum)) }
+        if let owner = reservation.owner, ids.contains(owner) { reservation.release() }
+        for (id, refusal) in remove(ids).sorted(by: { $0.id < $1.id }) {
+            waitingCount -= 1
+            turn.answer(id, .refused(refusal))
+        }
     }
 
-    /// Removes a waiting operation; returns `false` when none has this number.
-    private mutating func remove(_ id: UInt64) -> Bool {
-        if let index = confirming[confirmingHead...].firstIndex(where: { $0.id == id }) {
-            confirming.remove(at: index)
-        } else if let index = barriers.firstIndex(where: { $0.id == id }) {
-            barriers.remove(at: index)
-        } else if let key = parked.first(where: { $0.value.contains { $0.id == id } })?.key {
-            parked[key]?.removeAll { $0.id == id }
-            if parked[key]?.isEmpty == true {
-                parked[key] = nil
-                forgetQuery(key)
-            }
-        } else {
-            return false
+    /// Removes those of the operations that wait, and returns each with the reason to give its client.
+    private mutating func remove(_ ids: Set<UInt64>) -> [(id: UInt64, refusal: Refusal)] {
+        var removed = pendingReads.remove(ids).map { (id: $0, refusal: Refusal.timeout) }
+        func remaining(_ queue: ArraySlice<Waiting>, _ refusal: Refusal = .timeout) -> [Waiting] {
+            for waiting in queue where ids.contains(waiting.id) { removed.append((waiting.id, refusal)) }
+            return queue.filter { !ids.contains($0.id) }
         }
-        waitingCount -= 1
-        return true
+        (confirming, confirmingHead) = (remaining(confirming[confirmingHead...]), 0)
+        barriers = remaining(barriers[...])
+        for (key, queue) in parked where queue.contains(where: { ids.contains($0.id) }) {
+            let left = remaining(queue[...], damagedKeys.contains(key) ? .failed : .timeout)
+            parked[key] = left.isEmpty ? nil : left
+            if left.isEmpty { forgetQuery(key) }
+        }
+        return removed
     }
 
     /// Drops the query of a key that no operation waits for any more: otherwise a member that can't answer would be

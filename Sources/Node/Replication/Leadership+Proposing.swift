@@ -32,14 +32,6 @@ extension Leadership {
 
     var nextSequence: UInt64 { firstSequence + UInt64(flights.count) }
 
-    /// All proposals before this one are chosen. O(1) when all proposals are, O(proposals in flight) otherwise.
-    var firstUnchosen: UInt64 {
-        guard unchosen > 0, let position = flights[head...].firstIndex(where: { !$0.isChosen }) else {
-            return nextSequence
-        }
-        return firstSequence + UInt64(position)
-    }
-
     /// Gives a record its version and sends it to all members, while this node's disk stores it at the same time.
     mutating func propose(
         _ key: Key, value: [UInt8]?, expiresAt: UInt64, operation: UInt64? = nil, number: Int64? = nil,
@@ -92,6 +84,7 @@ extension Leadership {
         let flight = flights[position]
         let version = Version(ballot: ballot, sequence: firstSequence + UInt64(position))
         flights[position].isChosen = true
+        while firstUnchosen < nextSequence, flights[Int(firstUnchosen - firstSequence)].isChosen { firstUnchosen += 1 }
         if log == nil {
             flights[position].record = nil
         } else if tellOfChosen() {
@@ -100,7 +93,7 @@ extension Leadership {
         unchosen -= 1
         if flight.key.isRegister {
             registerChosen(acks: flight.acks, of: &replica, in: &turn)
-            return releaseBarriers(in: &turn)
+            return releaseReads(in: &turn)
         }
         if let id = flight.operation {
             let electorate = replica.electorate
@@ -110,7 +103,9 @@ extension Leadership {
                     version, acks: electorate.count(flight.acks), required: electorate.writeQuorum,
                     value: flight.number))
         }
-        if let record = flight.record, record.isTombstone { collectLater(flight.key, version, now: turn.now) }
+        if let record = flight.record, record.isTombstone {
+            collectLater(flight.key, version, of: replica, now: turn.now)
+        }
         if flight.part != .none { written(version.sequence, of: &replica, in: &turn) }
         // Proposals of one leader are ordered: once the newest of a key is chosen, the earlier ones are settled too,
         // but each client is answered only by its own quorum.
@@ -118,7 +113,7 @@ extension Leadership {
             newestInFlight[flight.key] = nil
             becameKnown(flight.key, of: &replica, in: &turn)
         }
-        releaseBarriers(in: &turn)
+        releaseReads(in: &turn)
     }
 
     // MARK: - Until every member has it

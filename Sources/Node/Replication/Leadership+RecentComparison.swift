@@ -77,7 +77,7 @@ extension Leadership {
 
     /// Settles the listed keys, as many at a time as the window allows; then walks the remaining buckets.
     mutating func compareListed(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard let sync, !sync.isWalking, sync.comparison == nil else { return }
+        guard let walking = sync?.walking, sync?.isWalking == false, sync?.comparison == nil else { return }
         self.sync?.isComparing = true
         while let unsettled = self.sync?.unsettled.count, unsettled < replica.settings.syncWindow,
             let next = self.sync?.listed.popLast()
@@ -86,7 +86,7 @@ extension Leadership {
         }
         self.sync?.isComparing = false
         guard self.sync?.listed.isEmpty == true else { return }
-        beginWalk(sync.walking, of: &replica, in: &turn)
+        beginWalk(walking, of: &replica, in: &turn)
         completeIfSettled(of: &replica, in: &turn)
     }
 }

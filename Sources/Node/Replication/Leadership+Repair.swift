@@ -46,6 +46,7 @@ extension Leadership {
         let reachable = replica.reachable & ~mine
         let member = peers.indices.first { index in
             peers[index].hasPromised && peers[index].lackingBuckets != 0 && reachable & Electorate.bit(at: index) != 0
+                && turn.now >= peers[index].repairableAt
         }
         guard let member else { return }
         let (buckets, isNew) = (peers[member].lackingBuckets, peers[member].isNew)
@@ -118,7 +119,10 @@ extension Leadership {
     private mutating func comparePage(
         _ theirs: WalkPage, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
-        guard let repair, let ours = turn.store.walk(buckets: repair.walking, after: repair.after) else { return }
+        guard let repair,
+            case .intact(let ours) = replica.integrity.walk(
+                buckets: repair.walking, after: repair.after, store: turn.store)
+        else { return }
         self.repair?.compare(ours, theirs, round: replica.newWalkRound())
     }
 
@@ -197,8 +201,12 @@ extension Leadership {
             markMayLack(key, of: Electorate.bit(at: member))
             return .nothing
         }
+        // Such a copy is safe unattested: it replaces only older records, and can't resurrect a purged key.
+        if case .found(let own) = turn.store.record(of: key), own.version > max(their ?? .zero, purgedUpTo) {
+            return .copy(own)
+        }
         let own: Record?
-        switch turn.store.record(of: key) {
+        switch replica.attestedRecord(of: key, store: turn.store) {
         case .found(let record): own = record
         case .absent: own = nil
         case .unreadable:

@@ -45,11 +45,33 @@ extension Leadership {
     mutating func restartSync(
         without node: NodeID, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
-        if let repair, repair.member == replica.electorate.index(of: node) {
-            peers[repair.member].lackingBuckets |= repair.buckets
-            self.repair = nil
+        guard let index = replica.electorate.index(of: node) else { return }
+        abandonRepair(of: index)
+        if let sync, sync.participants & Electorate.bit(at: index) != 0 { restart(sync, of: &replica, in: &turn) }
+    }
+
+    /// A member can't attest the page that a walk asked for. The walk continues without it if the others suffice.
+    mutating func abstained(_ index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+        abandonRepair(of: index)
+        peers[index].repairableAt = turn.now + 4 * replica.settings.electionTimeout
+        let member = Electorate.bit(at: index)
+        guard let sync, sync.isWalking, !sync.isWalked, sync.participants & member != 0 else { return }
+        let outside = replica.reachable & ~sync.participants
+        if peers.indices.contains(where: { peers[$0].hasPromised && outside & Electorate.bit(at: $0) != 0 }) {
+            return restart(sync, of: &replica, in: &turn)
         }
-        guard let sync, sync.participants & replica.electorate.bit(of: node) != 0 else { return }
+        peers[index].lackingBuckets |= sync.walking
+        self.sync?.abstaining |= member
+        comparePages(of: &replica, in: &turn)
+    }
+
+    private mutating func abandonRepair(of member: Int) {
+        guard let repair, repair.member == member else { return }
+        peers[member].lackingBuckets |= repair.buckets
+        self.repair = nil
+    }
+
+    private mutating func restart(_ sync: Sync, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         self.sync = nil
         for index in peers.indices where sync.participants & ~mine & Electorate.bit(at: index) != 0 {
             peers[index].lackingBuckets |= sync.buckets
@@ -83,7 +105,8 @@ extension Leadership {
         where sync.participants & Electorate.bit(at: index) != 0 && sync.pages[index] == nil {
             if node == replica.me {
                 guard sync.ownRound != sync.round,
-                    let page = turn.store.walk(buckets: sync.walking, after: sync.after)
+                    case .intact(let page) = replica.integrity.walk(
+                        buckets: sync.walking, after: sync.after, store: turn.store)
                 else { continue }
                 self.sync?.ownRound = sync.round
                 turn.sendWhenDurable(.walked(round: sync.round, page), to: node, replica.header)
@@ -108,7 +131,8 @@ extension Leadership {
     /// for the next pages.
     private mutating func comparePages(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         let window = replica.settings.syncWindow
-        guard let unsettled = sync?.unsettled.count, unsettled < window, let pages = sync?.takePages() else { return }
+        guard let unsettled = sync?.unsettled.count, unsettled < window, let pages = sync?.takePages(replica.electorate)
+        else { return }
         var horizon = pages.horizon
         for listed in pages.listed {
             compare(listed, of: &replica, in: &turn)
@@ -184,7 +208,7 @@ extension Leadership {
         replica.recent.complete()
         knownKeys = []
         turn.output.statusChanged = true
-        releaseBarriers(in: &turn)
+        releaseReads(in: &turn)
     }
 
     mutating func tickSync(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {

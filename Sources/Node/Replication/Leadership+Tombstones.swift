@@ -1,79 +1,82 @@
 import KVProtocols
 
-/// A tombstone that is a candidate for being forgotten (rule 9).
-struct CollectableTombstone: Sendable {
-    let version: Version
-    var holders: Electorate.Set = 0
-    var askedAt: UInt64
-}
-
 /// The search through the leader's records for tombstones that earlier leaders left.
 struct TombstoneSearch: Sendable {
     var after: Key?
     /// When the last page was read.
     var pageAt: UInt64 = 0
+    /// Whether that page had tombstones, so that more are likely to follow.
+    var isFinding = false
 }
 
 /// Rule 9: a tombstone is forgotten only when all members of a stable membership hold exactly it.
 extension Leadership {
-    private static let maximumTombstones = 256
+    /// The most candidates examined per tick.
+    private static let tombstoneBatch = 4_096
 
-    /// Records a tombstone as a candidate; a search finds those for which there is no room.
-    mutating func collectLater(_ key: Key, _ version: Version, now: UInt64) {
-        if tombstones.count < Self.maximumTombstones || tombstones[key] != nil {
-            tombstones[key] = CollectableTombstone(version: version, askedAt: now)
-        } else {
-            hasMissedTombstones = true
-        }
+    /// Records a tombstone as a candidate. A search finds those that can't be collected now.
+    mutating func collectLater(_ key: Key, _ version: Version, of replica: borrowing Replica, now: UInt64) {
+        let dueAt = now + replica.settings.electionTimeout / 2
+        // While a member is down, candidates would pile up in every partition.
+        let isPilingUp = !mayCollect(of: replica) && tombstones.hasDue(256, now: now)
+        if isPilingUp || !tombstones.add(.init(key: key, version: version), dueAt: dueAt) { hasMissedTombstones = true }
     }
 
     /// Whether all members can be asked now, and stay the members.
-    private func mayCollect(of replica: inout Replica) -> Bool {
-        isComplete && closing == nil && transactions.isAtRest && !replica.state.membership.isJoint
-            && replica.reachable == replica.electorate.everyone
+    private func mayCollect(of replica: borrowing Replica) -> Bool {
+        guard isComplete, closing == nil, transactions.isSettled, !replica.state.membership.isJoint,
+            !replica.integrity.isQuarantined
+        else { return false }
+        return replica.reachable == replica.electorate.everyone
     }
 
     /// Reads a page of this node's store for tombstones that outlived the leader that wrote them. This happens once per
     /// leadership, and again when there was no room for some: this leader's own deletes are candidates without a
-    /// search. It is slow on purpose.
+    /// search. It is slow until it finds tombstones.
     mutating func tickTombstoneSearch(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard mayCollect(of: &replica), repair == nil, tombstones.count <= Self.maximumTombstones / 2 else { return }
+        guard mayCollect(of: replica), repair == nil, tombstones.hasRoomForSearch else { return }
         guard var search else {
             guard hasMissedTombstones else { return }
             hasMissedTombstones = false
             self.search = TombstoneSearch(pageAt: turn.now)
             return
         }
-        guard turn.now >= search.pageAt + replica.settings.electionTimeout else { return }
-        let page = turn.store.tombstones(after: search.after)
-        for entry in page?.entries ?? [] where tombstones[entry.key] == nil {
-            collectLater(entry.key, entry.version, now: turn.now)
-        }
+        guard search.isFinding || turn.now >= search.pageAt + replica.settings.electionTimeout else { return }
+        let limit = replica.settings.rangeKeys * (search.isFinding || hasMissedTombstones ? 8 : 1)
+        let page = turn.store.tombstones(after: search.after, limit: limit)
+        for entry in page?.entries ?? [] { collectLater(entry.key, entry.version, of: replica, now: turn.now) }
         search.after = page?.next
         search.pageAt = turn.now
+        search.isFinding = page?.entries.isEmpty == false
         self.search = search.after == nil ? nil : search
     }
 
+    /// Asks the members about the candidates that are due, and purges those that all hold. Each purge costs the members
+    /// a sync, so small batches wait for more.
     mutating func collectTombstones(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard !tombstones.isEmpty, mayCollect(of: &replica),
-            turn.now >= tombstonesAskedAt + replica.settings.electionTimeout
-        else { return }
+        let interval = replica.settings.electionTimeout
+        let batch = turn.now >= tombstonesAskedAt + interval ? 1 : Self.tombstoneBatch / 8
+        // The next purge epoch would fence the messages of a purge that still wait for the disk.
+        guard tombstones.hasDue(batch, now: turn.now), mayCollect(of: replica), turn.store.isStateDurable else {
+            return
+        }
         tombstonesAskedAt = turn.now
+        let named = transactions.namedKeys
         var ready: [(Key, Version)] = []
-        for (key, tombstone) in tombstones.sorted(by: { $0.key < $1.key }) {
-            guard newestInFlight[key] == nil, turn.store.holds(key, tombstone.version) else {
-                tombstones[key] = nil
-                continue
+        for var candidate in tombstones.takeDue(limit: Self.tombstoneBatch, now: turn.now) {
+            let (key, version) = (candidate.key, candidate.version)
+            guard newestInFlight[key] == nil, turn.store.holds(key, version) else { continue }
+            if candidate.holders & mine == 0, replica.mayPurge(key, version, store: turn.store) {
+                candidate.holders |= mine
             }
-            if tombstone.holders | mine == replica.electorate.everyone {
-                ready.append((key, tombstone.version))
+            if candidate.holders == replica.electorate.everyone, !named.contains(key) {
+                ready.append((key, version))
             } else {
-                replica.sendToOthers(.tombstone(key, tombstone.version), among: ~tombstone.holders, in: &turn)
+                replica.sendToOthers(.tombstone(key, version), among: ~candidate.holders, in: &turn)
+                tombstones.add(candidate, dueAt: turn.now + interval / 2)
             }
         }
-        // Proposals in flight carry the old purge epoch and would be rejected once.
-        guard !ready.isEmpty, unchosen == 0 else { return }
-        purge(ready, of: &replica, in: &turn)
+        if !ready.isEmpty { purge(ready, of: &replica, in: &turn) }
     }
 
     /// The purge epoch is raised durably before any member is told to forget: it fences late duplicates of what is
@@ -84,7 +87,7 @@ extension Leadership {
         replica.state.purgeEpoch += 1
         turn.store.save(replica.state)
         for (key, version) in ready {
-            tombstones[key] = nil
+            purgedUpTo = max(purgedUpTo, version)
             replica.purge(key, replacing: version, store: &turn.store)
             for node in replica.electorate.nodes where node != replica.me {
                 turn.sendWhenDurable(.purge(key, version), to: node, replica.header)

@@ -6,41 +6,46 @@ extension Leadership {
     func isLocked(_ key: Key) -> Bool { transactions.isLocked(key) }
 
     /// Takes a transaction as far as it can go: it waits for writes in flight and for keys that are not known, one
-    /// after the other, and holds nothing meanwhile. It need not wait for other transactions: it builds on what they
+    /// after the other, and locks nothing meanwhile. It need not wait for other transactions: it builds on what they
     /// write, as the register lists it behind them.
     mutating func proceed(
         _ waiting: Waiting, _ transaction: Transaction, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard let first = transaction.keys.first else { return finish(waiting, .transacted(true, []), in: &turn) }
+        let hasReserved = reservation.owner == waiting.id
+        if hasReserved { reservation.release() }
         // Its register would replace the one that this leader has not decided about.
         guard transactions.isDecided else { return park(waiting, first) }
         guard !transactions.isFull || !transaction.isWrite else { return park(waiting, .register) }
-        var records: [Key: Record] = [:]
-        var unchosen: Key?
+        var waiting = waiting
+        guard !awaitsClaim(&waiting, transaction.keys, of: &replica) else { return }
+        let isWrite = transaction.isWrite
         for key in transaction.keys {
             // Others that have waited longer would never have their turn.
-            guard !isBuiltOn(key) || parked[key] == nil else { return park(waiting, key) }
-            if let held = transactions.held[key] {
-                records[key] = held
-                unchosen = key
-                continue
-            }
-            if let sequence = newestInFlight[key] {
-                guard flights[Int(sequence - firstSequence)].part == .released else { return park(waiting, key) }
-                unchosen = key
+            guard !isWrite || hasReserved || !isBuiltOn(key) || parked[key] == nil else { return park(waiting, key) }
+            guard transactions.held[key] == nil else { continue }
+            if isWrite, let sequence = newestInFlight[key], flights[Int(sequence - firstSequence)].part != .released {
+                reservation.reserve(transaction.keys, for: waiting.id)
+                return park(waiting, key)
             }
             guard isKnown(key) else {
                 park(waiting, key)
-                return query(key, of: &replica, in: &turn)
+                // One round trip learns all keys.
+                for key in transaction.keys where !isKnown(key) && transactions.held[key] == nil {
+                    query(key, of: &replica, in: &turn)
+                }
+                return
             }
-            switch turn.store.record(of: key) {
-            case .found(let record): records[key] = record
-            case .absent: break
-            case .damaged, .unreadable:
-                park(waiting, key)
-                return foundDamaged(key, of: &replica, in: &turn)
-            }
+        }
+        var records: [Key: Record] = [:]
+        var unchosen: Key?
+        for key in transaction.keys {
+            let held = transactions.held[key]
+            if held != nil || newestInFlight[key] != nil { unchosen = key }
+            let found = held.map { .verified($0) } ?? lookUp(key, for: waiting, of: &replica, in: &turn)
+            guard case .verified(let record) = found else { return }
+            records[key] = record
         }
         for (key, record) in records.sorted(by: { $0.key < $1.key })
         where !record.isTombstone && !record.isLive(at: waiting.wall) {
@@ -103,17 +108,6 @@ extension Leadership {
             Register.Entry(expected: expected, writes: writes), outcome, operation: waiting.id, of: &replica, in: &turn)
     }
 
-    /// Answers what only tells values, as a read: once they are chosen, and after a confirmation.
-    private mutating func show(
-        _ outcome: Outcome, to waiting: Waiting, unchosen: Key?, in turn: inout Turn<some ReplicaStore>
-    ) {
-        if let unchosen { return park(waiting, unchosen) }
-        var waiting = waiting
-        if waiting.round == nil { waiting.round = roundToCome() }
-        guard isConfirmed(waiting) else { return confirming.append(waiting) }
-        finish(waiting, outcome, in: &turn)
-    }
-
     // MARK: - Carrying out
 
     /// - Parameter entry: its writes have the next numbers, in order.
@@ -165,6 +159,7 @@ extension Leadership {
         acks: Electorate.Set, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
         transactions.isInFlight = false
+        transactions.lastChosen = transactions.register
         transactions.legacy = .settled
         transactions.restedAt = turn.now
         turn.output.statusChanged = true
@@ -204,18 +199,20 @@ extension Leadership {
     mutating func written(
         _ sequence: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
-        guard let index = transactions.open.firstIndex(where: { $0.writes.contains(sequence) }) else { return }
-        let isOver = transactions.open[index].writes.allSatisfy { sequence in
-            sequence < firstSequence || flights[Int(sequence - firstSequence)].isChosen
-        }
-        guard isOver else { return }
-        transactions.remove(at: index)
+        guard transactions.finishWrite(sequence) else { return }
         transactions.restedAt = turn.now
-        // Others wait for room in the register.
-        if !transactions.isFull { wake(.register, of: &replica, in: &turn) }
+        // Others wait for room in the register. Only as many are woken as fit.
+        guard !transactions.isFull, var queue = parked.removeValue(forKey: .register) else { return }
+        var woken = 0
+        while woken < queue.count, !transactions.isFull {
+            proceed(queue[woken], of: &replica, in: &turn)
+            woken += 1
+        }
+        queue.removeFirst(woken)
+        if !queue.isEmpty { parked[.register] = queue }
     }
 
-    /// An empty register lets members forget tombstones again, and spares the next leader its questions.
+    /// An empty register frees the tombstones that the last one names, and spares the next leader its questions.
     mutating func tickTransactions(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         decideIfFound(of: &replica, in: &turn)
         guard transactions.isSettled, transactions.open.isEmpty,
@@ -236,15 +233,6 @@ extension Leadership {
             turn.answer(
                 operation, open.isListed ? .unknown(acked: 0, required: electorate.writeQuorum) : .refused(refusal))
         }
-    }
-
-    /// Answers an operation whose timeout has passed. Its transaction goes on.
-    mutating func cancelTransaction(
-        _ id: UInt64, electorate: Electorate, in turn: inout Turn<some ReplicaStore>
-    ) -> Bool {
-        guard transactions.abandon(id) else { return false }
-        turn.answer(id, .unknown(acked: 0, required: electorate.writeQuorum))
-        return true
     }
 }
 

@@ -88,7 +88,7 @@ extension Leadership {
         for change in changed {
             guard !change.hasSteppedBack else { return .absent }
             let entries: [RecentRecords.Entry]
-            switch self.entries(change.key, change.versions, kept: kept, store: store) {
+            switch self.entries(change.key, change.versions, kept: kept, of: &replica, store: store) {
             case .found(let all): entries = all
             case .absent: return .absent
             case .damaged: return .damaged
@@ -106,7 +106,8 @@ extension Leadership {
     /// The records of these versions of one key, in ascending order: as they arrived, and the newest from the store.
     /// The result is `.absent` when one is gone.
     private func entries(
-        _ key: Key, _ versions: [Version], kept: [Version: RecentRecords.Entry], store: some ReplicaStore
+        _ key: Key, _ versions: [Version], kept: [Version: RecentRecords.Entry], of replica: inout Replica,
+        store: some ReplicaStore
     ) -> Found<[RecentRecords.Entry]> {
         var entries: [RecentRecords.Entry] = []
         for (index, version) in versions.enumerated() {
@@ -119,6 +120,7 @@ extension Leadership {
             case .found(let record) where record.version == version:
                 entries.append(RecentRecords.Entry(record: record, origin: .unknown))
             case .absent:
+                guard case .intact = replica.attest(key, is: nil, store: store) else { return .unreadable }
                 // All members held this tombstone and have forgotten it.
                 let record = Record(key: key, version: version, value: nil)
                 entries.append(RecentRecords.Entry(record: record, origin: .unknown))
@@ -171,7 +173,7 @@ extension Leadership {
         var position = Int(first - firstSequence)
         while position < flights.count, flights[position].isChosen {
             let end = position + Int(flights[position].together)
-            guard flights[position..<end].allSatisfy(\.isChosen) else { break }
+            guard firstSequence + UInt64(end) <= firstUnchosen else { break }
             let transaction = flights[position].part == .none ? nil : flights[position].record?.version
             for index in position..<end {
                 let flight = flights[index]

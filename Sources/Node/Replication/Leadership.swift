@@ -22,6 +22,8 @@ struct Leadership: Sendable {
     var head = 0
     var firstSequence: UInt64 = 1
     var unchosen = 0
+    /// All proposals before this one are chosen.
+    var firstUnchosen: UInt64 = 1
     /// The newest proposal of each key that has one that is not chosen.
     var newestInFlight: [Key: UInt64] = [:]
 
@@ -30,6 +32,8 @@ struct Leadership: Sendable {
     var confirming: [Waiting] = []
     var confirmingHead = 0
     var barriers: [Waiting] = []
+    var pendingReads = PendingReads()
+    var reservation = KeyReservation()
     var waitingCount = 0
 
     // Confirmation that the members still follow.
@@ -63,7 +67,9 @@ struct Leadership: Sendable {
     var transactions = Transactions()
 
     // Tombstones to be forgotten.
-    var tombstones: [Key: CollectableTombstone] = [:]
+    var tombstones = TombstoneQueue()
+    /// No tombstone with a higher version has been purged.
+    var purgedUpTo: Version
     var tombstonesAskedAt: UInt64
     /// The search for tombstones of earlier leaders, until it is over.
     var search: TombstoneSearch? = TombstoneSearch()
@@ -78,6 +84,7 @@ struct Leadership: Sendable {
         let members = replica.electorate.nodes.count
         ballot = candidacy.ballot
         mine = replica.mine
+        purgedUpTo = Version(ballot: candidacy.ballot, sequence: 0)
         digestBefore =
             replica.electorate.index(of: replica.me).flatMap { candidacy.digests[$0] } ?? turn.store.digest
         since = turn.now
@@ -118,6 +125,9 @@ struct Leadership: Sendable {
             accepted(sequence, by: index, of: &replica, in: &turn)
         case .confirmed(let round):
             confirmed(round, by: index, of: &replica, in: &turn)
+        case .verified(let round):
+            replica.claims.confirm(round)
+            confirmed(round, by: index, of: &replica, in: &turn)
         case .known(let round, let key, let record):
             told(round, key, record, by: index, of: &replica, in: &turn)
         case .copied(let key, let version):
@@ -147,7 +157,7 @@ struct Leadership: Sendable {
         case .digested(let round, let digest):
             digested(round, digest, by: index, store: turn.store)
         case .tombstoneHeld(let key, let version, let holds):
-            if holds, tombstones[key]?.version == version { tombstones[key]?.holders |= Electorate.bit(at: index) }
+            if holds { tombstones.confirm(key, version, by: Electorate.bit(at: index)) }
         default:
             break
         }
@@ -162,6 +172,7 @@ struct Leadership: Sendable {
         trimFlights(everyone: replica.electorate.everyone, maximumTail: replica.settings.maximumTail)
         resendFlights(of: &replica, in: &turn)
         tickTransactions(of: &replica, in: &turn)
+        tickVerification(of: &replica, in: &turn)
         guard !isDrained else { return }
         askForPromises(of: &replica, in: &turn)
         watchOwnDisk(now: turn.now)
@@ -188,6 +199,6 @@ struct Leadership: Sendable {
             turn.answer(id, .unknown(acked: electorate.count(flight.acks), required: electorate.writeQuorum))
         }
         endTransactions(refusal, electorate: electorate, in: &turn)
-        for waiting in allWaiting { turn.answer(waiting.id, .refused(refusal)) }
+        for id in allWaiting { turn.answer(id, .refused(refusal)) }
     }
 }

@@ -6,8 +6,8 @@ public enum Input: Sendable {
     /// A client's operation. `id` identifies it in `Output.replies`; `wallMilliseconds`, since 1970, is used for expiry
     /// only.
     case operation(id: UInt64, Operation, wallMilliseconds: UInt64)
-    /// The operation has timed out: it must be answered now.
-    case cancel(id: UInt64)
+    /// The operations have timed out: they must be answered now. O(waiting operations) for any number of them.
+    case cancelAll(Set<UInt64>)
     /// A membership from a cluster map.
     case membership(Membership)
     /// The cluster is being recovered: memberships below this epoch are rejected, whatever their source.
@@ -19,6 +19,12 @@ public enum Input: Sendable {
     case peerBack(NodeID)
     /// The key's stored record failed verification, outside of any request for it.
     case damaged(Key)
+    /// The storage layer has found that the records differ from the digest: the replica is quarantined.
+    case corrupt
+    /// Schedules a comparison of all records with the digest; see `PartitionMachine.auditWork`.
+    case beginAudit(isUrgent: Bool)
+    /// There is time for one scan of at most 16 times `MachineSettings.rangeKeys` keys.
+    case continueAudit
     /// The node's disk is full, or has room again: a node that can't store leads only when no other can.
     case disk(isFull: Bool)
     /// The nodes that were told to stop, perhaps including this one: a stopping node leads only when no other can.
@@ -32,6 +38,9 @@ public enum Input: Sendable {
     case turnEnd
     /// The machine must stop leading: the node is shutting down or can't write.
     case resign
+
+    /// The input for one operation that has timed out.
+    public static func cancel(id: UInt64) -> Input { .cancelAll([id]) }
 }
 
 /// The environment of a machine's step. The caller sets the time before each step, and carries out the output after it.
@@ -120,6 +129,8 @@ public struct MachineSettings: Hashable, Sendable {
     /// The number of recent changes remembered per partition; beyond them a walk is needed to find the keys in which
     /// members differ.
     public var recentChanges = 512
+    /// The number of keys per range sum. Attesting a key scans its range; each range takes about 100 bytes of memory.
+    public var rangeKeys = 64
 
     public init() {}
 

@@ -44,6 +44,9 @@ public enum Message: Hashable, Sendable {
     /// Do you still accept my ballot? Also serves as the leader's heartbeat.
     case confirm(round: UInt64)
     case confirmed(round: UInt64)
+    /// Like `confirm`, and: do you hold the same versions? A member that does not responds with `confirmed`.
+    case verify(round: UInt64, VersionClaim)
+    case verified(round: UInt64)
     /// What do you hold of this key?
     case query(round: UInt64, Key)
     case known(round: UInt64, Key, Record?)
@@ -108,7 +111,7 @@ public struct Rejection: Hashable, Sendable {
         case purgeEpoch
         /// The member knows a live leader.
         case leaderAlive
-        /// The member can't store at the moment.
+        /// The member's records are corrupt where a walk asked for them, so it abstains.
         case storage
     }
 

@@ -159,6 +159,8 @@ extension PartitionMachine {
         self.candidacy = nil
         leadership = Leadership(candidacy, of: replica, in: turn)
         leader = replica.me
+        // Nothing is copied in such a move, so nothing else would prove that an intact replica remains.
+        if replica.state.membership.isShrinking { replica.integrity.beginAudit(isUrgent: true) }
         turn.output.statusChanged = true
         for (index, register) in candidacy.registers.sorted(by: { $0.key < $1.key }) {
             leadership?.shown(register, by: index, of: &replica, in: &turn)
@@ -201,7 +203,8 @@ extension PartitionMachine {
                 electionAt = turn.now + timeout / 2 + random.below(timeout)
             }
         case .storage:
-            break
+            guard leadership?.ballot == header.ballot, let index = replica.electorate.index(of: from) else { break }
+            leadership?.abstained(index, of: &replica, in: &turn)
         }
     }
 }

@@ -25,7 +25,7 @@ extension PartitionMachine {
     mutating func handedOver(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         // A late offer, made before other members have led, would only disturb.
         guard header.epoch == replica.state.membership.epoch, header.ballot.node == from,
-            header.ballot >= replica.state.promised, leadership == nil, candidacy == nil
+            header.ballot >= replica.state.promised, leadership == nil, candidacy == nil, !isQuarantined
         else { return }
         prepare(polite: true, in: &turn)
     }
@@ -46,14 +46,16 @@ extension Leadership {
     }
 
     /// A leader whose disk is full must refuse writes that a quorum of other members could store, and a leader that was
-    /// told to stop will be gone soon. Both hand over to the first of the other members that holds everything.
+    /// told to stop will be gone soon. Both hand over to the first of the other members that holds everything, and so
+    /// does a quarantined leader.
     ///
     /// The other members must be a quorum that is reachable now, without this node: with fewer nobody could lead, and
     /// not even reads would be answered.
     mutating func handOverIfReluctant(of replica: inout Replica, now: UInt64) {
         let settings = replica.settings
         let isLeaving = replica.leavers.contains(replica.me)
-        guard closing == nil, isLeaving || mayHandOverAsFull(of: &replica, now: now) else { return }
+        let isCorrupt = replica.integrity.isQuarantined && now >= replica.keepsLeadUntil
+        guard closing == nil, isLeaving || isCorrupt || mayHandOverAsFull(of: &replica, now: now) else { return }
         // A stopping node has the time to wait for members that are busy.
         let timeout = isLeaving ? 2 * settings.electionTimeout : 2 * settings.beacon
         guard let asked = succession, now < asked.at + timeout else {
@@ -67,15 +69,17 @@ extension Leadership {
             others |= Electorate.bit(at: index)
         }
         others &= ~mine
-        guard electorate.isReadQuorum(others), electorate.isWriteQuorum(others) else { return }
+        // A quarantined replica can still make promises and new writes durable in its journal.
+        let voters = isCorrupt && !isLeaving ? others | mine : others
+        guard electorate.isReadQuorum(voters), electorate.isWriteQuorum(voters) else { return }
         let successors = electorate.nodes.indices.filter { index in
             others & Electorate.bit(at: index) != 0
                 && replica.state.membership.members.contains(electorate.nodes[index])
         }
         // A member that lacks something can lead too, and learns it from the others while clients wait a little longer.
-        let successor = successors.first { isInSync($0) } ?? (isLeaving ? successors.first : nil)
+        let successor = successors.first { isInSync($0) } ?? (isLeaving || isCorrupt ? successors.first : nil)
         guard let successor else { return }
-        if !isLeaving { replica.keepsLeadUntil = now + 16 * settings.electionTimeout }
+        if !isLeaving { replica.keepsLeadUntil = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
         // A stopping node waits until its proposals in flight are chosen, so that no client gets an unknown outcome.
         closing = Closing(
             reason: .handOver(electorate.nodes[successor]), deadline: now + (isLeaving ? 8 : 1) * settings.drain)

@@ -26,7 +26,8 @@ extension PartitionMachine {
         case .prepare(let membership, let polite):
             promiseAsked(membership, header, from: from, polite: polite, in: &turn)
         // Messages from a leader.
-        case .accept, .register, .copy, .copyAll, .confirm, .query, .digest, .walk, .recentVersions, .tombstone, .purge:
+        case .accept, .register, .copy, .copyAll, .confirm, .verify, .query, .digest, .walk, .recentVersions,
+            .tombstone, .purge:
             guard admits(header, from: from, in: &turn) else { return }
             heard(leader: from, in: &turn)
             obey(message, header, in: &turn)
@@ -53,7 +54,8 @@ extension PartitionMachine {
             preVoteGranted(by: from, header, in: &turn)
         case .rejected(let rejection):
             rejected(rejection, by: from, header, in: &turn)
-        case .promised, .accepted, .copied, .copiedAll, .confirmed, .known, .digested, .walked, .recentVersionsFound,
+        case .promised, .accepted, .copied, .copiedAll, .confirmed, .verified, .known, .digested, .walked,
+            .recentVersionsFound,
             .tombstoneHeld:
             guard header.epoch == replica.state.membership.epoch, let index = replica.electorate.index(of: from) else {
                 return
@@ -146,14 +148,12 @@ extension PartitionMachine {
             }
             if holdsAll { turn.sendWhenDurable(.copiedAll(round: round), to: leader, header) }
         case .confirm(let round):
-            // A confirmation says nothing about records: it waits only for the promise that it repeats to be durable.
-            if turn.store.isStateDurable {
-                turn.send(.confirmed(round: round), to: leader, header)
-            } else {
-                turn.sendWhenDurable(.confirmed(round: round), to: leader, header)
-            }
+            confirm(.confirmed(round: round), header, in: &turn)
+        case .verify(let round, let claim):
+            let agrees = replica.confirms(claim, store: turn.store)
+            confirm(agrees ? .verified(round: round) : .confirmed(round: round), header, in: &turn)
         case .query(let round, let key):
-            switch turn.store.record(of: key) {
+            switch replica.attestedRecord(of: key, store: turn.store) {
             case .found(let record): turn.sendWhenDurable(.known(round: round, key, record), to: leader, header)
             case .absent: turn.sendWhenDurable(.known(round: round, key, nil), to: leader, header)
             case .damaged, .unreadable: break  // neither present nor absent: no vote
@@ -161,19 +161,31 @@ extension PartitionMachine {
         case .digest(let round):
             turn.sendWhenDurable(.digested(round: round, turn.store.digest), to: leader, header)
         case .walk(let round, let buckets, let after):
-            guard let page = turn.store.walk(buckets: buckets, after: after) else { return }
-            turn.sendWhenDurable(.walked(round: round, page), to: leader, header)
+            switch replica.integrity.walk(buckets: buckets, after: after, store: turn.store) {
+            case .intact(let page): turn.sendWhenDurable(.walked(round: round, page), to: leader, header)
+            case .corrupt: replica.reject(.storage, to: leader, header, in: &turn)
+            case .pending: break
+            }
         case .recentVersions(let round, let buckets, let asPromised, let keys):
             let answer = replica.recentVersions(
                 buckets: buckets, keys: keys, asOf: asPromised ? header.ballot : nil, store: turn.store)
             turn.sendWhenDurable(.recentVersionsFound(round: round, answer), to: leader, header)
         case .tombstone(let key, let version):
-            let holds = turn.store.holds(key, version)
+            let holds = replica.mayPurge(key, version, store: turn.store)
             turn.sendWhenDurable(.tombstoneHeld(key, version, holds: holds), to: leader, header)
         case .purge(let key, let version):
             if turn.store.holds(key, version) { replica.purge(key, replacing: version, store: &turn.store) }
         default:
             break
+        }
+    }
+
+    /// A confirmation is not a vote for any record: it waits only for the promise that it repeats to be durable.
+    private func confirm(_ response: Message, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
+        if turn.store.isStateDurable {
+            turn.send(response, to: header.ballot.node, header)
+        } else {
+            turn.sendWhenDurable(response, to: header.ballot.node, header)
         }
     }
 

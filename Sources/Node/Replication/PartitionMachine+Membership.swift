@@ -50,7 +50,7 @@ extension PartitionMachine {
             replica.wipe(store: &turn.store)
         }
         replica.state.membership = membership
-        beginRecovery()
+        beginRecovery(store: &turn.store)
         turn.store.save(replica.state)
         replica.electorate = Electorate(membership, policy: replica.policy)
         turn.output.statusChanged = true
@@ -71,7 +71,7 @@ extension PartitionMachine {
         if let joinEpoch = membership.joinEpoch(of: replica.me), membership.contains(replica.me) {
             return joinEpoch > epoch
         }
-        return !membership.isJoint && digest != PartitionDigest()
+        return !membership.isJoint && (digest != PartitionDigest() || isQuarantined)
     }
 
     // MARK: - Leaving the lead
@@ -129,7 +129,7 @@ extension PartitionMachine {
 
     /// Called with the newly adopted membership, before it is saved. Ballots continue above all that were ever issued,
     /// including those that the members have forgotten, so that no version is issued twice.
-    private mutating func beginRecovery() {
+    private mutating func beginRecovery(store: inout some ReplicaStore) {
         let membership = replica.state.membership
         guard membership.previousQuorum == .recovery else { return }
         replica.state.promised = max(replica.state.promised, Ballot(counter: membership.epoch, node: NodeID(0)))
@@ -137,5 +137,9 @@ extension PartitionMachine {
         // The folders date from different moments: nobody can tell what happened between them.
         guard membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
         replica.recent = RecentChanges(capacity: replica.settings.recentChanges)
+        // An operator has accepted a loss, so whatever is left in a corrupt replica is the best data there is.
+        guard isQuarantined else { return }
+        store.acceptLoss()
+        replica.endQuarantine(store: &store)
     }
 }

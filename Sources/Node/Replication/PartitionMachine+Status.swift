@@ -6,6 +6,11 @@ extension PartitionMachine {
     public var state: PartitionState { replica.state }
     public var isMember: Bool { replica.isMember }
     public var isLeading: Bool { leadership != nil }
+    /// Whether the records were found to differ from the digest. Only a wipe or an accepted loss ends that.
+    public var isQuarantined: Bool { replica.integrity.isQuarantined }
+    public var auditWork: AuditWork { replica.integrity.work }
+    /// How often a leader claimed other versions than this replica returned, although both were given the same records.
+    public var mismatches: UInt64 { replica.mismatches }
 
     /// The ballot under which this machine leads; `nil` when it does not.
     public var leadingBallot: Ballot? { leadership?.ballot }
@@ -22,13 +27,17 @@ extension PartitionMachine {
 
     /// Members that are not known to hold everything; empty unless this machine leads. A member that is only a moment
     /// behind is not listed: one that has not confirmed something chosen is, once two resends went unanswered, and this
-    /// node once its own disk has been busy for as long. O(writes that some member has not confirmed).
+    /// node once its own disk has been busy for as long, while it is quarantined, and during the audit that
+    /// precedes dropping a replica. O(writes that some member has not confirmed).
     public var lagging: [NodeID] {
         guard let leadership else { return [] }
         let electorate = replica.electorate
-        let keepingUp =
+        var keepingUp =
             leadership.keepingUp(everyone: electorate.everyone, timeout: 2 * replica.settings.retransmit)
             & replica.reachable
+        if isQuarantined || replica.state.membership.isShrinking && replica.integrity.isAuditing {
+            keepingUp &= ~replica.mine
+        }
         return electorate.nodes.filter { electorate.bit(of: $0) & keepingUp == 0 }
     }
 

@@ -26,6 +26,12 @@ public struct PartitionMachine: Sendable {
     var highestSeen: UInt64
     var lastWishAt: UInt64
 
+    /// Whether this node, when it leads, has a second replica confirm versions. All members must understand `verify`.
+    public var verifiesReads: Bool {
+        get { replica.verifiesReads }
+        set { replica.verifiesReads = newValue }
+    }
+
     /// - Parameter seed: differs per node and partition, so that back-offs differ.
     public init(
         node: NodeID, policy: ReplicationPolicy, settings: MachineSettings, seed: UInt64, now: UInt64,
@@ -52,8 +58,8 @@ public struct PartitionMachine: Sendable {
                 turn.answer(id, .refused(refusal))
             }
             leadership?.submit(id, operation, wall: wall, of: &replica, in: &turn)
-        case .cancel(let id):
-            leadership?.cancel(id, electorate: replica.electorate, in: &turn)
+        case .cancelAll(let ids):
+            leadership?.cancel(ids, electorate: replica.electorate, in: &turn)
         case .membership(let membership):
             consider(membership, in: &turn)
         case .fence(let epoch):
@@ -72,6 +78,12 @@ public struct PartitionMachine: Sendable {
                 case .damaged = turn.store.record(of: key)
             else { return }
             leadership?.foundDamaged(key, of: &replica, in: &turn)
+        case .corrupt:
+            replica.integrity.condemn(store: turn.store)
+        case .beginAudit(let isUrgent):
+            replica.integrity.beginAudit(isUrgent: isUrgent)
+        case .continueAudit:
+            replica.integrity.step(store: turn.store)
         case .disk(let isFull):
             replica.diskIsFull = isFull
         case .leaving(let nodes):
@@ -82,13 +94,19 @@ public struct PartitionMachine: Sendable {
         case .tick:
             tick(in: &turn)
         case .turnEnd:
+            leadership?.wakeUnreserved(of: &replica, in: &turn)
             leadership?.sendConfirmIfWanted(of: &replica, in: &turn)
         case .resign:
             resign(in: &turn)
         }
+        if replica.integrity.save(in: &turn.store) {
+            replica.keepsLeadUntil = 0
+            turn.output.statusChanged = true
+        }
     }
 
     private mutating func tick(in turn: inout Turn<some ReplicaStore>) {
+        replica.integrity.dropCache()
         adoptAnnounced(in: &turn)
         tickElection(in: &turn)
         guard let confirmedAt = leadership?.confirmedAt else { return }
@@ -130,6 +148,7 @@ public struct PartitionMachine: Sendable {
         candidacy = nil
         guard let leadership else { return }
         self.leadership = nil
+        replica.claims = VersionClaims()
         if leader == replica.me { leader = nil }
         turn.output.statusChanged = true
         leadership.end(.notLeader(leader: leader), electorate: replica.electorate, in: &turn)

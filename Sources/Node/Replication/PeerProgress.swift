@@ -9,6 +9,8 @@ struct PeerProgress: Sendable {
     var lackingBuckets: UInt64 = 0
     /// The member held nothing when it promised and has not been repaired yet: all it has came from this leader.
     var isNew = false
+    /// No repair of the member starts before this time, because its records are corrupt.
+    var repairableAt: UInt64 = 0
     /// Limits how many unanswered requests are resent, and how often.
     var resendWindow = ResendWindow()
     var isInSync: Bool { hasPromised && lackingBuckets == 0 }

@@ -86,7 +86,8 @@ struct RecentComparison: Sendable {
         let members = held.keys.sorted()
         let rests = members.compactMap { held[$0]?.rest(without: keys, seed: seed) }
         let differing = rests.dropFirst().reduce(0) { $0 | rests[0].differing(from: $1) }
-        let found = keys.filter { buckets & PartitionDigest.bit(of: $0) != 0 }.map { key in
+        // Equal remainders prove the listed versions. Elsewhere they are a backend's word, and the walk decides.
+        let found = keys.filter { buckets & ~differing & PartitionDigest.bit(of: $0) != 0 }.map { key in
             Sync.Listed(
                 key: key,
                 held: members.compactMap { index in

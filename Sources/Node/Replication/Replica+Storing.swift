@@ -8,12 +8,16 @@ extension Replica {
     ) {
         recent.record(key, from: held.known, to: record.version)
         recent.keep(key, record, origin)
+        claims.wrote(key, record.version)
+        let bucket = PartitionDigest.bucket(of: key)
+        let before = store.sum(ofBucket: bucket)
         // No member writes an older version over a newer one: the newer one was made up by damage and never counted.
         if case .found(let old) = held, old > record.version {
             store.put(key, record, replacing: .damaged)
         } else {
             store.put(key, record, replacing: held)
         }
+        integrity.record(key, delta: store.sum(ofBucket: bucket) &- before, added: held.known == nil ? 1 : 0)
     }
 
     /// Stores a record unless the same or a newer one is present. Returns whether one of them is now: only then may
@@ -64,11 +68,20 @@ extension Replica {
     mutating func purge(_ key: Key, replacing version: Version, store: inout some ReplicaStore) {
         recent.record(key, from: version, to: nil)
         store.purge(key, replacing: version)
+        claims.wrote(key, nil)
+        integrity.record(key, delta: 0 &- PartitionDigest.hash(key, version, seed: store.digestSeed), added: -1)
     }
 
     mutating func wipe(store: inout some ReplicaStore) {
         recent.wipe()
         store.wipe()
+        endQuarantine(store: &store)
+    }
+
+    /// Trusts the store again, after its digest was reset or recomputed.
+    mutating func endQuarantine(store: inout some ReplicaStore) {
+        if integrity.isQuarantined { store.save(quarantine: nil) }
+        integrity = Integrity(rangeKeys: settings.rangeKeys, store: store)
     }
 
     /// Promises a higher ballot; the caller saves the state. From now on only the leader of this ballot changes

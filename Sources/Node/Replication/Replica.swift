@@ -11,6 +11,12 @@ struct Replica: Sendable {
     var state: PartitionState
     var electorate: Electorate
     var recent: RecentChanges
+    var integrity: Integrity
+    /// Empty unless this node leads. It is kept here because every write to the store has to update it.
+    var claims = VersionClaims()
+    var verifiesReads = false
+    /// The number of claims whose versions differed from this replica's although the digests agreed.
+    var mismatches: UInt64 = 0
     /// The peers whose connection closed, in ascending order.
     private(set) var lost: [NodeID] = []
     var mayBeginRepair = true
@@ -31,6 +37,7 @@ struct Replica: Sendable {
         self.settings = settings
         state = store.state
         electorate = Electorate(store.state.membership, policy: policy)
+        integrity = Integrity(rangeKeys: settings.rangeKeys, store: store)
         recent = RecentChanges(
             capacity: settings.recentChanges,
             last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.lastCount)),
@@ -43,7 +50,8 @@ struct Replica: Sendable {
     var isMember: Bool { state.membership.contains(me) }
     var mine: Electorate.Set { electorate.bit(of: me) }
     /// Whether this node should lead only when no other member does.
-    var isReluctant: Bool { diskIsFull || leavers.contains(me) }
+    var isReluctant: Bool { diskIsFull || leavers.contains(me) || integrity.isQuarantined }
+    var isAlone: Bool { electorate.nodes.count == 1 }
 
     /// The members that can be reached, this node included.
     var reachable: Electorate.Set {
@@ -84,6 +92,38 @@ struct Replica: Sendable {
     mutating func newQueryRound() -> UInt64 {
         lastQueryRound += 1
         return lastQueryRound
+    }
+
+    // MARK: - Statements about records
+
+    mutating func attest(_ key: Key, is version: Version?, store: some ReplicaStore) -> Integrity.Attestation<Void> {
+        integrity.attest(key, is: version, isAlone: isAlone, store: store)
+    }
+
+    /// The key's record; `.unreadable` unless it is attested to be the one that this replica stored last.
+    mutating func attestedRecord(of key: Key, store: some ReplicaStore) -> Found<Record> {
+        let found = store.record(of: key)
+        guard found.isTold else { return found }
+        guard case .intact = attest(key, is: found.value?.version, store: store) else { return .unreadable }
+        return found
+    }
+
+    /// Whether this replica holds exactly this tombstone, in an intact range. If the tombstone replaced a hidden
+    /// record, that record is still in the sums, and would be attested if it reappeared after the purge.
+    mutating func mayPurge(_ key: Key, _ tombstone: Version, store: some ReplicaStore) -> Bool {
+        guard store.holds(key, tombstone), case .intact = attest(key, is: tombstone, store: store) else { return false }
+        return true
+    }
+
+    /// Whether this replica confirms a leader's claim. If one of the two backends must be wrong, it checks its own.
+    mutating func confirms(_ claim: VersionClaim, store: some ReplicaStore) -> Bool {
+        guard !integrity.isQuarantined else { return false }
+        let own = VersionClaim(claim.keys, store: store)
+        guard own.buckets == claim.buckets else { return false }
+        guard own.versions != claim.versions else { return true }
+        mismatches += 1
+        for key in claim.keys.prefix(256) { _ = attestedRecord(of: key, store: store) }
+        return false
     }
 
     // MARK: - Messages

@@ -9,13 +9,19 @@ public protocol ReplicaStore {
     var isStateDurable: Bool { get }
     /// No higher version than this was ever put, by any process that had this store, even if its record is gone.
     var newest: Version { get }
-    /// The digest of all records put and not purged.
+    /// The digest of all records put and not purged, whether or not the backend still has them.
     var digest: PartitionDigest { get }
     /// The key of the digest's hash: the same on every member.
     var digestSeed: UInt64 { get }
 
     /// The register of transactions as last saved.
     var register: Found<Register> { get }
+
+    /// While the replica is quarantined, the version that was saved with that finding.
+    var quarantine: Version? { get }
+
+    /// One sum of the digest, without the marks by which `digest` announces records that failed their checksum. O(1).
+    func sum(ofBucket bucket: Int) -> UInt64
 
     func version(of key: Key) -> Found<Version>
     func record(of key: Key) -> Found<Record>
@@ -26,6 +32,9 @@ public protocol ReplicaStore {
     mutating func purge(_ key: Key, replacing: Version)
     mutating func save(_ state: PartitionState)
     mutating func save(_ register: Register)
+    mutating func save(quarantine: Version?)
+    /// Recomputes the digest from the records that are left. This erases the evidence of a loss. O(keys).
+    mutating func acceptLoss()
     /// Removes every record and the register; the state stays as saved.
     mutating func wipe()
 
@@ -33,13 +42,22 @@ public protocol ReplicaStore {
     /// latest last. The list may be incomplete where it would be costly: what is missing costs a walk.
     func lastChanges(limit: Int) -> [RecentVersions.Entry]
 
-    /// The versions in these buckets after `after`, in ascending order of key. Examines a bounded number of keys per
-    /// call: a page may be empty and have a `next`. `nil` when the store can't be read.
-    func walk(buckets: UInt64, after: Key?) -> WalkPage?
+    /// The next `limit` keys after `after` with their versions, unverified; `.zero` is an unreadable version. `next`
+    /// is the last key, or `nil` when no more follow.
+    func versions(after: Key?, limit: Int) -> Found<WalkPage>
 
-    /// The tombstones after `after`, in ascending order of key, in pages like a walk's but of fewer keys. `nil` when
-    /// the store can't be read, or a page would cost more than the keys that it examines.
-    func tombstones(after: Key?) -> WalkPage?
+    /// Completes a verified page of a walk: records that are known to fail their checksum get the version `.zero`.
+    func walked(_ page: WalkPage, after: Key?) -> WalkPage
+
+    /// The tombstones among the next `limit` keys after `after`, in ascending order of key. `nil` when the store can't
+    /// be read, or a page would cost more than the keys that it examines.
+    func tombstones(after: Key?, limit: Int) -> WalkPage?
+}
+
+extension ReplicaStore {
+    /// Whether there are records without a state. The replica has forgotten its promises and must not be started: it
+    /// would take the partition for new and wipe it.
+    public var hasLostState: Bool { state == .empty && digest != PartitionDigest() }
 }
 
 /// The result of a look-up in a store.

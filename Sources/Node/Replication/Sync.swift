@@ -19,6 +19,8 @@ struct Sync: Sendable {
     var round: UInt64
     var after: Key?
     var pages: [Int: WalkPage] = [:]
+    /// The participants whose records are corrupt on the current page.
+    var abstaining: Electorate.Set = 0
     /// The last round for which this node's own page is waiting for the disk: it can't be lost, so it is given once.
     var ownRound: UInt64 = 0
     var sentAt: UInt64
@@ -51,9 +53,12 @@ struct Sync: Sendable {
     }
 
     /// Removes the pages and returns what they have in common: each key up to where all of them reach, with the version
-    /// that each participant holds; `nil` until every participant's page has arrived.
-    mutating func takePages() -> (listed: [Listed], horizon: Key?)? {
-        guard pages.count == participants.nonzeroBitCount else { return nil }
+    /// that each participant holds; `nil` until every participant has sent a page or abstained, and the
+    /// pages are enough to contain every chosen record.
+    mutating func takePages(_ electorate: Electorate) -> (listed: [Listed], horizon: Key?)? {
+        let answered = pages.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
+        guard answered | abstaining == participants, electorate.meetsEveryWrite(answered) else { return nil }
+        abstaining = 0
         let horizon = pages.values.compactMap(\.next).min()
         var all: [(key: Key, index: Int, version: Version)] = []
         for index in pages.keys.sorted() {

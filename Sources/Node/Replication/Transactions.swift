@@ -14,6 +14,7 @@ struct Transactions: Sendable {
         /// A register that lists it has been sent.
         var isListed = false
         var isChosen = false
+        var chosenWrites = 0
     }
 
     /// What earlier leaders left in the register, until this one has decided about it.
@@ -21,7 +22,7 @@ struct Transactions: Sendable {
         /// Too few members have shown their registers: these have. No key may be read or written.
         case unread([Int: Register?])
         /// Transactions may have been chosen. Their keys tell, as far as they are found.
-        case undecided(Register, found: [Key: Record?])
+        case undecided(Register)
         /// Decided; this leader's own register is not chosen yet.
         case decided
         case settled
@@ -29,12 +30,17 @@ struct Transactions: Sendable {
 
     /// The limits of a register: beyond them transactions wait. They are below `MachineSettings.maximumWaiting`, so
     /// that other operations still have room. A single transaction is always let in.
-    static let maximumWrites = 5_000
+    static let maximumKeys = 5_000
     static let maximumBytes = 16 << 20
 
     var legacy = Legacy.unread([:])
-    private(set) var open: [Open] = []
-    private var writes = 0
+    /// While the legacy is undecided: the keys that a read quorum has yet to report, and the records of the others.
+    var missing: Set<Key> = []
+    var found: [Key: Record] = [:]
+    /// In the order of their writes. A slice, because they mostly end in that order.
+    private(set) var open: ArraySlice<Open> = []
+    /// Counts keys that are only read, too, because the next leader has to query them all.
+    private var keys = 0
     private(set) var bytes = 0
     /// How many transactions that are not chosen, or not decided, name each key.
     private(set) var locks: [Key: Int] = [:]
@@ -42,6 +48,8 @@ struct Transactions: Sendable {
     var held: [Key: Record] = [:]
     /// The newest register of this leader.
     var register: Register?
+    /// The newest register of this leader that is on a write quorum.
+    var lastChosen: Register?
     /// The register is in flight.
     var isInFlight = false
     /// Members whose register is damaged, or lists what the others may not know. The next one that is written takes its
@@ -64,21 +72,40 @@ struct Transactions: Sendable {
 
     var isSettled: Bool { if case .settled = legacy { true } else { false } }
 
-    /// No register lists anything, as far as anybody may ever find.
-    var isAtRest: Bool { isSettled && open.isEmpty && !isInFlight && register?.entries.isEmpty ?? true }
+    /// The keys of every transaction that a later leader may find in a register. Their tombstones must stay, because a
+    /// missing key would make a chosen transaction look as if it had never been chosen. O(keys).
+    var namedKeys: Set<Key> {
+        var named: Set<Key> = []
+        for entries in [open.map(\.entry), register?.entries ?? [], lastChosen?.entries ?? []] {
+            for entry in entries { named.formUnion(entry.expected.lazy.map(\.key)) }
+        }
+        return named
+    }
 
-    var isFull: Bool { writes >= Self.maximumWrites || bytes >= Self.maximumBytes }
+    var isFull: Bool { keys >= Self.maximumKeys || bytes >= Self.maximumBytes }
 
     mutating func add(_ transaction: Open) {
         open.append(transaction)
-        writes += transaction.entry.writes.count
+        keys += transaction.entry.expected.count
         bytes += transaction.entry.bytes
     }
 
-    mutating func remove(at index: Int) {
-        let entry = open.remove(at: index).entry
-        writes -= entry.writes.count
+    /// Counts a chosen write. Returns whether it was the last one of its transaction, which is then removed.
+    mutating func finishWrite(_ sequence: UInt64) -> Bool {
+        var (index, end) = (open.startIndex, open.endIndex)
+        while index < end {
+            let middle = (index + end) / 2
+            if open[middle].writes.upperBound <= sequence { index = middle + 1 } else { end = middle }
+        }
+        guard index < open.endIndex, open[index].writes.contains(sequence) else { return false }
+        open[index].chosenWrites += 1
+        guard open[index].chosenWrites == open[index].writes.count else { return false }
+        let entry = (index == open.startIndex ? open.removeFirst() : open.remove(at: index)).entry
+        // A slice keeps removed elements alive.
+        if open.count <= open.startIndex { open = ArraySlice(Array(open)) }
+        keys -= entry.expected.count
         bytes -= entry.bytes
+        return true
     }
 
     mutating func listAll() {
@@ -90,11 +117,15 @@ struct Transactions: Sendable {
         open[index].operation = nil
     }
 
-    /// Returns whether this operation waited for the register; nobody answers it from now on.
-    mutating func abandon(_ operation: UInt64) -> Bool {
-        guard let index = open.firstIndex(where: { $0.operation == operation }) else { return false }
-        open[index].operation = nil
-        return true
+    /// Returns those of the operations that waited for the register; nobody answers them from now on.
+    mutating func abandon(_ operations: Set<UInt64>) -> [UInt64] {
+        var abandoned: [UInt64] = []
+        for index in open.indices {
+            guard let operation = open[index].operation, operations.contains(operation) else { continue }
+            open[index].operation = nil
+            abandoned.append(operation)
+        }
+        return abandoned
     }
 
     func isLocked(_ key: Key) -> Bool { hasLocks && (isUnread || locks[key] != nil) }

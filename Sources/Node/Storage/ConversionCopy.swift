@@ -83,13 +83,9 @@ struct ConversionCopy {
         written.append(last)
     }
 
-    /// The stored digest if the records match it, otherwise their actual digest; `nil`: none, and no records.
+    /// The stored digest, or that of the records if none is readable; `nil`: none, and no records.
     ///
-    /// With a stored digest that claims more than is there, the node would count as complete until a scrub found the
-    /// records missing. With the actual one it is a member that lacks something, which is always safe: it starts as a
-    /// follower, its leader compares digests and sends the missing records, and before it leads it learns the differing
-    /// keys from a quorum. A running node does the same after such a finding of the scrub, so refusing would gain
-    /// nothing.
+    /// A digest that differs from the records is kept. It is the evidence by which the node quarantines the replica.
     private mutating func digestBytes(of partition: Int, _ scope: MetadataScope) throws(StorageError) -> [UInt8]? {
         let wanted = try wantedDigest(of: partition)
         let bytes = try old.metadata(scope, StorageCheckpoint.digestName)
@@ -97,7 +93,7 @@ struct ConversionCopy {
             if let bytes { bytes.withUnsafeBytes { DigestCodec.decode($0) } ?? nil } else { PartitionDigest() }
         if stored == wanted { return bytes }
         summary.inconsistentPartitions += 1
-        return DigestCodec.encode(wanted)
+        return stored == nil ? DigestCodec.encode(wanted) : bytes
     }
 
     /// The digest of the records in the old engine.

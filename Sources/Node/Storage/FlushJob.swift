@@ -7,13 +7,15 @@ internal import KVProtocols
 /// still holds everything above the old one, and replaying all of it in order leads to the same content.
 struct FlushJob: Sendable {
     let generation: OverlayGeneration
-    /// The digests of the touched partitions, as of `checkpoint.position`; `nil`: computed when needed.
-    let digests: [Int: PartitionDigest?]
+    /// The digests of the touched partitions, as of `checkpoint.position`.
+    let digests: [Int: PartitionDigest]
     /// The highest versions ever put into the touched partitions.
     var newest: [Int: Version] = [:]
     /// How many parts the engine may have of the registers that this generation replaces.
     var registerParts: [Int: Int] = [:]
     let checkpoint: StorageCheckpoint
+    /// Stored before anything else.
+    var manifest: StorageManifest?
     let limits: Limits
     /// Whether the disk was full. Deletes then come first, because they make room that others need.
     var deletesFirst = false
@@ -21,7 +23,7 @@ struct FlushJob: Sendable {
     private var hasDeleted = false
 
     init(
-        generation: OverlayGeneration, digests: [Int: PartitionDigest?], newest: [Int: Version] = [:],
+        generation: OverlayGeneration, digests: [Int: PartitionDigest], newest: [Int: Version] = [:],
         checkpoint: StorageCheckpoint, limits: Limits
     ) {
         self.generation = generation
@@ -48,6 +50,7 @@ struct FlushJob: Sendable {
         _ backend: any StorageBackend, relieve: ((StorageError, Bool) -> Bool)? = nil, pause: ((Int) -> Limits)? = nil
     ) throws(StorageError) {
         var batch = Batch(backend: backend, limits: limits, relieve: relieve, pause: pause)
+        if !hasDeleted { try addManifest(to: &batch, backend) }
         let partitions = generation.touched.sorted()
         for partition in partitions where generation.partitions[partition].isWiped && !hasDeleted {
             try batch.add(.wipe(PartitionID(UInt16(partition))), bytes: 0)
@@ -74,6 +77,7 @@ struct FlushJob: Sendable {
         guard !hasDeleted else { return }
         var batch = Batch(backend: backend, limits: FlushJob.smallest, relieve: relieve, pause: nil)
         batch.isDivisible = true
+        try addManifest(to: &batch, backend)
         for partition in generation.touched.sorted() {
             let id = PartitionID(UInt16(partition))
             let changes = generation.partitions[partition]
@@ -85,6 +89,12 @@ struct FlushJob: Sendable {
         }
         try batch.apply()
         hasDeleted = true
+    }
+
+    private func addManifest(to batch: inout Batch, _ backend: any StorageBackend) throws(StorageError) {
+        guard let manifest else { return }
+        batch.append(.metadata(.node, StorageManifest.name, manifest.bytes), bytes: 0)
+        if !backend.capabilities.atomicBatches { try batch.apply() }
     }
 
     private static let smallest = Limits(operations: 64, bytes: 64 << 10)

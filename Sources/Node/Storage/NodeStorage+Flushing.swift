@@ -34,7 +34,7 @@ extension NodeStorage {
             } catch {
                 // It was damaged when the folder was opened: the leader sends another one.
             }
-        case .damaged, .unreadable, .inconsistent, .scrubbed, .expired:
+        case .damaged, .unreadable, .inconsistent, .unverified, .scrubbed, .expired:
             break  // what follows from it is the core's business
         }
     }
@@ -116,21 +116,22 @@ extension NodeStorage {
 
     /// Closes the active generation and turns it into a job that ends at `appended`.
     func makeJob() -> FlushJob {
-        for index in doubtfulDigests.sorted() { renewDigest(of: index) }
         view.beginFlush()
         let generation = view.flushing
-        var digests: [Int: PartitionDigest?] = [:]
+        var digests: [Int: PartitionDigest] = [:]
         var newest: [Int: Version] = [:]
         for partition in generation.touched {
             newest[partition] = view.newest[partition]
-            digests.updateValue(
-                doubtfulDigests.contains(partition) ? nil : view.digests[partition], forKey: partition)
+            digests[partition] = view.digests[partition]
         }
         var job = FlushJob(
             generation: generation, digests: digests, newest: newest,
             checkpoint: StorageCheckpoint(
                 position: appended, folder: folder.identity, seed: settings.seed, partitions: view.states.count),
             limits: FlushJob.Limits(operations: settings.flushOperations, bytes: settings.flushBytes))
+        manifest.update(generation.touched, from: view, position: appended)
+        // An older version would flush without updating the manifest.
+        if level >= ClusterLevel.verification { job.manifest = manifest }
         job.registerParts = view.registerParts
         for (partition, register) in generation.registers {
             let parts = EngineRegister.parts(of: register.entries.reduce(64) { $0 + $1.bytes })

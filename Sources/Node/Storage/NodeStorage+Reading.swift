@@ -7,27 +7,16 @@ extension NodeStorage {
         view.states[Int(partition.rawValue)]
     }
 
-    /// The digest of the partition as reads see it. O(1), but O(keys of the partition) once after `doubtDigest`.
-    public func digest(of partition: PartitionID) -> PartitionDigest {
-        renewDigest(of: Int(partition.rawValue))
-        return view.digests[Int(partition.rawValue)]
-    }
+    /// The digest of the records that the partition was given. It differs from that of the records that reads return
+    /// if the backend has lost or changed some. O(1).
+    public func digest(of partition: PartitionID) -> PartitionDigest { view.digests[Int(partition.rawValue)] }
 
-    /// Records that a record was replaced whose version could not be read. The digest is recomputed from the stored
-    /// versions before its next use, only once for any number of such records. Until the partition can be read, it
-    /// differs from the digests of all other members. O(1).
-    public func doubtDigest(of partition: PartitionID) {
-        doubtfulDigests.insert(Int(partition.rawValue))
-    }
-
-    func renewDigest(of index: Int) {
-        guard doubtfulDigests.contains(index) else { return }
-        do {
-            try view.recomputeDigest(of: PartitionID(UInt16(index)))
-            doubtfulDigests.remove(index)
-        } catch {
-            // The digest stays doubtful; reads and walks show that the partition is unreadable.
-        }
+    /// Replaces the digest by that of the records that are left, which erases the evidence of a loss. Durable with the
+    /// next flush. O(keys of the partition).
+    /// - Throws: the backend's errors; the digest is then unchanged.
+    public func recomputeDigest(of partition: PartitionID) throws(StorageError) {
+        try view.recomputeDigest(of: partition)
+        view.active.touch(Int(partition.rawValue))
     }
 
     /// The newest record of the key, tombstones included.

@@ -5,6 +5,11 @@ extension NodeStorage {
     /// The key of the digests' hash.
     public var digestSeed: UInt64 { view.seed }
 
+    /// One sum of the partition's digest. O(1).
+    public func sum(ofBucket bucket: Int, in partition: PartitionID) -> UInt64 {
+        view.digests[Int(partition.rawValue)].buckets[bucket]
+    }
+
     /// The highest version ever put into the partition, even if its record is gone. O(1).
     public func newest(of partition: PartitionID) -> Version { view.newest[Int(partition.rawValue)] }
 

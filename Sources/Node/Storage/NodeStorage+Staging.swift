@@ -9,7 +9,7 @@ extension NodeStorage {
     /// Stores the record, whatever was there before.
     ///
     /// `replacing` is the key's `version`, which keeps the digest right. If that throws `.damaged`, pass the version if
-    /// it is known from elsewhere, else `nil`, and call `doubtDigest(of:)` afterwards. O(record).
+    /// it is known from elsewhere, else `.zero`: the digest then shows that a record was lost. O(record).
     public func put(_ partition: PartitionID, _ key: Key, _ record: Record, replacing old: Version?) {
         view.put(partition, key, record, replacing: old)
         stage { $0.append(put: partition, key, record) }
@@ -37,7 +37,6 @@ extension NodeStorage {
     /// O(overlaid keys of the partition).
     public func wipe(_ partition: PartitionID) {
         view.wipe(partition)
-        doubtfulDigests.remove(Int(partition.rawValue))
         stage { $0.append(wipe: partition) }
     }
 

@@ -141,8 +141,8 @@ public final class NodeStorage {
     var raisedLevel: Int?
     /// The partitions of which the engine had lost something when it was opened, or had it as it was before.
     public let changedPartitions: [PartitionID]
-    /// Partitions whose digest must be recomputed before it is used.
-    var doubtfulDigests: Set<Int> = []
+    /// As of the last flush that began.
+    var manifest: StorageManifest
 
     /// Opens the storage in `folder`: reads the backend's metadata and replays the journal. The backend was opened in
     /// the same folder and belongs to this storage from here on.
@@ -172,6 +172,7 @@ public final class NodeStorage {
             backend: backend, partitions: partitions, seed: settings.seed, folder: folder.identity)
         let recovered = try opening.replay(folder.journal, segmentBytes: settings.segmentBytes)
         view = opening.view
+        manifest = StorageManifest(opening.view)
         changedPartitions = opening.changed.sorted().map { PartitionID(UInt16($0)) }
         let ballast = folder.ballast
         let core = try Journal(recovered, segmentBytes: settings.segmentBytes, relieve: { ballast.give() })

@@ -212,12 +212,13 @@ struct Scrubber {
     /// their sum, unless some are missing or have reappeared. A flush that begins from here on can't affect the records
     /// already read.
     private mutating func compareDigests() throws(StorageError) {
-        guard digest != nil, !isFlushing() else { return }
+        guard digest != nil, !isFlushing() else { return report(.unverified(id)) }
         let now = try storedDigest()
-        guard let digest, now == stored else { return }
+        guard let digest, now == stored else { return report(.unverified(id)) }
         // A missing digest means that the partition was never written.
         let expected = now.map { $0.withUnsafeBytes { DigestCodec.decode($0) } } ?? .some(PartitionDigest())
-        if case .some(.some(let expected)) = expected, expected != digest { report(.inconsistent(id)) }
+        guard case .some(.some(let expected)) = expected else { return report(.unverified(id)) }
+        if expected != digest { report(.inconsistent(id)) }
     }
 
     private mutating func advance(_ page: ScanPage, now: UInt64) throws(StorageError) {

@@ -24,6 +24,9 @@ public enum StorageEvent: Sendable {
     /// The backend's records of the partition did not match their stored digest when the scrub read them: some are
     /// missing from the disk or have reappeared, or a flush was in progress.
     case inconsistent(PartitionID)
+    /// The scrub has read the partition but could not compare it with its digest, because it changed concurrently or
+    /// has records that fail their checksum. The core has to compare them.
+    case unverified(PartitionID)
     /// The stored state of the partition fails verification. It is rewritten automatically.
     case damagedState(PartitionID, StorageError)
     /// The backend holds expired values of these keys. The overlay may have newer ones.

@@ -6,14 +6,20 @@ internal import KVProtocols
 /// Replaying a suffix of the journal that covers everything above the checkpoint leads to the right content from any
 /// state that a crash during a flush leaves, however often it is done: each entry states an end result, and the suffix
 /// contains the last entry of each key that the crash may have touched. Digests follow from the versions found on the
-/// way, and are recomputed where the stored ones may not match the stored content.
+/// way. Where the stored ones may not match the stored content, they are recomputed and checked against the manifest.
 struct StorageOpening {
     let view: StorageView
     private let folder: UInt64
     private let partitions: Int
     /// `nil` for a backend that is not durable.
     private(set) var applied: UInt64?
+    /// The partitions whose records are summed after the replay.
     private var stale: Set<Int> = []
+    /// What to add to the total of each partition's digest to get the true one; `nil` where that is unknown.
+    private var corrections: [UInt64?]
+    private var manifest: StorageManifest?
+    /// The partitions whose state differs from the manifest.
+    private var lostStates: Set<Int> = []
     /// The partitions of which the engine has lost something, or has it as it was before.
     private(set) var changed: Set<Int> = []
 
@@ -24,6 +30,7 @@ struct StorageOpening {
         view = StorageView(backend: backend, partitions: partitions, seed: seed)
         self.folder = folder
         self.partitions = partitions
+        corrections = [UInt64?](repeating: 0, count: partitions)
         let checkpoint = try StorageOpening.checkpoint(of: backend)
         if let checkpoint {
             guard checkpoint.folder == folder else {
@@ -38,30 +45,75 @@ struct StorageOpening {
         }
         applied = backend.capabilities.durable ? checkpoint?.position ?? 0 : nil
         for partition in 0..<partitions { try loadMetadata(partition) }
+        for partition in stale { corrections[partition] = nil }
         if let checkpoint, let check = try EngineCheck(backend, seed: checkpoint.seed) {
-            changed = try check.changed((0..<partitions).map { stale.contains($0) ? nil : view.digests[$0] })
-            stale.formUnion(changed)
+            let differing = try check.changed((0..<partitions).map { stale.contains($0) ? nil : view.digests[$0] })
+            if checkpoint.seed != seed { changed = differing }
+            stale.formUnion(differing)
         }
-        if checkpoint?.seed != seed { stale.formUnion(0..<partitions) }
+        if checkpoint?.seed != seed {
+            stale.formUnion(0..<partitions)
+            corrections = corrections.map { _ in nil }
+        }
+        manifest = try storedManifest()
     }
 
     mutating func replay(_ files: JournalFolder, segmentBytes: Int) throws(StorageError) -> JournalRecovery {
-        var touched: Set<Int> = []
         let isDurable = applied != nil
+        let isAtomic = view.backend.capabilities.atomicBatches
+        if let manifest, manifest.position == applied { compare(with: manifest) }
         let recovered = try JournalRecovery(
             files: files, folder: folder, segmentBytes: segmentBytes, applied: self.applied
-        ) { _, entry throws(StorageError) in
+        ) { position, entry throws(StorageError) in
             // A backend that is not durable starts empty: replaying only the end of its journal would give a state that
             // never existed.
-            if isDurable, let partition = try apply(entry) { touched.insert(partition) }
+            guard isDurable else { return }
+            // Without atomic batches the last one may be partly applied, with the digests from before or after it.
+            if let partition = try apply(entry), !isAtomic, position <= manifest?.position ?? .max {
+                stale.insert(partition)
+                corrections[partition] = nil
+            }
+            if let manifest, manifest.position == position { compare(with: manifest) }
         }
-        // Without atomic batches the last one may be partly applied, with the digests from before or after it.
-        if !view.backend.capabilities.atomicBatches { stale.formUnion(touched) }
-        for partition in stale.sorted() {
-            try view.recomputeDigest(of: PartitionID(UInt16(partition)))
-            view.active.touch(partition)
+        if let partition = lostStates.min() {
+            throw StorageError(
+                .damaged,
+                "the state of partition \(partition) is missing or outdated in the backend; restore the data directory, "
+                    + "or wipe it so that the node is rebuilt from the other replicas")
         }
+        for partition in stale.sorted() { try settleDigest(of: partition) }
         return recovered
+    }
+
+    /// The manifest of the last flush that began; `nil` when there is none that applies.
+    private func storedManifest() throws(StorageError) -> StorageManifest? {
+        guard let applied, let bytes = try view.backend.metadata(.node, StorageManifest.name) else { return nil }
+        guard let manifest = bytes.withUnsafeBytes({ StorageManifest($0, partitions: partitions) }),
+            manifest.position >= applied
+        else { throw StorageError(.damaged, "the manifest in the backend's metadata is unreadable or outdated") }
+        return manifest.seed == view.seed ? manifest : nil
+    }
+
+    /// Called at the manifest's position, where the view has to be exactly what it was when the manifest was made.
+    private mutating func compare(with manifest: StorageManifest) {
+        for (partition, expected) in manifest.entries.enumerated() {
+            let found = StorageManifest.entry(of: partition, in: view)
+            corrections[partition] = expected.total &- found.total
+            if found.total != expected.total { stale.insert(partition) }
+            if found.state != expected.state { lostStates.insert(partition) }
+            if found.register != expected.register { view.damagedRegisters.insert(partition) }
+        }
+    }
+
+    /// Adopts the digest of the records if it has the expected total. Otherwise the digest keeps showing the loss.
+    private mutating func settleDigest(of partition: Int) throws(StorageError) {
+        let replayed = view.digests[partition]
+        try view.recomputeDigest(of: PartitionID(UInt16(partition)))
+        view.active.touch(partition)
+        let found = view.digests[partition]
+        guard let correction = corrections[partition], found.total != replayed.total &+ correction else { return }
+        changed.insert(partition)
+        view.digests[partition] = correction == 0 ? replayed : found.disagreeing(total: replayed.total &+ correction)
     }
 
     /// `nil` when nothing was ever flushed to the engine.
@@ -123,8 +175,11 @@ struct StorageOpening {
             view.purge(partition, key, replacing: try currentVersion(partition, key))
         case .wipe(let partition):
             view.wipe(partition)
+            corrections[Int(partition.rawValue)] = 0
+            lostStates.remove(Int(partition.rawValue))
         case .state(let partition, let state):
             view.save(partition, state)
+            lostStates.remove(Int(partition.rawValue))
             return nil
         case .register(let partition, let register):
             view.save(partition, register)
@@ -141,7 +196,8 @@ struct StorageOpening {
             return try view.version(partition, key)
         } catch  where error.code == .damaged {
             stale.insert(Int(partition.rawValue))
-            return nil
+            if manifest == nil { corrections[Int(partition.rawValue)] = nil }
+            return .zero
         }
     }
 }

@@ -22,6 +22,8 @@ final class StorageView {
     var newest: [Version]
     /// Recent versions of keys, which match those in the digest.
     private let versions: VersionCache
+    /// Present for the partitions that were scanned since the last flush.
+    private var indexes: [Int: OverlayIndex] = [:]
 
     init(backend: any StorageBackend, partitions: Int, seed: UInt64) {
         self.backend = backend
@@ -50,6 +52,7 @@ final class StorageView {
         defer {
             flushing = empty
             isFlushing = false
+            indexes = [:]
         }
         return flushing
     }
@@ -102,21 +105,41 @@ final class StorageView {
         }
     }
 
+    /// The first `request.limit` unflushed changes in the requested range, in order of keys.
+    func overlaidEntries(_ request: ScanRequest) -> [(key: Key, entry: OverlayEntry)] {
+        let index = Int(request.partition.rawValue)
+        guard active.partitions[index].isTouched || flushing.partitions[index].isTouched else { return [] }
+        if indexes[index] == nil {
+            let newer = active.partitions[index]
+            let generations = newer.isWiped ? [newer] : [newer, flushing.partitions[index]]
+            indexes[index] = OverlayIndex(generations.map { $0.sorted().map(\.key.key) })
+        }
+        let keys = indexes[index]?.keys(after: request.after, prefix: request.prefix, limit: request.limit) ?? []
+        return keys.compactMap { key in (overlaid(index, key) ?? nil).map { (key, $0) } }
+    }
+
     // MARK: Changes
+
+    private func stage(_ partition: Int, _ key: Key, _ entry: OverlayEntry) {
+        if !indexes.isEmpty, indexes.keys.contains(partition), (overlaid(partition, key) ?? nil) == nil {
+            indexes[partition]?.add(key)
+        }
+        active.set(partition, key, entry)
+    }
 
     func put(_ partition: PartitionID, _ key: Key, _ record: Record, replacing old: Version?) {
         let index = Int(partition.rawValue)
         digests[index].update(key, from: old, to: record.version, seed: seed)
         versions.set(index, key, record.version)
         newest[index] = max(newest[index], record.version)
-        active.set(index, key, .record(record))
+        stage(index, key, .record(record))
     }
 
     func purge(_ partition: PartitionID, _ key: Key, replacing old: Version?) {
         let index = Int(partition.rawValue)
         digests[index].update(key, from: old, to: nil, seed: seed)
         versions.forget(index, key)
-        active.set(index, key, .purged)
+        stage(index, key, .purged)
     }
 
     func save(_ partition: PartitionID, _ state: PartitionState) {
@@ -150,6 +173,7 @@ final class StorageView {
         damagedRegisters.remove(index)
         digests[index] = PartitionDigest()
         versions.forget(index)
+        indexes[index] = nil
         active.wipe(index)
     }
 

@@ -44,6 +44,13 @@ extension PeerReader {
         case .accepted: return .accepted(sequence: try number(UInt64.self))
         case .confirm: return .confirm(round: try number(UInt64.self))
         case .confirmed: return .confirmed(round: try number(UInt64.self))
+        case .verify:
+            let (round, keys) = (try number(UInt64.self), try keys())
+            guard keys.count <= VersionClaim.maximumKeys else { throw .malformed(.message) }
+            return .verify(
+                round: round,
+                VersionClaim(keys: keys, buckets: try number(UInt64.self), versions: try number(UInt64.self)))
+        case .verified: return .verified(round: try number(UInt64.self))
         case .copy:
             let key = try key()
             let record = try record()
@@ -107,7 +114,8 @@ extension PeerReader {
             return .prepare(try sizedMembership(), polite: polite)
         case .installSized: return .install(try sizedMembership())
         case .rejected: return .rejected(try rejection())
-        case .accept, .accepted, .confirm, .confirmed, .copy, .copied, .copyAll, .copiedAll, .query, .known,
+        case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
+            .known,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
             .requestDetour, .replyOutcome, .replyList,
             .replyReplica, .replyChanges, .replyChangesTogether:

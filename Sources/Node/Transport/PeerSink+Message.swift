@@ -46,6 +46,16 @@ extension PeerSink {
         case .confirmed(let round):
             start(.confirmed, partition, header)
             put(round)
+        case .verify(let round, let claim):
+            start(.verify, partition, header)
+            put(round)
+            put(count: claim.keys.count)
+            for key in claim.keys { put(key) }
+            put(claim.buckets)
+            put(claim.versions)
+        case .verified(let round):
+            start(.verified, partition, header)
+            put(round)
         case .copy(let key, let record):
             start(.copy, partition, header)
             put(key)
@@ -77,7 +87,9 @@ extension PeerSink {
 
     private mutating func putRare(_ partition: PartitionID, _ header: Header, _ message: Message) {
         switch message {
-        case .accept, .accepted, .confirm, .confirmed, .copy, .copied, .copyAll, .copiedAll, .query, .known: break
+        case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
+            .known:
+            break
         case .preVote(let membership, let polite):
             start(membership.isSized ? .preVoteSized : .preVote, partition, header)
             put(polite)

@@ -36,6 +36,9 @@ enum PeerTag: UInt8 {
     // Level 7.
     case promisedRegister = 32
     case register = 33
+    // Level 8.
+    case verify = 34
+    case verified = 35
 
     case requestOperation = 64
     case requestList = 65

@@ -136,7 +136,7 @@ package struct NodeProcess {
     }
 
     private var settings: NodeSettings {
-        NodeSettings(
+        var settings = NodeSettings(
             name: configuration.name, clusterName: cluster.name, policy: cluster.policy,
             partitions: cluster.partitions, address: configuration.advertise.description,
             peerAddress: configuration.peerAdvertise.description, zone: configuration.zone,
@@ -144,6 +144,8 @@ package struct NodeProcess {
             backend: configuration.backend.type, heartbeatMilliseconds: UInt64(cluster.heartbeat.milliseconds),
             maximumValueLength: configuration.limits.maxValueBytes,
             maximumOperations: configuration.limits.maxInflight, version: KVVersion.current)
+        settings.verifiesReads = cluster.verifyReads
+        return settings
     }
 
     private var storageSettings: NodeStorage.Settings {
@@ -151,6 +153,7 @@ package struct NodeProcess {
             seed: settings.digestSeed, segmentBytes: configuration.limits.journalSegmentBytes,
             overlayLimitBytes: configuration.limits.overlayBytes,
             scrubBytesPerSecond: configuration.limits.scrubBytesPerSecond,
+            scrubPassMilliseconds: UInt64(configuration.limits.scrubInterval.milliseconds),
             reserveBytes: configuration.limits.diskReserveBytes)
     }
 }

@@ -60,8 +60,8 @@ struct ConvertBackend: AsyncParsableCommand {
             let partitions =
                 summary.inconsistentPartitions == 1 ? "1 partition" : "\(summary.inconsistentPartitions) partitions"
             Terminal.say(
-                "records of \(partitions) were gone from the old folder's disk, or came back: the node is compared with the "
-                    + "other replicas when it starts")
+                "the records of \(partitions) did not match their digest: the node quarantines corrupt replicas when it "
+                    + "starts, and they are rebuilt from their peers")
         }
         Terminal.say(
             "now set \"backend\": {\"type\": \"\(target.type)\", \"path\": \"\(target.path)\"} in the configuration; "

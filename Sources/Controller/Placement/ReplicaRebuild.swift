@@ -1,0 +1,51 @@
+public import KVProtocols
+
+/// The memberships by which a quarantined replica is rebuilt (rule 15): it leaves its partition and joins again. Both
+/// are ordinary moves, so the replica is wiped only after the other members are proven to hold every committed write.
+public struct ReplicaRebuild: Sendable {
+    private let membership: Membership
+    /// The nodes whose replica is quarantined.
+    public let corrupt: Set<NodeID>
+    /// The nodes that are up and not quarantined.
+    private let intact: [NodeID]
+
+    /// - Parameter live: the nodes of the membership that are up.
+    public init(membership: Membership, corrupt: Set<NodeID>, live: [NodeID]) {
+        self.membership = membership
+        self.corrupt = corrupt
+        intact = live.filter { !corrupt.contains($0) }
+    }
+
+    /// The move that drops one corrupt replica; `nil` during another move, or when no intact replica would remain.
+    public func evicting() -> Membership? {
+        guard !membership.isJoint, let node = membership.members.first(where: corrupt.contains), !intact.isEmpty else {
+            return nil
+        }
+        return membership.moving(to: membership.members.filter { $0 != node })
+    }
+
+    /// Redirects a move that would drop an intact replica and keep a corrupt one; `nil` for any other move.
+    public func keepingIntactReplica() -> Membership? {
+        guard let node = membership.members.first(where: corrupt.contains),
+            let kept = leaving.first(where: intact.contains)
+        else { return nil }
+        return membership.moving(to: membership.members.filter { $0 != node } + [kept])
+    }
+
+    /// Whether a synced move may drop its corrupt replicas. A leader reports itself as lagging while it is quarantined
+    /// or has not finished its own audit.
+    public func mayFinish(under leader: MovePlanner.Leader) -> Bool {
+        guard leaving.contains(where: corrupt.contains), let node = leader.node else { return true }
+        return !leader.lagging.contains(node)
+    }
+
+    /// The membership that follows a synced move. An evicted node joins again in the same step, so that no write is
+    /// ever acknowledged by the smaller set alone.
+    public func finishing(replicas: Int, mayRejoin: (NodeID) -> Bool) -> Membership {
+        let final = membership.finishingMove()
+        let evicted = leaving.filter { corrupt.contains($0) && mayRejoin($0) }
+        return final.moving(to: final.members + evicted.prefix(max(0, replicas - final.members.count))) ?? final
+    }
+
+    private var leaving: [NodeID] { membership.previous?.filter { !membership.members.contains($0) } ?? [] }
+}

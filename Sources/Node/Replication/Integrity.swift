@@ -1,0 +1,170 @@
+import KVProtocols
+
+/// Rule 13: a replica attests what its backend returns before a leader acts on it, and is quarantined if that fails.
+struct Integrity: Sendable {
+    enum Attestation<Value> {
+        case intact(Value)
+        /// A scan has to finish first, or the backend is unreadable at the moment.
+        case pending
+        case corrupt
+    }
+
+    /// While the replica is quarantined: the highest version that it had stored when the corruption was found.
+    private(set) var quarantine: Version?
+    private var isSaved = true
+    private var ranges: RangeSums
+    /// The ranges verified last. Repairs and failovers visit keys in order, so that one scan serves many keys.
+    private var cached: (after: Key?, page: WalkPage)?
+    private(set) var isAuditing: Bool
+    private var auditedUpTo: Key?
+    /// Whether a request or a move waits for the remaining scans.
+    private var isAwaited = false
+    /// Present only in a quarantined replica without peers.
+    private var salvage: Salvage?
+    private let pageKeys: Int
+
+    /// Starts with an audit, which divides the partition into ranges.
+    init(rangeKeys: Int, store: some ReplicaStore) {
+        let total = (0..<PartitionDigest.bucketCount).reduce(0) { $0 &+ store.sum(ofBucket: $1) }
+        ranges = RangeSums(total: total, rangeKeys: rangeKeys)
+        pageKeys = 8 * rangeKeys
+        quarantine = store.quarantine
+        isAuditing = total != 0
+    }
+
+    var isQuarantined: Bool { quarantine != nil }
+
+    var work: AuditWork {
+        if let salvage, !salvage.isFinished { return salvage.suspectBuckets == nil ? .urgent : .background }
+        return isAuditing || ranges.needsSplitting ? (isAwaited ? .urgent : .background) : .none
+    }
+
+    /// Accounts for a write; see `RangeSums.record`.
+    mutating func record(_ key: Key, delta: UInt64, added: Int) {
+        ranges.record(key, delta: delta, added: added)
+        salvage?.record(key, delta: delta)
+        if isCached(key) { cached = nil }
+    }
+
+    mutating func condemn(store: some ReplicaStore) {
+        guard quarantine == nil else { return }
+        quarantine = store.newest
+        isSaved = false
+    }
+
+    /// Stages a changed quarantine in the store. Returns whether there was a change.
+    mutating func save(in store: inout some ReplicaStore) -> Bool {
+        guard !isSaved else { return false }
+        store.save(quarantine: quarantine)
+        isSaved = true
+        return true
+    }
+
+    // MARK: - Attesting
+
+    /// Whether `version`, which a lookup returned, is the one that this replica last stored; `nil` is absent.
+    /// - Parameter isAlone: no other replica exists, so keys of a corrupt range are served where that is possible.
+    mutating func attest(_ key: Key, is version: Version?, isAlone: Bool, store: some ReplicaStore) -> Attestation<Void>
+    {
+        if !isCached(key) {
+            switch verify(after: ranges.start(ofRangeWith: key), keys: 0, store: store) {
+            case .intact: break
+            case .pending: return .pending
+            case .corrupt: return isAlone ? salvaged(key, is: version) : .corrupt
+            }
+        }
+        guard cached?.page.version(of: key) != version else { return .intact(()) }
+        condemn(store: store)
+        return .corrupt
+    }
+
+    /// The next page of a walk through these buckets. It may be empty and still have a `next`.
+    mutating func walk(buckets: UInt64, after: Key?, store: some ReplicaStore) -> Attestation<WalkPage> {
+        let verdict = verify(after: after, keys: pageKeys, store: store)
+        guard case .intact(let page) = verdict else { return verdict }
+        let entries = page.entries.drop { entry in after.map { entry.key <= $0 } ?? false }
+            .filter { buckets & PartitionDigest.bit(of: $0.key) != 0 }
+        return .intact(store.walked(WalkPage(entries: Array(entries), next: page.next), after: after))
+    }
+
+    private mutating func verify(after: Key?, keys: Int, store: some ReplicaStore) -> Attestation<WalkPage> {
+        switch ranges.verify(after: after, keys: keys, store: store) {
+        case .intact(let page):
+            cached = (after, page)
+            return .intact(page)
+        case .pending:
+            isAwaited = true
+            return .pending
+        case .unreadable:
+            return .pending
+        case .corrupt:
+            condemn(store: store)
+            return .corrupt
+        }
+    }
+
+    private mutating func salvaged(_ key: Key, is version: Version?) -> Attestation<Void> {
+        // The finding says nothing about later writes, so a client can replace a lost key.
+        if let version, let quarantine, version > quarantine { return .intact(()) }
+        if salvage == nil { salvage = Salvage() }
+        guard let suspects = salvage?.suspectBuckets else { return .pending }
+        return suspects & PartitionDigest.bit(of: key) == 0 ? .intact(()) : .corrupt
+    }
+
+    private func isCached(_ key: Key) -> Bool {
+        guard let cached else { return false }
+        return cached.after.map { $0 < key } ?? true && cached.page.next.map { key <= $0 } ?? true
+    }
+
+    mutating func dropCache() { cached = nil }
+
+    // MARK: - Auditing
+
+    /// Schedules a pass over all ranges. An urgent pass starts from the beginning even if one is in progress.
+    mutating func beginAudit(isUrgent: Bool) {
+        if isUrgent || !isAuditing { auditedUpTo = nil }
+        isAuditing = true
+        isAwaited = isAwaited || isUrgent
+        salvage?.restart()
+    }
+
+    /// Scans one page of the outstanding work.
+    mutating func step(store: some ReplicaStore) {
+        if salvage?.isFinished == false {
+            salvage?.step(keys: pageKeys, store: store)
+        } else if ranges.needsSplitting {
+            if case .corrupt? = ranges.splitNext(store: store) { condemn(store: store) }
+        } else if isAuditing {
+            switch ranges.advance(after: auditedUpTo, keys: pageKeys / 2, store: store) {
+            case .intact(let page):
+                (auditedUpTo, isAuditing) = (page.next, page.next != nil)
+            case .corrupt(let end):
+                condemn(store: store)
+                (auditedUpTo, isAuditing) = (end, end != nil)
+            case .pending, .unreadable:
+                break
+            }
+        }
+        if work == .none { isAwaited = false }
+    }
+}
+
+/// The scans that a replica has yet to make; `Input.continueAudit` makes one.
+public enum AuditWork: Sendable {
+    case none
+    case background
+    /// Requests or a move wait for the scans.
+    case urgent
+}
+
+extension WalkPage {
+    /// O(log entries).
+    fileprivate func version(of key: Key) -> Version? {
+        var (low, high) = (0, entries.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if entries[middle].key < key { low = middle + 1 } else { high = middle }
+        }
+        return low < entries.count && entries[low].key == key ? entries[low].version : nil
+    }
+}

@@ -1,0 +1,86 @@
+import KVProtocols
+
+/// Rule 14: no operation is decided on the word of the leader's backend alone. A second replica confirms the versions
+/// in the confirmation round; if none does, the leader attests them against its range sums.
+extension Leadership {
+    enum Lookup {
+        case verified(Record?)
+        /// The operation was queued or rejected.
+        case deferred
+    }
+
+    /// With a read quorum of one, reads exchange no message that could carry a claim.
+    private func asksPeers(_ replica: borrowing Replica) -> Bool {
+        replica.verifiesReads && !replica.electorate.isReadQuorum(mine) && !replica.integrity.isQuarantined
+    }
+
+    /// Claims the versions of the operation's keys, once. Returns whether it was queued until the claim is answered.
+    mutating func awaitsClaim(
+        _ waiting: inout Waiting, _ keys: some Sequence<Key>, of replica: inout Replica
+    ) -> Bool {
+        guard waiting.claimedIn == 0, asksPeers(replica) else { return false }
+        waiting.claimedIn = round + 1
+        let isWrite = waiting.operation.isWrite
+        var isVerified = true
+        for key in keys {
+            let written = newestInFlight[key].map { Version(ballot: ballot, sequence: $0) }
+            if !replica.claims.want(key, in: round + 1, written: written, isForWrite: isWrite) { isVerified = false }
+        }
+        guard !isVerified else { return false }
+        waiting.round = roundToCome()
+        confirming.append(waiting)
+        return true
+    }
+
+    /// Reads the key's newest record for an operation.
+    mutating func lookUp(
+        _ key: Key, for waiting: Waiting, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+    ) -> Lookup {
+        let found = turn.store.record(of: key)
+        guard found.isTold else {
+            park(waiting, key)
+            foundDamaged(key, of: &replica, in: &turn)
+            return .deferred
+        }
+        let record = found.value
+        if !replica.integrity.isQuarantined, !asksPeers(replica) || replica.claims.verifies(key, is: record?.version) {
+            return .verified(record)
+        }
+        switch replica.attest(key, is: record?.version, store: turn.store) {
+        case .intact:
+            return .verified(record)
+        case .pending:
+            var waiting = waiting
+            waiting.claimedIn = 0
+            park(waiting, .nextTick)
+        case .corrupt:
+            // `electing` is retried, and reaches the replica that takes over.
+            finish(waiting, .refused(replica.isAlone ? .failed : .electing), in: &turn)
+        }
+        return .deferred
+    }
+
+    /// The last round that every replica that could confirm a claim has answered.
+    func roundAnsweredByAll(of replica: borrowing Replica) -> UInt64 {
+        let others = replica.reachable & ~mine
+        var lowest = confirmedRound
+        for index in peers.indices where others & Electorate.bit(at: index) != 0 && isInSync(index) {
+            lowest = min(lowest, answeredRounds[index])
+        }
+        return lowest
+    }
+
+    /// Stops waiting for slow replicas, and retries the operations that waited for a scan.
+    mutating func tickVerification(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+        replica.claims.close(abandoningUpTo: confirmedRound)
+        releaseConfirmed(of: &replica, in: &turn)
+        wake(.nextTick, of: &replica, in: &turn)
+        guard !replica.claims.isEmpty else { return }
+        var oldest = round + 1
+        for waiting in confirming[confirmingHead...] where waiting.claimedIn != 0 {
+            oldest = min(oldest, waiting.claimedIn)
+        }
+        for waiting in parked.values.joined() where waiting.claimedIn != 0 { oldest = min(oldest, waiting.claimedIn) }
+        replica.claims.forget(before: oldest)
+    }
+}

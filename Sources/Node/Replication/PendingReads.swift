@@ -1,0 +1,54 @@
+import KVProtocols
+
+/// Results that are decided but show proposals that are not committed yet.
+///
+/// A read takes its result at its place in the order of proposals and waits only for those before it. It therefore
+/// neither starves behind later writes of a hot key nor delays them.
+struct PendingReads: Sendable {
+    struct Read: Sendable {
+        let id: UInt64
+        let outcome: Outcome
+        /// The last proposal that has to be committed first.
+        let upTo: UInt64
+    }
+
+    /// The limit of value bytes held. Further reads wait until their keys have no writes in flight.
+    private static let maximumBytes = 16 << 20
+
+    private(set) var reads: ArraySlice<Read> = []
+    private var bytes = 0
+
+    /// Returns `false` at the limit.
+    mutating func add(_ read: Read) -> Bool {
+        guard bytes < Self.maximumBytes else { return false }
+        reads.append(read)
+        bytes += Self.bytes(of: read.outcome)
+        return true
+    }
+
+    /// The next read that depends only on proposals before `sequence`.
+    mutating func take(before sequence: UInt64) -> Read? {
+        guard let read = reads.first, read.upTo < sequence else { return nil }
+        reads.removeFirst()
+        // A slice keeps removed elements alive.
+        if reads.count <= reads.startIndex { reads = ArraySlice(Array(reads)) }
+        bytes -= Self.bytes(of: read.outcome)
+        return read
+    }
+
+    /// Returns the operations that were removed.
+    mutating func remove(_ ids: Set<UInt64>) -> [UInt64] {
+        let removed = reads.filter { ids.contains($0.id) }
+        reads.removeAll { ids.contains($0.id) }
+        for read in removed { bytes -= Self.bytes(of: read.outcome) }
+        return removed.map(\.id)
+    }
+
+    private static func bytes(of outcome: Outcome) -> Int {
+        switch outcome {
+        case .value(let record): record.value?.count ?? 0
+        case .transacted(_, let outcomes): outcomes.reduce(0) { $0 + bytes(of: $1) }
+        default: 0
+        }
+    }
+}

@@ -1,0 +1,179 @@
+import KVProtocols
+
+/// A replica's digest, subdivided into checksums of short key ranges. Scanning one range shows whether the backend
+/// still returns exactly the keys and versions that it was given there.
+///
+/// The sums are in memory only. A replica starts with one range, whose sum is that of its durable digest. Writes
+/// update the sums, and scans split ranges that have grown. No sum is trusted because the backend returned it: the
+/// pieces of a range stay provisional until they add up to the range's sum.
+struct RangeSums: Sendable {
+    enum Verdict {
+        /// The exact content of one or more consecutive ranges; `next` is the end of the last one.
+        case intact(WalkPage)
+        /// The range is too long to verify in one step. `advance` continues with it.
+        case pending
+        case corrupt(upTo: Key?)
+        case unreadable
+    }
+
+    private struct Span: Sendable {
+        enum State { case trusted, provisional, corrupt }
+
+        /// The inclusive upper bound; `nil` for the last range.
+        var last: Key?
+        var sum: UInt64
+        /// An estimate that sizes scans.
+        var count: Int
+        var state = State.trusted
+    }
+
+    private var spans: [Span]
+    private let rangeKeys: Int
+    /// Whether a range may be too long to verify in one step.
+    private(set) var needsSplitting = false
+
+    /// The most keys that one call scans.
+    private var scanLimit: Int { 16 * rangeKeys }
+
+    init(total: UInt64, rangeKeys: Int) {
+        spans = [Span(last: nil, sum: total, count: 0)]
+        self.rangeKeys = max(1, rangeKeys)
+    }
+
+    /// Accounts for a write that changed the digest by `delta` and the number of records by `added`. O(log ranges).
+    mutating func record(_ key: Key, delta: UInt64, added: Int) {
+        let index = index(containing: key)
+        spans[index].sum &+= delta
+        spans[index].count += added
+        if spans[index].count >= scanLimit { needsSplitting = true }
+    }
+
+    /// The exclusive lower bound of the key's range.
+    func start(ofRangeWith key: Key) -> Key? { lowerBound(of: index(containing: key)) }
+
+    /// Verifies the range that continues after `key`, and further ones up to about `keys` keys.
+    mutating func verify(after key: Key?, keys: Int, store: some ReplicaStore) -> Verdict {
+        let index = index(after: key)
+        let isBeingSplit = spans[index].state == .provisional || followsProvisional(index)
+        return isBeingSplit ? .pending : scan(index, keys: keys, store: store)
+    }
+
+    /// Like `verify`, but also continues splitting a long range. A page may then start later than `key`.
+    mutating func advance(after key: Key?, keys: Int, store: some ReplicaStore) -> Verdict {
+        var index = index(after: key)
+        while spans[index].state == .provisional { index += 1 }
+        return scan(index, keys: keys, store: store)
+    }
+
+    /// Takes one step of splitting a long range; `nil` when there is none. O(ranges) and one scan.
+    mutating func splitNext(store: some ReplicaStore) -> Verdict? {
+        let next = spans.indices.first { index in
+            spans[index].state == .trusted && (spans[index].count >= scanLimit || followsProvisional(index))
+        }
+        needsSplitting = next != nil
+        return next.map { scan($0, keys: 0, store: store) }
+    }
+
+    // MARK: - Scanning
+
+    private mutating func scan(_ index: Int, keys: Int, store: some ReplicaStore) -> Verdict {
+        guard spans[index].state != .corrupt else { return .corrupt(upTo: spans[index].last) }
+        let expected = followsProvisional(index) ? scanLimit : max(keys, spans[index].count + 1, 1)
+        let limit = min(scanLimit, expected)
+        switch store.versions(after: lowerBound(of: index), limit: limit) {
+        case .found(let page) where covers(page, index): return compare(page, from: index, seed: store.digestSeed)
+        case .found where limit < scanLimit: return scan(index, keys: scanLimit, store: store)
+        case .found(let page): return splitOff(page.entries, from: index, seed: store.digestSeed)
+        case .damaged: return condemn(index)
+        case .absent, .unreadable: return .unreadable
+        }
+    }
+
+    private func covers(_ page: WalkPage, _ index: Int) -> Bool {
+        guard let reach = page.next else { return true }
+        return spans[index].last.map { $0 <= reach } ?? false
+    }
+
+    /// Compares the page with the ranges that it covers, up to the first that differs.
+    private mutating func compare(_ page: WalkPage, from first: Int, seed: UInt64) -> Verdict {
+        var (end, used) = (first, 0)
+        while end < spans.count, spans[end].state == .trusted, covers(page, end) {
+            let last = spans[end].last
+            let entries = page.entries[used...].prefix { entry in last.map { entry.key <= $0 } ?? true }
+            guard isAscending(entries, in: end), Self.sum(entries, seed: seed) == spans[end].sum else { break }
+            spans[end].count = entries.count
+            (end, used) = (end + 1, entries.endIndex)
+        }
+        guard end > first else { return condemn(first) }
+        resolveProvisional(before: first, as: .trusted)
+        let verified = WalkPage(entries: Array(page.entries[..<used]), next: spans[end - 1].last)
+        let isTooCoarse = spans[first..<end].contains { $0.count > 2 * rangeKeys }
+        if isTooCoarse || end - first > 2 * used / rangeKeys + 1 {
+            spans.replaceSubrange(first..<end, with: pieces(of: verified, .trusted, seed: seed))
+        }
+        return .intact(verified)
+    }
+
+    private mutating func splitOff(_ entries: [WalkPage.Entry], from index: Int, seed: UInt64) -> Verdict {
+        guard let reach = entries.last?.key, isAscending(entries[...], in: index) else { return condemn(index) }
+        let pieces = pieces(of: WalkPage(entries: entries, next: reach), .provisional, seed: seed)
+        for piece in pieces { spans[index].sum &-= piece.sum }
+        spans.insert(contentsOf: pieces, at: index)
+        needsSplitting = true
+        return .pending
+    }
+
+    private mutating func condemn(_ index: Int) -> Verdict {
+        spans[index].state = .corrupt
+        resolveProvisional(before: index, as: .corrupt)
+        return .corrupt(upTo: spans[index].last)
+    }
+
+    /// The remainder of a split range decides for all pieces that were subtracted from it.
+    private mutating func resolveProvisional(before remainder: Int, as state: Span.State) {
+        var index = remainder
+        while followsProvisional(index) {
+            index -= 1
+            spans[index].state = state
+        }
+    }
+
+    private func pieces(of page: WalkPage, _ state: Span.State, seed: UInt64) -> [Span] {
+        stride(from: 0, to: max(1, page.entries.count), by: rangeKeys).map { start in
+            let entries = page.entries[start...].prefix(rangeKeys)
+            return Span(
+                last: entries.endIndex == page.entries.count ? page.next : entries.last?.key,
+                sum: Self.sum(entries, seed: seed), count: entries.count, state: state)
+        }
+    }
+
+    private static func sum(_ entries: ArraySlice<WalkPage.Entry>, seed: UInt64) -> UInt64 {
+        entries.reduce(0) { $0 &+ PartitionDigest.hash($1.key, $1.version, seed: seed) }
+    }
+
+    private func isAscending(_ entries: ArraySlice<WalkPage.Entry>, in index: Int) -> Bool {
+        if let bound = lowerBound(of: index), let first = entries.first, first.key <= bound { return false }
+        return entries.indices.dropFirst().allSatisfy { entries[$0 - 1].key < entries[$0].key }
+    }
+
+    // MARK: - Locating ranges
+
+    private func lowerBound(of index: Int) -> Key? { index > 0 ? spans[index - 1].last : nil }
+
+    private func followsProvisional(_ index: Int) -> Bool { index > 0 && spans[index - 1].state == .provisional }
+
+    private func index(containing key: Key) -> Int {
+        var (low, high) = (0, spans.count - 1)
+        while low < high {
+            let middle = (low + high) / 2
+            if let last = spans[middle].last, last < key { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+
+    private func index(after key: Key?) -> Int {
+        guard let key else { return 0 }
+        let index = index(containing: key)
+        return spans[index].last == key ? index + 1 : index
+    }
+}

@@ -1,0 +1,38 @@
+import KVProtocols
+
+/// Narrows corruption down to digest buckets, so that a replica without peers can serve the keys of all other buckets.
+/// Range sums can't do that for corruption that predates the process, because they start as a single range.
+struct Salvage: Sendable {
+    /// The buckets whose records differ from the digest, as bits; `nil` until the first scan has finished.
+    private(set) var suspectBuckets: UInt64?
+    private(set) var isFinished = false
+    private var sums = [UInt64](repeating: 0, count: PartitionDigest.bucketCount)
+    private var scannedUpTo: Key?
+
+    /// Accounts for a write to the part that was scanned already.
+    mutating func record(_ key: Key, delta: UInt64) {
+        if let scannedUpTo, key <= scannedUpTo { sums[PartitionDigest.bucket(of: key)] &+= delta }
+    }
+
+    /// Scans again for further corruption. The last result applies until that has finished.
+    mutating func restart() {
+        guard isFinished else { return }
+        let last = suspectBuckets
+        self = Salvage()
+        suspectBuckets = last
+    }
+
+    mutating func step(keys: Int, store: some ReplicaStore) {
+        let found = store.versions(after: scannedUpTo, limit: keys)
+        if case .unreadable = found { return }
+        for entry in found.value?.entries ?? [] {
+            // In a corrupt tree, a lookup can miss a record that a scan finds.
+            if case .absent = store.record(of: entry.key) { continue }
+            sums[PartitionDigest.bucket(of: entry.key)] &+=
+                PartitionDigest.hash(entry.key, entry.version, seed: store.digestSeed)
+        }
+        if let next = found.value?.next, scannedUpTo.map({ $0 < next }) ?? true { return scannedUpTo = next }
+        isFinished = true
+        suspectBuckets = sums.indices.reduce(0) { sums[$1] == store.sum(ofBucket: $1) ? $0 : $0 | 1 << UInt64($1) }
+    }
+}

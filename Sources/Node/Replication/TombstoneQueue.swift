@@ -1,0 +1,52 @@
+import KVProtocols
+
+/// The tombstones that a leader intends to purge, in the order in which they are due for another look.
+struct TombstoneQueue: Sendable {
+    struct Candidate: Sendable {
+        let key: Key
+        let version: Version
+        /// The members that have confirmed that they hold exactly this tombstone.
+        var holders: Electorate.Set = 0
+    }
+
+    /// Enough for the two waiting periods of a candidate at 40,000 deletes per second. A search finds the excess.
+    private static let limit = 65_536
+
+    private var candidates: [Key: Candidate] = [:]
+    /// Each key of `candidates`, once.
+    private var order: ArraySlice<(key: Key, dueAt: UInt64)> = []
+
+    var hasRoomForSearch: Bool { candidates.count <= Self.limit / 2 }
+
+    /// Returns `false` at the limit.
+    @discardableResult
+    mutating func add(_ candidate: Candidate, dueAt: UInt64) -> Bool {
+        if let known = candidates[candidate.key] {
+            if known.version < candidate.version { candidates[candidate.key] = candidate }
+            return true
+        }
+        guard candidates.count < Self.limit else { return false }
+        candidates[candidate.key] = candidate
+        order.append((candidate.key, dueAt))
+        return true
+    }
+
+    mutating func confirm(_ key: Key, _ version: Version, by member: Electorate.Set) {
+        if candidates[key]?.version == version { candidates[key]?.holders |= member }
+    }
+
+    /// Whether at least `count` candidates are due. O(1).
+    func hasDue(_ count: Int, now: UInt64) -> Bool {
+        order.count >= count && order[order.startIndex + count - 1].dueAt <= now
+    }
+
+    /// Removes and returns up to `limit` candidates that are due, in ascending order of key.
+    mutating func takeDue(limit: Int, now: UInt64) -> [Candidate] {
+        var due: [Candidate] = []
+        while due.count < limit, hasDue(1, now: now) {
+            if let candidate = candidates.removeValue(forKey: order.removeFirst().key) { due.append(candidate) }
+        }
+        if order.isEmpty { self = TombstoneQueue() }
+        return due.sorted { $0.key < $1.key }
+    }
+}

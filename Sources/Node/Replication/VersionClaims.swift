@@ -1,0 +1,119 @@
+public import KVProtocols
+
+/// A leader's statement of the versions that it holds of some keys, for another replica to confirm (rule 14).
+public struct VersionClaim: Hashable, Sendable {
+    /// The most keys in one claim. The leader attests further keys locally.
+    public static let maximumKeys = 32_768
+
+    public var keys: [Key]
+    /// A checksum of the digest buckets of the keys. Replicas that agree on it were given the same records, so a
+    /// lagging replica can't confirm a version that is stale on both.
+    public var buckets: UInt64
+    /// A checksum of the versions that the store returns for the keys.
+    public var versions: UInt64
+
+    public init(keys: [Key], buckets: UInt64, versions: UInt64) {
+        (self.keys, self.buckets, self.versions) = (keys, buckets, versions)
+    }
+
+    /// The claim that this store would make. One lookup per key, whose result is passed to `note`.
+    init(_ keys: [Key], store: some ReplicaStore, note: (Key, Version?) -> Void = { _, _ in }) {
+        self.init(keys: keys, buckets: 0, versions: 0)
+        for key in keys {
+            let version = store.version(of: key).known
+            note(key, version)
+            buckets &+= store.sum(ofBucket: PartitionDigest.bucket(of: key))
+            if let version { versions &+= PartitionDigest.hash(key, version, seed: store.digestSeed) }
+        }
+    }
+}
+
+/// The versions that waiting operations depend on, from the leader's claim until no operation needs them any longer.
+struct VersionClaims: Sendable {
+    private struct Entry: Sendable {
+        var version: Version?
+        /// The confirmation round that carries the claim; 0 once this node has written the key itself.
+        var round: UInt64
+        /// The last round in which an operation asked for the key.
+        var wantedIn: UInt64
+        var isForWrite: Bool
+    }
+
+    private var entries: [Key: Entry] = [:]
+    private var unsent: [Key] = []
+    private var open: [(round: UInt64, keys: [Key], isConfirmed: Bool)] = []
+    /// Claims up to this round were confirmed, or have been removed.
+    private var closedRound: UInt64 = 0
+
+    var isEmpty: Bool { entries.isEmpty }
+
+    /// The oldest round whose claim still awaits a response.
+    var firstOpenRound: UInt64? { open.first?.round }
+
+    /// Adds the key to the claim of `round`, the next to be sent. Returns whether its version is verified already.
+    /// - Parameter written: the version of a write in flight, which the leader knows without its backend.
+    mutating func want(_ key: Key, in round: UInt64, written: Version?, isForWrite: Bool) -> Bool {
+        if let index = entries.index(forKey: key) {
+            entries.values[index].wantedIn = round
+            if isForWrite { entries.values[index].isForWrite = true }
+            return entries.values[index].round <= closedRound
+        }
+        if written == nil {
+            guard unsent.count < VersionClaim.maximumKeys else { return false }
+            unsent.append(key)
+        }
+        entries[key] = Entry(
+            version: written, round: written == nil ? round : 0, wantedIn: round, isForWrite: isForWrite)
+        return written != nil
+    }
+
+    /// The claim to send with this round; `nil` when no key needs one.
+    mutating func send(in round: UInt64, store: some ReplicaStore) -> VersionClaim? {
+        guard !unsent.isEmpty else { return nil }
+        let keys = unsent
+        unsent = []
+        open.append((round, keys, false))
+        return VersionClaim(keys, store: store) { key, version in
+            guard let index = entries.index(forKey: key), entries.values[index].round == round else { return }
+            entries.values[index].version = version
+        }
+    }
+
+    mutating func confirm(_ round: UInt64) {
+        if let index = open.firstIndex(where: { $0.round == round }) { open[index].isConfirmed = true }
+    }
+
+    /// Closes rounds in order. Unconfirmed claims up to `abandoned` are dropped, so their keys are attested locally.
+    mutating func close(abandoningUpTo abandoned: UInt64) {
+        var closed = 0
+        for claim in open {
+            guard claim.isConfirmed || claim.round <= abandoned else { break }
+            if !claim.isConfirmed {
+                for key in claim.keys where entries[key]?.round == claim.round { entries[key] = nil }
+            }
+            closedRound = claim.round
+            closed += 1
+        }
+        open.removeFirst(closed)
+    }
+
+    mutating func wrote(_ key: Key, _ version: Version?) {
+        guard !entries.isEmpty, let index = entries.index(forKey: key) else { return }
+        entries.values[index].version = version
+        entries.values[index].round = 0
+    }
+
+    func verifies(_ key: Key, is version: Version?) -> Bool {
+        entries[key].map { $0.round <= closedRound && $0.version == version } ?? false
+    }
+
+    /// Whether a write waits for the key's claim. Later writes of the key must not overtake it.
+    func delaysWrites(of key: Key) -> Bool {
+        !entries.isEmpty && entries[key].map { $0.isForWrite && $0.round > closedRound } ?? false
+    }
+
+    /// Forgets the keys that no operation has asked for since `round`.
+    mutating func forget(before round: UInt64) {
+        entries = entries.filter { $0.value.wantedIn >= round || $0.value.round > closedRound }
+    }
+}

@@ -1,0 +1,193 @@
+import KVProtocols
+import KVReplication
+import KVSimulator
+import Testing
+
+extension Script {
+    /// Three verifying replicas, or one, led by node 1.
+    static func verifying(members: [UInt32] = [1, 2, 3]) -> Script {
+        var settings = MachineSettings()
+        settings.rangeKeys = 2
+        settings.maximumTail = 0
+        let script = Script(nodes: members.count, members: members, settings: settings)
+        for node in script.nodes { script.machines[node]?.verifiesReads = true }
+        script.elect()
+        return script
+    }
+
+    func isQuarantined(_ node: UInt32) -> Bool { machines[NodeID(node)]?.isQuarantined == true }
+
+    func text(_ key: Key, on node: UInt32) -> String? { record(key, on: node).flatMap { Outcome.value($0).text } }
+}
+
+/// One backend silently hides records or returns older ones.
+@Suite struct CorruptionTests {
+    private let keys = (0..<200).map { Key(unchecked: Array("key\(1_000 + $0)".utf8)) }
+
+    @Test(
+        arguments: [
+            .get(x), .increment(x, by: 1), .put(x, "7", .absent), .delete(x, .present),
+            .transaction(Transaction(tests: [], then: [.increment(x, by: 1), .get(y)], otherwise: [])),
+        ] as [Operation], [true, false])
+    func `a leader decides nothing on a hidden or reverted record`(operation: Operation, hides: Bool) {
+        let script = Script.verifying()
+        script.ask(.put(x, "1"))
+        let old = script.record(x, on: 1)
+        script.ask(.put(x, "1000"))
+        script.stores[NodeID(1)]?.falsify(x, as: hides ? nil : old)
+        #expect(script.ask(operation) == .refused(.electing))
+        script.run(milliseconds: 5_000)
+        #expect([1, 2, 3].filter(script.isQuarantined) == [1])
+        #expect(script.leader == NodeID(2))
+        #expect(script.ask(.get(x))?.text == "1000")
+        script.crash(NodeID(1))
+        script.start(NodeID(1))
+        #expect(script.isQuarantined(1))
+    }
+
+    @Test func `a lagging replica does not confirm that a hidden key is absent`() {
+        let script = Script.verifying()
+        script.isolate(3)
+        script.ask(.put(x, "kept"))
+        script.stores[NodeID(1)]?.falsify(x, as: nil)
+        script.isolate(2)
+        let read = script.ask(.get(x), at: NodeID(1))
+        script.settle()
+        script.run(milliseconds: 40)
+        #expect(script.answers[read] == .refused(.electing))
+    }
+
+    @Test func `a confirmed version is void after the next write`() {
+        let script = Script.verifying()
+        script.ask(.put(x, "1"))
+        let old = script.record(x, on: 1)
+        #expect(script.ask(.increment(x, by: 1))?.number == 2)
+        script.stores[NodeID(1)]?.falsify(x, as: old)
+        #expect(script.ask(.increment(x, by: 1)) == .refused(.electing))
+    }
+
+    @Test func `a reverted record does not expire its successor`() {
+        let script = Script.verifying()
+        script.ask(.put(x, value: [1], expiresAt: script.wall + 1, .none))
+        let old = script.record(x, on: 1)
+        script.ask(.put(x, "kept"))
+        script.wall += 2
+        script.stores[NodeID(1)]?.falsify(x, as: old)
+        script.ask(.get(x))
+        #expect(script.text(x, on: 2) == "kept")
+    }
+
+    @Test func `a follower that disagrees finds its own corruption, and the read succeeds`() {
+        let script = Script.verifying()
+        script.ask(.put(x, "kept"))
+        script.stores[NodeID(2)]?.falsify(x, as: nil)
+        #expect(script.ask(.get(x))?.text == "kept")
+        #expect([1, 2, 3].filter(script.isQuarantined) == [2])
+        #expect(script.machines[NodeID(2)]?.mismatches == 1)
+    }
+
+    @Test(arguments: [1, 3] as [UInt32])
+    func `a corrupt and a lagging replica do not outvote the intact one`(leader: UInt32) {
+        let script = Script.verifying()
+        script.isolate(3)
+        script.ask(.put(x, "kept"))
+        script.crash(NodeID(1))
+        script.stores[NodeID(1)]?.falsify(x, as: nil)
+        script.start(NodeID(1))
+        script.isolate(2)
+        script.handOver(to: leader)
+        let read = script.ask(.get(x), at: NodeID(leader))
+        script.run(milliseconds: 1_000)
+        #expect(script.answers[read] != .absent)
+        script.loses = { _ in false }
+        script.run(milliseconds: 20_000)
+        #expect(script.ask(.get(x))?.text == "kept")
+        #expect(script.text(x, on: 3) == "kept")
+    }
+
+    @Test func `repair does not delete what the leader has lost`() {
+        let script = Script.verifying()
+        script.loses = { parcel in
+            if case .accepted = parcel.outgoing.message { parcel.from == NodeID(3) } else { false }
+        }
+        script.ask(.put(x, "kept"))
+        script.stores[NodeID(1)]?.falsify(x, as: nil)
+        script.run(milliseconds: 1_000)
+        #expect([script.text(x, on: 2), script.text(x, on: 3)] == ["kept", "kept"])
+        #expect(script.isQuarantined(1))
+    }
+
+    @Test func `repair does not spread a deleted record that has reappeared`() {
+        let script = Script.verifying()
+        script.ask(.put(x, "deleted"))
+        let old = script.record(x, on: 1)
+        script.ask(.delete(x, .none))
+        script.run(milliseconds: 3_000)
+        #expect(script.record(x, on: 3) == nil)
+        script.stores[NodeID(1)]?.falsify(x, as: old)
+        script.isolate(3)
+        for key in keys { script.ask(.put(key, "v")) }
+        script.loses = { _ in false }
+        script.run(milliseconds: 5_000)
+        #expect(script.record(x, on: 3)?.value == nil)
+        #expect(script.ask(.get(x)) == .absent)
+    }
+
+    @Test func `a tombstone over a hidden record is not purged`() {
+        let script = Script.verifying()
+        script.ask(.put(x, "deleted"))
+        script.stores[NodeID(2)]?.falsify(x, as: nil)
+        script.ask(.delete(x, .none))
+        script.run(milliseconds: 3_000)
+        #expect(script.record(x, on: 1)?.isTombstone == true)
+        #expect(script.isQuarantined(2))
+    }
+
+    @Test(arguments: [nil, 0, 100, 199] as [Int?])
+    func `an audit during writes finds exactly what is wrong`(hidden: Int?) {
+        let script = Script.verifying()
+        for key in keys { script.ask(.put(key, "v")) }
+        if let hidden { script.stores[NodeID(2)]?.falsify(keys[hidden], as: nil) }
+        script.step(NodeID(2), .beginAudit(isUrgent: false))
+        for step in 0..<100 {
+            script.ask(.put(Key(unchecked: keys[step * 37 % 200].bytes + [65]), "v"))
+            script.ask(.put(keys[1 + step * 13 % 90], "w"))
+            script.step(NodeID(2), .continueAudit)
+        }
+        #expect(script.machines[NodeID(2)]?.auditWork == AuditWork.none)
+        #expect(script.isQuarantined(2) == (hidden != nil))
+    }
+
+    @Test func `a single node serves the keys that it can verify`() {
+        let script = Script.verifying(members: [1])
+        for key in keys { script.ask(.put(key, "v")) }
+        script.crash(NodeID(1))
+        script.stores[NodeID(1)]?.falsify(keys[7], as: nil)
+        script.start(NodeID(1))
+        script.elect()
+        let reads = keys.map { script.ask(.get($0), at: NodeID(1)) }
+        script.run(milliseconds: 1_000)
+        for (key, read) in zip(keys, reads) {
+            if PartitionDigest.bucket(of: key) == PartitionDigest.bucket(of: keys[7]) {
+                #expect(script.answers[read] == .refused(.failed))
+            } else {
+                #expect(script.answers[read]?.text == "v")
+            }
+        }
+        #expect(script.ask(.barrier) == .refused(.failed))
+        script.ask(.put(keys[7], "again"))
+        #expect(script.ask(.get(keys[7]))?.text == "again")
+    }
+
+    @Test func `a leader audits itself before a replica is dropped`() throws {
+        let script = Script.verifying()
+        script.ask(.put(x, "kept"))
+        script.stores[NodeID(1)]?.falsify(x, as: nil)
+        let smaller = try #require(script.machines[NodeID(1)]?.state.membership.moving(to: [NodeID(1), NodeID(2)]))
+        script.configure(smaller, on: [1, 2, 3])
+        script.settle()
+        #expect(script.machines[NodeID(1)]?.lagging == [NodeID(1)])
+        script.run(milliseconds: 100)
+        #expect(script.isQuarantined(1))
+    }
+}
