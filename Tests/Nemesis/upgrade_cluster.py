@@ -12,6 +12,8 @@ from contestants import Nothing
 from program import say
 
 START_SECONDS, HEAL_SECONDS, COMMAND_SECONDS = 60, 120, 90
+FIRST_LEVEL = 5
+"""The level of the first release, which has no /upgrade route."""
 
 
 class Releases(Cluster):
@@ -89,6 +91,14 @@ class Releases(Cluster):
         if status == 0:
             raise OSError(f"the old program ended with status 0 in the folder of {name}: {words}")
         return words
+
+    def level(self) -> int:
+        try:
+            return self.ask("/upgrade")["level"]
+        except OSError as error:
+            if "status 404" not in str(error):
+                raise
+            return FIRST_LEVEL
 
     def markers(self) -> dict[str, str]:
         """What the folders say of their format, by server."""
