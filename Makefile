@@ -32,6 +32,7 @@ endef
 SEEDS ?= 0...4999
 JOBS ?= 2
 ROUNDS ?= 60
+INJECTIONS ?= 200
 
 # The example engines. A compiler comes with Swift where the system has none.
 ifeq ($(origin CC),default)
@@ -150,12 +151,17 @@ nemesis: fault-dependencies ## Faults against a real cluster, a few minutes over
 soak: fault-dependencies ## The same for hours, a new seed each time; stops at the first violation: make soak [ROUNDS=60]
 	for round in $$(seq $(ROUNDS)); do Tests/Nemesis/run --backend all --seconds 90; done
 
+.PHONY: corruption
+corruption: fault-dependencies ## Corrupt one running node's files under load, on each backend: make corruption [INJECTIONS=200]
+	for backend in file sqlite lmdb; do Tests/Nemesis/corruption --backend $$backend --injections $(INJECTIONS); done
+
 .PHONY: availability
 availability: fault-dependencies ## How long keys are unusable when nodes are killed, beside etcd
 	Tests/Nemesis/availability
 
 # The last release, whose programs must work beside this one's. Built once and kept.
-RELEASED := f6fa3a7
+# For the release before it: make upgrade-test RELEASED=f6fa3a7
+RELEASED := 7e3bfc3
 RELEASED_KV := .build/releases/$(RELEASED)/kv
 
 $(RELEASED_KV):

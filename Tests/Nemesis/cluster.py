@@ -84,15 +84,19 @@ class Cluster:
             os.makedirs(disk)
             if name in self.small_disks:
                 subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK_BYTES}", "none", disk], check=True)
-        config = os.path.join(self.folder, "cluster.json")
-        with open(config, "w") as file:
-            json.dump(self.configuration(), file, indent=2)
+        config = self.write_configuration()
         if self.is_encrypted:
             command = [self.executable, "security", "init", "--config", config]
             made = subprocess.run(command, capture_output=True, env=processes.inherited())
             if made.returncode:
                 raise OSError(made.stderr.decode())
             client.SECURITY.use(self.security)
+
+    def write_configuration(self):
+        config = os.path.join(self.folder, "cluster.json")
+        with open(config, "w") as file:
+            json.dump(self.configuration(), file, indent=2)
+        return config
 
     def configuration(self):
         """Times are short, so that much happens in a minute; segments are small, so that they are recycled."""
