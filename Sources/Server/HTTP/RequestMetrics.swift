@@ -70,6 +70,9 @@ package final class RequestMetrics: Sendable {
         }
         if let access = security.access {
             text.counter("kv_wrong_tokens_total", "Requests with a token that is not known here.", access.wrongTokens)
+            text.gauge(
+                "kv_token_file_unreadable", "1 while tokens.json cannot be reloaded, so revoked tokens stay valid.",
+                access.reloadError == nil ? 0 : 1)
         }
     }
 }

@@ -23,6 +23,7 @@ public final class AccessControl: Sendable {
 
     private struct State {
         var tokens: [String: Known]
+        var reloadError: String?
         var failures = 0
         var windowEnds = ContinuousClock.now
         /// The failures since the start, and how many of them were logged.
@@ -102,6 +103,10 @@ public final class AccessControl: Sendable {
     /// Requests with a wrong token since the start.
     public var wrongTokens: UInt64 { state.withLock { $0.allFailures } }
 
+    /// Why the token file could not be reloaded; `nil` while the tokens in use are those of the file. Until a reload
+    /// succeeds, revoked tokens stay valid.
+    public var reloadError: String? { state.withLock { $0.reloadError } }
+
     /// Logs failed tokens, at most once per window, however many there are.
     private func tellOfFailures(_ logger: Logger, _ last: inout ContinuousClock.Instant) {
         guard ContinuousClock.now >= last + AccessControl.window else { return }
@@ -115,7 +120,7 @@ public final class AccessControl: Sendable {
     }
 
     /// Applies changes of the file within about a second, until cancelled. An unreadable file changes nothing, and is
-    /// logged once.
+    /// logged once, reported by `reloadError` and retried every second.
     public func follow(logger: Logger) async {
         var lastTold = ContinuousClock.now - AccessControl.window
         var seen = firstStamp
@@ -123,15 +128,22 @@ public final class AccessControl: Sendable {
             do { try await Task.sleep(for: AccessControl.pause) } catch { return }
             tellOfFailures(logger, &lastTold)
             let now = SecretFile.stamp(path)
-            guard now != seen else { continue }
+            guard now != seen || reloadError != nil else { continue }
             seen = now
-            do {
-                let tokens = AccessControl.known(try TokenFile(path: path))
-                state.withLock { $0.tokens = tokens }
-                logger.notice("the tokens were read anew", metadata: ["tokens": "\(tokens.count)"])
-            } catch {
-                logger.error("the tokens stay as they were", metadata: ["error": "\(error)"])
-            }
+            reload(logger: logger)
+        }
+    }
+
+    func reload(logger: Logger) {
+        do {
+            let tokens = AccessControl.known(try TokenFile(path: path))
+            state.withLock { ($0.tokens, $0.reloadError) = (tokens, nil) }
+            logger.notice("tokens reloaded", metadata: ["tokens": "\(tokens.count)"])
+        } catch {
+            let reason = String("\(error)".prefix(500))
+            guard reason != reloadError else { return }
+            state.withLock { $0.reloadError = reason }
+            logger.error("failed to reload tokens; the previous tokens stay valid", metadata: ["error": "\(reason)"])
         }
     }
 }

@@ -9,14 +9,21 @@ internal import Darwin
 /// Files that nobody but their owner may read.
 enum SecretFile {
     /// Replaces `path` by a new file, so that readers see either the old content or the new. Durable on return.
+    /// The new file keeps the old one's owner, group and mode, so a server can still read it after root has changed it.
     static func write(_ content: Data, to path: String) throws {
         let new = path + ".new"
         // An interrupted process may have left this file.
         if FileManager.default.fileExists(atPath: new) { try FileManager.default.removeItem(atPath: new) }
-        guard FileManager.default.createFile(atPath: new, contents: nil, attributes: [.posixPermissions: 0o600]) else {
-            throw CocoaError(.fileWriteNoPermission)
+        // O_EXCL does not follow links: root may be writing in a directory that another user controls.
+        let descriptor = open(new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw SecurityError(path: new, String(cString: strerror(errno))) }
+        let file = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
+        do {
+            try copyPermissions(of: path, to: descriptor)
+        } catch {
+            unlink(new)
+            throw error
         }
-        let file = try FileHandle(forWritingTo: URL(fileURLWithPath: new))
         try file.write(contentsOf: content)
         try file.synchronize()
         try file.close()
@@ -26,6 +33,24 @@ enum SecretFile {
         guard folder >= 0 else { throw CocoaError(.fileWriteUnknown) }
         defer { close(folder) }
         guard fsync(folder) == 0 else { throw CocoaError(.fileWriteUnknown) }
+    }
+
+    private static func copyPermissions(of path: String, to descriptor: Int32) throws(SecurityError) {
+        var old = stat()
+        guard stat(path, &old) == 0 else {
+            if errno == ENOENT { return }
+            throw SecurityError(path: path, String(cString: strerror(errno)))
+        }
+        // An owner cannot assign a group that it is not in. That is harmless if the group has no permissions.
+        let isPrivate = old.st_uid == geteuid() && old.st_mode & 0o070 == 0
+        guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || isPrivate, fchmod(descriptor, old.st_mode & 0o777) == 0
+        else {
+            let reason = String(cString: strerror(errno))
+            throw SecurityError(
+                path: path,
+                "cannot keep its owner \(old.st_uid), group \(old.st_gid) and mode (\(reason)); run the command as that user or as root"
+            )
+        }
     }
 
     /// Removes all permissions except the owner's.
@@ -70,7 +95,7 @@ enum SecretFile {
     }
 
     /// Changes whenever the file behind the path does, also when a link on the way leads elsewhere, which is how
-    /// Kubernetes renews secrets.
+    /// Kubernetes renews secrets. Includes permissions, so that an unreadable file is retried after chown or chmod.
     static func stamp(_ path: String) -> [Int64] {
         var file = stat()
         guard stat(path, &file) == 0 else { return [] }  // a file that is gone differs from one that is there
@@ -79,6 +104,9 @@ enum SecretFile {
         #else
         let time = file.st_mtimespec
         #endif
-        return [Int64(file.st_dev), Int64(file.st_ino), Int64(file.st_size), Int64(time.tv_sec), Int64(time.tv_nsec)]
+        return [
+            Int64(file.st_dev), Int64(file.st_ino), Int64(file.st_size), Int64(time.tv_sec), Int64(time.tv_nsec),
+            Int64(file.st_uid), Int64(file.st_gid), Int64(file.st_mode),
+        ]
     }
 }

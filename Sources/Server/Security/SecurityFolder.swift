@@ -47,7 +47,7 @@ public struct SecurityFolder: Sendable {
         do {
             try SecretFile.write(Data(text.utf8), to: file)
         } catch {
-            throw SecurityError(path: file, "can't be written: \(error.localizedDescription)")
+            throw SecurityError(path: file, "can't be written: \(error)")
         }
     }
 
@@ -101,6 +101,8 @@ public struct SecurityFolder: Sendable {
             subjectAltName = \((["URI:\(ClusterCertificates.identity(member.name))"] + names).joined(separator: ", "))
             """)
         defer { remove(settings) }
+        // openssl overwrites files in place, so a renewed key keeps the permissions that its server relies on.
+        let isNewKey = !has(key)
         try openssl(["req", "-new"] + SecurityFolder.newKey + ["-config", settings, "-keyout", key, "-out", request])
         defer { remove(request) }
         try openssl([
@@ -109,7 +111,7 @@ public struct SecurityFolder: Sendable {
             settings,
             "-extensions", "member", "-out", certificate,
         ])
-        try SecretFile.restrict("\(path)/\(key)")
+        if isNewKey { try SecretFile.restrict("\(path)/\(key)") }
         return true
     }
 

@@ -1,0 +1,50 @@
+import Foundation
+import Logging
+import Testing
+
+@testable import KVSecurity
+
+@Suite struct RewrittenSecretTests {
+    private func withFolder(_ body: (SecurityFolder) throws -> Void) throws {
+        let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-rewritten-\(UUID())")
+        try folder.create()
+        defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: folder.path) } }
+        try body(folder)
+    }
+
+    @Test(arguments: ["tokens.json", "worker1.key", "worker1.crt"])
+    func `a rewritten file keeps its owner, group and mode`(_ name: String) throws {
+        try withFolder { (folder: SecurityFolder) throws in
+            try folder.makeAuthority(cluster: "test")
+            func write() throws {
+                try TokenFile().write(to: folder.tokens)
+                _ = try folder.makeCertificate(.init(name: "worker1", hosts: ["localhost"]), anew: true)
+            }
+            try write()
+            #expect(try SecretFile.inspect(folder.tokens).st_mode & 0o777 == 0o600)
+            let path = "\(folder.path)/\(name)"
+            let owner: uid_t = geteuid() == 0 ? 12_345 : geteuid()
+            let group: gid_t = geteuid() == 0 ? 23_456 : getegid()
+            #expect(chown(path, owner, group) == 0)
+            #expect(chmod(path, 0o640) == 0)
+            try write()
+            let file = try SecretFile.inspect(path)
+            #expect(file.st_uid == owner && file.st_gid == group)
+            #expect(file.st_mode & 0o777 == 0o640)
+        }
+    }
+
+    @Test func `a failed reload is reported until one succeeds`() throws {
+        try withFolder { (folder: SecurityFolder) throws in
+            let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+            try TokenFile().write(to: folder.tokens)
+            let access = try AccessControl(path: folder.tokens)
+            try folder.write("{", to: "tokens.json")
+            access.reload(logger: logger)
+            #expect(access.reloadError?.contains("tokens.json") == true)
+            try TokenFile().write(to: folder.tokens)
+            access.reload(logger: logger)
+            #expect(access.reloadError == nil)
+        }
+    }
+}
