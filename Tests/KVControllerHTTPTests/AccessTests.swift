@@ -40,7 +40,7 @@ import HTTPTypes
                     let isProbe = path == "/livez" || path == "/readyz"
                     let refused = try await cluster.request(method, path).status
                     #expect((refused == 401) != isProbe, "\(method) \(path) \(refused)")
-                    guard method != .get, path != "/batch", path != "/txn" else { continue }
+                    guard method != .get || path == "/recover", path != "/batch", path != "/txn" else { continue }
                     #expect(try await cluster.request(method, path, [fields["read", default: ("", "")]]).status == 403)
                     let isKey = path.hasPrefix("/kv/")
                     let written = try await cluster.request(method, path, [fields["write", default: ("", "")]]).status

@@ -31,7 +31,8 @@ extension Routes {
             Route("/policy", label: "state", access: operating, respond: cluster.policy),
             .get("/upgrade", label: "state") { _ in try JSON.response(await service.upgrade()) },
             Route("/upgrade/finish", label: "state", access: operating, respond: cluster.finishUpgrade),
-            Route("/recover", label: "state", access: operating, respond: cluster.recover),
+            // Planning a recovery blocks other recoveries, so GET needs the same permission as POST.
+            Route("/recover", label: "state", access: .admin, respond: cluster.recover),
             Route("/history", label: "state", access: operating, respond: cluster.history),
             passedOn("/watch", label: "streams"),
             Route("/events", label: "streams", access: operating, respond: streams.events),

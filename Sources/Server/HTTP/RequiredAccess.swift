@@ -8,6 +8,8 @@ package enum RequiredAccess: Hashable, Sendable {
     case nothing
     /// The right to read; for methods that change something, these rights.
     case reading(orChanging: Grant.Rights)
+    /// Admin permission for every method.
+    case admin
     /// The sender must be a process of the cluster; the endpoint checks which.
     case process
 
@@ -16,6 +18,7 @@ package enum RequiredAccess: Hashable, Sendable {
         switch self {
         case .nothing: break
         case .reading(let rights): try grant.check(method == .get || method == .head ? .read : rights)
+        case .admin: try grant.check(Grant.Rights.admin)
         case .process:
             guard !grant.isProcess else { return }
             throw Problem(.forbidden, "forbidden", "only processes of the cluster may do that", outcome: .notApplied)
