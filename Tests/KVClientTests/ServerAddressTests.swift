@@ -20,6 +20,10 @@ import Testing
         ("localhost:8000", true), ("http://127.0.0.2:1", true), ("http://[::1]:8000", true),
         ("http://10.0.0.1:1", false),
         ("http://localhost.example.org", false),
+        ("http://127.example.org", false),
+        ("http://127.0.0.1.example.org:1", false),
+        ("http://127.0.0.256:1", false),
+        ("http://127.8.9.10:1", true),
     ])
     func `only addresses of this machine need no encryption for a token`(_ text: String, _ isLocal: Bool) throws {
         #expect(try ServerAddress(text).isLocal == isLocal)

@@ -292,6 +292,7 @@ class ArgumentTests(unittest.TestCase):
                 lambda: mock.client(token="a\r\nb"),
                 lambda: mock.client(0),
                 lambda: kvstore.Client([]),
+                lambda: kvstore.Client("http://127.example.invalid:1", token="a"),
                 lambda: kvstore.Client("127.0.0.1"),
                 lambda: kvstore.Client("http://127.0.0.1:8000/kv"),
                 lambda: kvstore.Client("127.0.0.1:70000"),

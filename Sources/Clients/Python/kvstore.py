@@ -16,6 +16,7 @@ from __future__ import annotations
 import base64
 import binascii
 import contextlib
+import ipaddress
 import json
 import math
 import os
@@ -291,7 +292,7 @@ class Client:
                 names is not bounded by it. A listing has it for each page, a batch for each 1000 operations.
 
         Raises:
-            Invalid: an address, the token or the timeout is malformed.
+            Invalid: an address, the token or the timeout is malformed, or the token would cross a network without TLS.
             OSError: `ca` can't be read.
         """
         if not 0 < timeout <= LONGEST_TIMEOUT:
@@ -303,10 +304,13 @@ class Client:
         given = [_Address.parse(text, is_secure) for text in texts]
         if not given:
             raise Invalid("at least one address is needed")
+        for address in given:
+            if token is not None and not address.is_private:
+                raise Invalid(f"the token would be sent to {address} without TLS; use https://")
         tls = ssl.create_default_context(cafile=ca) if any(address.is_encrypted for address in given) else None
         self._timeout = timeout
         self._fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        self._directory = _Directory(given)
+        self._directory = _Directory(given, has_token=token is not None)
         self._pool = _Pool(tls)
         self._learning = threading.Lock()
 
@@ -1210,6 +1214,16 @@ class _Address(NamedTuple):
         return _Address(is_encrypted, found[2].strip("[]"), port)
 
     @property
+    def is_private(self) -> bool:
+        """Whether requests use TLS or stay on this machine."""
+        if self.is_encrypted or self.host.lower() == "localhost":
+            return True
+        try:
+            return ipaddress.ip_address(self.host).is_loopback
+        except ValueError:
+            return False
+
+    @property
     def authority(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
@@ -1220,7 +1234,8 @@ class _Address(NamedTuple):
 class _Directory:
     """Who leads which keys, as far as this client has heard, and who could not be reached lately."""
 
-    def __init__(self, given: list[_Address]) -> None:
+    def __init__(self, given: list[_Address], has_token: bool = False) -> None:
+        self._has_token = has_token
         self._lock = threading.Lock()
         self._given = given
         self._controller: _Address | None = None
@@ -1288,7 +1303,9 @@ class _Directory:
         for node in _documents(document, "nodes"):
             # Others pass on what such a node leads.
             with contextlib.suppress(Invalid):
-                nodes[_text(node, "name")] = _Address.parse(_text(node, "address"), address.is_encrypted)
+                found = _Address.parse(_text(node, "address"), address.is_encrypted)
+                if found.is_private or not self._has_token:
+                    nodes[_text(node, "name")] = found
         partitions = _documents(document, "partitions")
         if len(partitions) not in (1 << power for power in range(15)):
             raise ValueError("the number of partitions is a power of two up to 16384")

@@ -87,15 +87,17 @@ struct Hearsay: Sendable {
 
     /// Takes in the map from the controller at `address`. Nodes with unusable addresses are left out: other nodes pass
     /// on requests for the keys that those lead.
+    /// - Parameter access: a node is also left out if the token would reach it over a network without TLS.
     /// - Returns: whether the document can be a map.
-    mutating func take(_ map: MapDocument, from address: ServerAddress) -> Bool {
+    mutating func take(_ map: MapDocument, from address: ServerAddress, access: Access = Access()) -> Bool {
         let count = map.partitions.count
         guard 1...Slot.count ~= count, count.nonzeroBitCount == 1 else { return false }
         controller = address
         nodes = [:]
         for node in map.nodes {
             do throws(StoreError) {
-                nodes[node.name] = try ServerAddress(node.address, isEncrypted: address.isEncrypted)
+                let found = try ServerAddress(node.address, isEncrypted: address.isEncrypted)
+                if access.mayBeSent(to: found) { nodes[node.name] = found }
             } catch {
                 continue
             }

@@ -33,6 +33,9 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
     /// Whether requests stay on this machine.
     package var isLocal: Bool {
         guard let host = URLComponents(string: url)?.host?.lowercased() else { return false }
-        return host == "localhost" || host == "[::1]" || host == "::1" || host.hasPrefix("127.")
+        if host == "localhost" || host == "[::1]" || host == "::1" { return true }
+        // A name such as 127.example.org can resolve to any machine.
+        var address = in_addr()
+        return inet_pton(AF_INET, host, &address) == 1 && UInt32(bigEndian: address.s_addr) >> 24 == 127
     }
 }

@@ -100,7 +100,9 @@ extension StoreClient {
             return false
         }
         let map = try reply.document(MapDocument.self)
-        guard directory.update({ $0.take(map, from: address) }) else { throw reply.isForeign() }
+        guard directory.update({ $0.take(map, from: address, access: transport.access) }) else {
+            throw reply.isForeign()
+        }
         return true
     }
 }
