@@ -44,7 +44,7 @@ extension NodeCore {
         guard operation.isWrite, replicas[Int(partition.rawValue)]?.machine.isLeading == true else { return nil }
         if storage.isDamaged { return .failed }
         if refusesWrites, !(storage.isDiskLow && operation.freesSpace) { return .full }
-        if !operation.freesSpace, lacksRoom(partition) { return .full }
+        if lacksRoom(partition), !fullPeersAccept(operation) { return .full }
         return storage.isOverLimit ? .overloaded : nil
     }
 

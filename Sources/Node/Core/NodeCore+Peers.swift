@@ -66,7 +66,7 @@ extension NodeCore {
             isClosed || storage.takesDeletesOnly && !record.isTombstone
         case .copyAll(_, let records):
             isClosed || storage.takesDeletesOnly && !records.allSatisfy(\.record.isTombstone)
-        case .register(let register): isClosed || storage.takesDeletesOnly && !register.entries.isEmpty
+        case .register(let register): isClosed || storage.takesDeletesOnly && register.holdsValues
         default: false
         }
     }

@@ -26,6 +26,11 @@ struct FullPeers {
     }
 }
 
+extension Register {
+    /// Whether any listed transaction writes more than tombstones.
+    var holdsValues: Bool { entries.contains { $0.writes.contains { !$0.record.isTombstone } } }
+}
+
 extension NodeCore {
     /// Nothing can be stored at the moment: other members should lead.
     var refusesWrites: Bool {
@@ -44,6 +49,13 @@ extension NodeCore {
         if let toldAt = fullPeers.toldAt, now < toldAt + FullPeers.repeatEvery { return }
         fullPeers.toldAt = now
         for peer in connected.sorted() { post(Notice.full.message, to: peer) }
+    }
+
+    /// Whether replicas with a full disk store this write. Older releases drop every transaction then, which would
+    /// leave it without an outcome and its keys locked.
+    func fullPeersAccept(_ operation: Operation) -> Bool {
+        if case .transaction = operation, (map?.level ?? 0) < Transaction.limitsLevel { return false }
+        return operation.freesSpace
     }
 
     /// Whether full disks of other members keep a value from reaching a write quorum.

@@ -25,7 +25,11 @@ public enum Operation: Hashable, Sendable {
 
     /// Whether the operation frees space, so that it is accepted when little is left.
     public var freesSpace: Bool {
-        if case .delete = self { true } else { false }
+        switch self {
+        case .delete: true
+        case .transaction(let transaction): transaction.onlyDeletes
+        case .get, .put, .increment, .barrier: false
+        }
     }
 
     /// The operation's key, or the first of a transaction's; `nil` for a barrier.

@@ -26,6 +26,9 @@ public struct Transaction: Hashable, Sendable {
         }
     }
 
+    /// The first cluster level at which all nodes know read limits, and store transactions of deletes on a full disk.
+    public static let limitsLevel = 8
+
     public let tests: [Test]
     /// Gets, puts, deletes and increments without conditions; each key once.
     public let then: [Operation]
@@ -39,4 +42,9 @@ public struct Transaction: Hashable, Sendable {
     }
 
     var isWrite: Bool { (then + otherwise).contains(where: \.isWrite) }
+
+    /// Whether every write of both branches is a delete.
+    var onlyDeletes: Bool {
+        then.allSatisfy { $0.freesSpace || !$0.isWrite } && otherwise.allSatisfy { $0.freesSpace || !$0.isWrite }
+    }
 }
