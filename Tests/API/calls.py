@@ -76,7 +76,7 @@ def keys(ask, node):
     ask("DELETE", key, 412, "condition_failed", headers={"If-Match": first})
     ask("DELETE", key + same, 204, headers={"If-Match": "*"})
     ask("DELETE", key, 204, headers={"If-None-Match": "*"})
-    ask("POST", key + "/increment" + same, 200, body={"by": -2})
+    ask("POST", key + "/increment" + same, 200, body={"by": -2, "ttl": 600})
 
 
 def named_nodes(controller, nodes):

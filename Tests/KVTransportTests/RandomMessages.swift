@@ -148,7 +148,7 @@ struct RandomMessages {
             (0..<number(below: 5)).map { _ in
                 [
                     Operation.get(key()), .put(key(), value: bytes(300), expiresAt: word(), .none),
-                    .delete(key(), .none), .increment(key(), by: Int64(bitPattern: word())),
+                    .delete(key(), .none), .increment(key(), by: Int64(bitPattern: word()), expiresAt: word()),
                 ][number(below: 4)]
             }
         }

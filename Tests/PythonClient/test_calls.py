@@ -99,6 +99,16 @@ class CallTests(unittest.TestCase):
         self.client.put("short", b"", ttl=0.000_01)
         eventually(lambda: self.client.get("short") is None, "the value is gone")
 
+    def test_only_the_first_increment_sets_the_expiry(self):
+        self.client.increment("rate/single", ttl=600)
+        self.client.batch([Increment("rate/batch", ttl=600)])
+        self.client.transaction([], then=[Increment("rate/txn", ttl=600)])
+        for key in ("rate/single", "rate/batch", "rate/txn"):
+            expiry = self.client.get(key).expires_at
+            self.assertIsNotNone(expiry)
+            self.assertEqual(self.client.increment(key, ttl=6000), 2)
+            self.assertEqual(self.client.get(key).expires_at, expiry)
+
     def test_numbers(self):
         self.assertEqual([self.client.increment("n"), self.client.increment("n", -7)], [1, -6])
         self.assertEqual(self.client.get("n").value, b"-6")

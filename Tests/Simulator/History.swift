@@ -224,7 +224,7 @@ public struct LinearizabilityChecker {
     }
 
     private static func sum(_ operation: Operation, _ value: [UInt8]?) -> Int64? {
-        guard case .increment(_, let amount) = operation else { return nil }
+        guard case .increment(_, let amount, _) = operation else { return nil }
         guard let value else { return amount }
         guard let number = Int64(String(decoding: value, as: UTF8.self)) else { return nil }
         let (sum, overflow) = number.addingReportingOverflow(amount)

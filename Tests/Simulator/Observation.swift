@@ -58,7 +58,7 @@ public struct Observation: Sendable {
             action = Self.action(condition, otherwise: .put)
         case .delete(_, let condition):
             action = Self.action(condition, otherwise: .delete)
-        case .increment(_, let amount):
+        case .increment(_, let amount, _):
             action = .increment(by: amount)
         }
         switch call.outcome {

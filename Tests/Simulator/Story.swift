@@ -79,7 +79,7 @@ enum Words {
             "put \(key) = \(String(decoding: value, as: UTF8.self))"
                 + (expiresAt == 0 ? "" : " until \(expiresAt)") + text(condition)
         case .delete(let key, let condition): "delete \(key)" + text(condition)
-        case .increment(let key, let amount): "increment \(key) by \(amount)"
+        case .increment(let key, let amount, _): "increment \(key) by \(amount)"
         case .transaction(let transaction):
             "transaction if \(transaction.tests.map { "\($0.key) \($0.expectation)" }) then \(transaction.then.map(text)) "
                 + "else \(transaction.otherwise.map(text))"

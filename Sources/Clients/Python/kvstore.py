@@ -225,6 +225,7 @@ class Increment:
 
     key: str | bytes
     by: int = 1
+    ttl: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -394,17 +395,21 @@ class Client:
         request = _Request("DELETE", _path(name), key=name, fields=_condition(if_version), is_write=True)
         self._call(request, lambda answer: answer.expect(204))
 
-    def increment(self, key: str | bytes, by: int = 1) -> int:
+    def increment(self, key: str | bytes, by: int = 1, *, ttl: float | None = None) -> int:
         """Adds to a whole number and returns the sum. A key without a value counts as 0.
 
         The value is the number as decimal text. Cost and errors are those of `put`; nothing is repeated that may have
         been added already.
 
+        Args:
+            ttl: seconds after which the key expires, if it is absent or has expired. An existing value keeps its
+                expiry, or stays without one.
+
         Raises:
             Invalid: also when the value is no number, or the sum does not fit 64 bits.
         """
         name = _key(key)
-        body = json.dumps({"by": _number(by)}).encode()
+        body = json.dumps({"by": _number(by)} | ({} if ttl is None else {"ttl": _ttl(ttl)})).encode()
         fields = {"Content-Type": "application/json"}
         request = _Request("POST", _path(name) + "/increment", key=name, fields=fields, body=body, is_write=True)
         return self._call(request, lambda answer: int(_text(answer.written(name)[1], "value")))
@@ -956,8 +961,8 @@ class _Item:
         document: dict[str, Any] = {"op": name, "key": key}
         if isinstance(operation, Put):
             document |= {"value": base64.b64encode(_value(operation.value)).decode(), "encoding": "base64"}
-            if operation.ttl is not None:
-                document["ttl"] = _ttl(operation.ttl)
+        if isinstance(operation, (Put, Increment)) and operation.ttl is not None:
+            document["ttl"] = _ttl(operation.ttl)
         if isinstance(operation, Increment):
             document["by"] = _number(operation.by)
         return _Item(name, key, json.dumps(document).encode())

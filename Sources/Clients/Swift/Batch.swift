@@ -8,7 +8,7 @@ public struct BatchOperation: Hashable, Sendable {
         case get
         case put([UInt8], ttl: Duration?)
         case delete
-        case increment(by: Int64)
+        case increment(by: Int64, ttl: Duration?)
     }
 
     public let key: String
@@ -24,7 +24,12 @@ public struct BatchOperation: Hashable, Sendable {
 
     /// Adds to an integer, as `StoreClient.increment` does.
     public static func increment(_ key: String, by amount: Int64 = 1) -> BatchOperation {
-        BatchOperation(key: key, action: .increment(by: amount))
+        increment(key, by: amount, ttl: nil)
+    }
+
+    /// Adds to an integer, and sets its expiry if that creates the key, as `StoreClient.increment(_:by:ttl:)` does.
+    public static func increment(_ key: String, by amount: Int64 = 1, ttl: Duration?) -> BatchOperation {
+        BatchOperation(key: key, action: .increment(by: amount, ttl: ttl))
     }
 }
 
@@ -125,9 +130,10 @@ struct BatchItem {
             document.value = Data(try Request.value(value)).base64EncodedString()
             document.encoding = "base64"
             if let ttl { document.ttl = try Request.seconds(ttl) }
-        case .increment(let amount):
+        case .increment(let amount, let ttl):
             document.op = "increment"
             document.by = amount
+            if let ttl { document.ttl = try Request.seconds(ttl) }
         }
         self.document = document
         bytes = try Request.json(document)

@@ -133,10 +133,22 @@ public struct StoreClient: Sendable {
     ///
     /// Cost and errors are those of `put`; `invalid` also when the value is no number, or the sum does not fit 64 bits.
     @discardableResult public func increment(_ key: String, by amount: Int64 = 1) async throws(StoreError) -> Int64 {
+        try await increment(key, by: amount, ttl: nil)
+    }
+
+    /// Like `increment(_:by:)`, and sets the expiry if the key is absent or has expired. An existing value keeps its
+    /// expiry, or stays without one.
+    /// - Parameter ttl: the time to live, above 0, up to a hundred years. `nil`: a new value does not expire.
+    /// - Throws: also `notApplied` with the code `upgrade_unfinished` while the cluster does not support `ttl` yet.
+    @discardableResult public func increment(
+        _ key: String, by amount: Int64 = 1, ttl: Duration?
+    ) async throws(StoreError) -> Int64 {
+        var fields = "\"by\":\(amount)"
+        if let ttl { fields += ",\"ttl\":\(try Request.seconds(ttl))" }
         let place = try Request.key(key)
         let request = Request(
             .post, Request.path(key) + "/increment", key: place, headers: [("content-type", Reply.jsonType)],
-            body: Array("{\"by\":\(amount)}".utf8), isWrite: true)
+            body: Array("{\(fields)}".utf8), isWrite: true)
         return try await call(request) { reply throws(StoreError) in
             guard let sum = try reply.written(key).value.flatMap({ Int64($0) }) else { throw reply.isForeign() }
             return sum

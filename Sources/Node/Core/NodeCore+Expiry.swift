@@ -14,6 +14,12 @@ extension NodeCore {
                 noteExpiry(partition, part, outcome)
             }
         }
+        // An increment that created its key returns its amount. Queueing another one by chance only costs a read.
+        if case .increment(let key, let amount, let expiresAt) = operation, expiresAt != 0,
+            case .written(_, _, _, let sum) = outcome, sum == amount
+        {
+            expiries.add(partition, key, at: expiresAt)
+        }
         guard case .put(let key, _, let expiresAt, _) = operation, expiresAt != 0, case .written = outcome else {
             return
         }

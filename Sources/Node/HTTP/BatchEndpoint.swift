@@ -28,6 +28,7 @@ struct BatchEndpoint {
         let timeout = try query.timeout()
         let items = try parse(try await request.body.collect(upTo: bounds.json))
         for item in items { try item.check(request.grant) }
+        for item in items { try item.operation.requireSupport(level: service.level) }
         let answers = await run(items, timeout)
         var json = JSONWriter(capacity: 64 + items.count * 128)
         json.beginObject()

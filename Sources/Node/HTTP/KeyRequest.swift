@@ -32,6 +32,7 @@ struct KeyRequest {
     /// Whether the answer to a write tells its way through the members.
     let isTraced: Bool
     private let verb: Verb
+    private let level: Int
     private let ttl: [UInt8]?
 
     /// - Throws: 400 for an invalid key or parameter, 405 for a method that this path doesn't support.
@@ -50,7 +51,8 @@ struct KeyRequest {
         mediaType = verb == .put ? head.mediaType : nil
         key = try KeyPath.key(verb == .increment ? rest.dropLast(KeyRequest.increment.utf8CodeUnitCount) : rest)
         try head.grant.check(key.bytes)
-        formsHaveTags = service.level >= ClusterLevel.formTags
+        level = service.level
+        formsHaveTags = level >= ClusterLevel.formTags
         guard head.query != nil else {
             (timeout, isLocal, isTraced, ttl) = (KeyRequest.defaultTimeout, false, false, nil)
             return
@@ -98,20 +100,26 @@ struct KeyRequest {
             guard ifMatch == nil, ifNoneMatch == nil else {
                 throw .badRequest("bad_condition", "an increment takes no condition")
             }
-            return (.increment(key, by: try step(body)), false)
+            let operation = try parseIncrement(body)
+            try operation.requireSupport(level: level)
+            return (operation, false)
         }
     }
 
-    private func step(_ body: ByteBuffer) throws(Problem) -> Int64 {
-        guard body.readableBytes > 0 else { return 1 }
+    private func parseIncrement(_ body: ByteBuffer) throws(Problem) -> Operation {
+        guard body.readableBytes > 0 else { return .increment(key, by: 1) }
         do {
             return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
                 var by: Int64 = 1
+                var members = ValueMembers()
                 try json.object { (name, json) throws(JSONError) in
-                    guard name == "by" else { throw json.error("unknown member \"\(name)\"; by is known") }
-                    by = try json.integer()
+                    switch name {
+                    case "by": by = try json.integer()
+                    case "ttl": _ = try members.read(name, &json)
+                    default: throw json.error("unknown member \"\(name)\"; by and ttl are known")
+                    }
                 }
-                return by
+                return Operation.increment(key, by: by, expiresAt: ValueBody.expiry(members.ttl))
             }
         } catch {
             throw .malformedJSON(error)

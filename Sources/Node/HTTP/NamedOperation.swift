@@ -49,9 +49,12 @@ struct NamedOperation: Sendable {
         let key = try json.key(bytes, at: start)
         let value = try members.value(&json)
         guard step == nil || name == "increment" else { throw json.error("only an increment has \"by\"", at: start) }
+        if members.ttl != nil, name == "get" || name == "delete" {
+            throw json.error("only a put or an increment has \"ttl\"", at: start)
+        }
         (self.name, self.key) = (name, key)
         switch (name, value) {
-        case ("increment", nil): operation = .increment(key, by: step ?? 1)
+        case ("increment", nil): operation = .increment(key, by: step ?? 1, expiresAt: ValueBody.expiry(members.ttl))
         case ("get", nil): operation = .get(key)
         case ("delete", nil): operation = .delete(key, .none)
         case ("put", let value?):
@@ -63,6 +66,18 @@ struct NamedOperation: Sendable {
         case ("get", _), ("delete", _), ("increment", _): throw json.error("\"\(name)\" takes no value", at: start)
         default: throw json.error("op must be \"get\", \"put\", \"delete\" or \"increment\"", at: start)
         }
+    }
+}
+
+extension Operation {
+    /// - Throws: 503 if some nodes at this cluster level could not parse the operation.
+    func requireSupport(level: Int) throws(Problem) {
+        guard level < ClusterLevel.expiringIncrements, case .increment(_, _, let expiresAt) = self, expiresAt != 0
+        else { return }
+        throw .serviceUnavailable(
+            "upgrade_unfinished",
+            "an increment cannot have a ttl until the cluster upgrade is finished; `kv upgrade` lists the remaining steps"
+        )
     }
 }
 

@@ -52,6 +52,7 @@ struct TransactionEndpoint: FastPath {
                     "upgrade_unfinished",
                     "some programs of the cluster know no transactions yet; `kv upgrade` says what is left to do")
             }
+            for item in wanted.then + wanted.otherwise { try item.operation.requireSupport(level: service.level) }
             let finish = { @Sendable (outcome: Outcome) in
                 completion(Result { () throws(Problem) in try wanted.document(of: outcome, transaction) })
             }

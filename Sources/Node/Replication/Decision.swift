@@ -21,16 +21,16 @@ enum Decision {
             self = .answer(.conditionFailed(current: live?.version))
         case .delete:
             self = live == nil ? .answer(.absent) : .write(nil, expiresAt: 0, number: nil)
-        case .increment(_, let amount):
-            self = Decision(adding: amount, to: live)
+        case .increment(_, let amount, let expiresAt):
+            self = Decision(adding: amount, to: live, expiresAt: expiresAt)
         case .barrier, .transaction:
             self = .answer(.passed)
         }
     }
 
-    private init(adding amount: Int64, to live: Record?) {
+    private init(adding amount: Int64, to live: Record?, expiresAt: UInt64) {
         guard let live else {
-            self = .write(Array(String(amount).utf8), expiresAt: 0, number: amount)
+            self = .write(Array(String(amount).utf8), expiresAt: expiresAt, number: amount)
             return
         }
         guard let value = live.value, let number = Int64(String(decoding: value, as: UTF8.self)),

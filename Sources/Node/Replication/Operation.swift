@@ -6,8 +6,9 @@ public enum Operation: Hashable, Sendable {
     /// Writes a value. `expiresAt` is in milliseconds since 1970; 0 means never.
     case put(Key, value: [UInt8], expiresAt: UInt64, Condition)
     case delete(Key, Condition)
-    /// Adds to a decimal number in the value; an absent key counts as 0. Keeps the expiry.
-    case increment(Key, by: Int64)
+    /// Adds to a decimal number in the value; an absent key counts as 0. `expiresAt` applies only if the key is
+    /// absent or has expired: an existing value keeps its expiry, or stays without one.
+    case increment(Key, by: Int64, expiresAt: UInt64 = 0)
     case transaction(Transaction)
     /// Answered with `.passed` once this leader was confirmed after the operation arrived, and everything proposed
     /// before it is chosen: whatever its store showed at that moment was the newest. Refused with `.electing` while not
@@ -35,7 +36,7 @@ public enum Operation: Hashable, Sendable {
     /// The operation's key, or the first of a transaction's; `nil` for a barrier.
     public var key: Key? {
         switch self {
-        case .get(let key), .put(let key, _, _, _), .delete(let key, _), .increment(let key, _): key
+        case .get(let key), .put(let key, _, _, _), .delete(let key, _), .increment(let key, _, _): key
         case .transaction(let transaction): transaction.keys.first
         case .barrier: nil
         }

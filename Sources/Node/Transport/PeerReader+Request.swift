@@ -114,6 +114,8 @@ extension PeerReader {
             return .put(key, value: value, expiresAt: expiresAt, try condition())
         case .delete: return .delete(try key(), try condition())
         case .increment: return .increment(try key(), by: try number(Int64.self))
+        case .expiringIncrement:
+            return .increment(try key(), by: try number(Int64.self), expiresAt: try number(UInt64.self))
         case .barrier: return .barrier
         case .transaction:
             guard !isNested else { throw .malformed(.message) }

@@ -118,10 +118,11 @@ extension PeerSink {
             put(PeerOperationTag.delete.rawValue)
             put(key)
             put(condition)
-        case .increment(let key, let amount):
-            put(PeerOperationTag.increment.rawValue)
+        case .increment(let key, let amount, let expiresAt):
+            put((expiresAt == 0 ? PeerOperationTag.increment : .expiringIncrement).rawValue)
             put(key)
             put(amount)
+            if expiresAt != 0 { put(expiresAt) }
         case .barrier: put(PeerOperationTag.barrier.rawValue)
         case .transaction(let transaction):
             put(PeerOperationTag.transaction.rawValue)

@@ -77,6 +77,8 @@ enum PeerOperationTag: UInt8 {
     case barrier = 5
     // Level 7.
     case transaction = 6
+    // Level 8.
+    case expiringIncrement = 7
 }
 
 enum PeerConditionTag: UInt8 {

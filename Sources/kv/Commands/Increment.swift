@@ -11,13 +11,22 @@ struct Increment: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
+    @Option(
+        help: ArgumentHelp("Seconds after which the key expires, if this increment creates it.", valueName: "seconds"))
+    var ttl: Double?
+
     @Argument var key: String
     @Argument(help: "How much.") var by: Int64 = 1
 
+    func validate() throws {
+        if let ttl, !(ttl > 0 && ttl.isFinite) { throw ValidationError("--ttl must be a number of seconds above 0") }
+    }
+
     func run() async throws {
+        let expiry = ttl.map { ",\"ttl\":\($0)" } ?? ""
         let answer = try await target.client.request(
             .post, try target.target(key, suffix: "/increment"), headers: [("content-type", "application/json")],
-            body: Array("{\"by\":\(by)}".utf8))
+            body: Array("{\"by\":\(by)\(expiry)}".utf8))
         try target.client.printWritten(answer, output.output ?? .raw) { $0.value ?? "" }
     }
 }
