@@ -25,7 +25,7 @@ def await_that(condition, what, patience=60):
 
 
 def refusals(ask, tags):
-    """What every path refuses alike: other methods, unknown parameters."""
+    """What every path refuses alike: other methods, unknown parameters, unsupported headers and bodies."""
     document = ask.record.document
     for (method, path), operation in document.operations.items():
         if not tags & set(operation["tags"]):
@@ -33,6 +33,15 @@ def refusals(ask, tags):
         target = path.replace("{key}", "refused").replace("{name}", "worker1")
         if method != "HEAD" and path != "/":
             ask(method, target + "?nonsense=1", 400, "unknown_parameter")
+            ask(method, target, 400, "bad_condition", headers={"If-Unmodified-Since": "Thu, 01 Jan 2015 00:00:00 GMT"})
+            ask(method, target, 400, "unsupported_header", headers={"KV-Expires-At": "1"})
+            if path != "/kv/{key}":
+                ask(method, target, 400, "bad_condition", headers={"If-Match": '"9.9.9"'})
+                ask(method, target, 400, "bad_condition", headers={"If-None-Match": "*"})
+            if path not in ("/watch", "/events", "/stream"):
+                ask(method, target, 400, "unsupported_header", headers={"Last-Event-ID": "1"})
+            if "requestBody" not in operation:
+                ask(method, target, 400, "unexpected_body", body=b'{"plan": true}', headers=JSON)
         allowed = ask("PATCH", target, 405, "method_not_allowed").headers.get("Allow", "")
         fitting = {other for other, template in document.operations if template in document.paths_of(target)}
         fitting |= {"HEAD"} if "GET" in fitting else set()
@@ -172,6 +181,7 @@ def cluster(ask):
     ask("PUT", "/policy", 413, "body_too_large", body=b" " * (5 << 10), headers=JSON)
     ask("GET", "/upgrade", 200)
     ask("POST", "/upgrade/finish", 200)
+    ask("PUT", "/policy", 400, "bad_policy", body=b'{"replicas": 3, "writeQuorum": 3}', headers=JSON)
     ask("GET", "/recover", 200)
     ask("GET", "/recover?restored=worker1&accept_loss=true", 200)
     ask("GET", "/recover?restored=nobody", 404, "unknown_node")

@@ -47,7 +47,9 @@ import Testing
         try pipeline.addHandlers([HTTPResponseEncoder(), parser])
         let guardian = ConnectionGuard(common, encoder: try pipeline.context(handlerType: HTTPResponseEncoder.self))
         try pipeline.addHandler(guardian)
-        let route = Route("/kv/*", label: "kv", access: .nothing) { throw Problem.notFound(path: $0.path) }
+        let route = Route("/kv/*", label: "kv", access: .nothing, inputs: RouteInputs.key) {
+            throw Problem.notFound(path: $0.path)
+        }
         handler = FastPathHandler(
             [FastRoute(route: route, path: answerer, label: 0)], connection: guardian, common: common)
         try pipeline.addHandler(handler, position: .before(parser))

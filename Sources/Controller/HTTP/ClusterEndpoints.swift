@@ -4,6 +4,7 @@ internal import KVController
 internal import KVDocuments
 internal import KVHTTP
 internal import KVProtocols
+internal import NIOCore
 
 /// The cluster map, and operators' requests about the whole cluster.
 struct ClusterEndpoints {
@@ -70,12 +71,28 @@ struct ClusterEndpoints {
         return try JSON.response(await service.policy())
     }
 
+    /// Rejects unknown and repeated fields, which `Decodable` skips. The read-only fields of `GET /policy` are allowed,
+    /// so that a client can edit that document and send it back.
+    private static func checkPolicyFields(_ json: inout JSONScanner) throws(JSONError) {
+        try json.object { (name, json) throws(JSONError) in
+            switch name {
+            case "replicas", "write_quorum", "read_quorum", "nodes", "partitions_left":
+                if !json.acceptNull() { _ = try json.double() }
+            case "source": _ = try json.string()
+            default: throw json.error("unknown field \"\(name)\"; use replicas, write_quorum and read_quorum")
+            }
+        }
+    }
+
     /// The policy in the request's body; quorums default to majorities.
     private func wantedPolicy(_ request: RequestContext) async throws -> ReplicationPolicy {
         let bytes = try await request.body.collect(upTo: Self.maximumPolicyLength)
         let body: PolicyDocument.Wanted
         do {
             body = try JSON.decode(PolicyDocument.Wanted.self, from: bytes)
+            try bytes.withJSON { (json: inout JSONScanner) throws(JSONError) in try Self.checkPolicyFields(&json) }
+        } catch let error as JSONError {
+            throw Problem.badRequest("bad_policy", "invalid policy at \(error)")
         } catch {
             throw Problem.badRequest(
                 "bad_policy",

@@ -11,38 +11,50 @@ extension Routes {
     init(_ service: any ControllerService, _ passThrough: PassThrough, _ streams: StateStreams) {
         let operating = RequiredAccess.reading(orChanging: .admin)
         func passedOn(
-            _ path: StaticString, label: String = "forwarded", access: RequiredAccess = .reading(orChanging: .write)
+            _ path: StaticString, label: String = "forwarded", access: RequiredAccess = .reading(orChanging: .write),
+            inputs: RouteInputs.Table = [.get: []]
         ) -> Route {
-            Route(path, label: label, access: access, respond: passThrough.respond)
+            Route(path, label: label, access: access, inputs: inputs, respond: passThrough.respond)
         }
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
         let routes: [Route] = [
-            passedOn("/kv/*"), passedOn("/keys"), passedOn("/replicas"),
+            passedOn("/kv/*", inputs: RouteInputs.key), passedOn("/keys"), passedOn("/replicas"),
             // Nodes check the rights for each operation.
-            passedOn("/batch", access: .reading(orChanging: .read)),
-            passedOn("/txn", access: .reading(orChanging: .read)),
-            Route("/internal/heartbeat", label: "heartbeat", access: .process, respond: nodes.heartbeat),
+            passedOn("/batch", access: .reading(orChanging: .read), inputs: [.post: .body]),
+            passedOn("/txn", access: .reading(orChanging: .read), inputs: [.post: .body]),
+            Route(
+                "/internal/heartbeat", label: "heartbeat", access: .process, inputs: [.post: .body],
+                respond: nodes.heartbeat),
             .get("/health", label: "state") { _ in try JSON.response(await service.health()) },
             .get("/nodes", label: "state") { _ in try JSON.response(await service.nodes()) },
             .get("/partitions", label: "state") { _ in try JSON.response(await service.partitions()) },
-            Route("/nodes/*", label: "state", access: operating, respond: nodes.respond),
+            Route(
+                "/nodes/*", label: "state", access: operating, inputs: [.get: [], .post: [], .delete: []],
+                respond: nodes.respond),
             Route("/map", label: "state", access: operating, respond: cluster.map),
-            Route("/alarm/acknowledge", label: "state", access: operating, respond: cluster.acknowledge),
-            Route("/policy", label: "state", access: operating, respond: cluster.policy),
+            Route(
+                "/alarm/acknowledge", label: "state", access: operating, inputs: [.post: []],
+                respond: cluster.acknowledge),
+            Route(
+                "/policy", label: "state", access: operating, inputs: [.get: [], .put: .body], respond: cluster.policy),
             .get("/upgrade", label: "state") { _ in try JSON.response(await service.upgrade()) },
-            Route("/upgrade/finish", label: "state", access: operating, respond: cluster.finishUpgrade),
+            Route(
+                "/upgrade/finish", label: "state", access: operating, inputs: [.post: []],
+                respond: cluster.finishUpgrade),
             // Planning a recovery blocks other recoveries, so GET needs the same permission as POST.
-            Route("/recover", label: "state", access: .admin, respond: cluster.recover),
+            Route("/recover", label: "state", access: .admin, inputs: [.get: [], .post: []], respond: cluster.recover),
             Route("/history", label: "state", access: operating, respond: cluster.history),
-            passedOn("/watch", label: "streams"),
-            Route("/events", label: "streams", access: operating, respond: streams.events),
-            Route("/stream", label: "streams", access: operating, respond: streams.state),
-            Route("/", label: "page", access: operating, respond: WebPage.respond),
+            passedOn("/watch", label: "streams", inputs: [.get: .lastEventID]),
+            Route(
+                "/events", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.events),
+            Route("/stream", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.state),
+            Route("/", label: "page", access: operating, inputs: [.get: .ifNoneMatch], respond: WebPage.respond),
             .alive, .version, .whoAmI, .description,
             .get("/readyz", access: .nothing) { _ in try JSON.response(StatusDocument(status: "ready")) },
             .get("/metrics") { ControllerFigures.response(await service.health(), $0.metrics) },
         ]
-        let rest = Route("/*", label: "other", access: operating, respond: WebPage.respond)
+        let rest = Route(
+            "/*", label: "other", access: operating, inputs: [.get: .ifNoneMatch], respond: WebPage.respond)
         self.init(routes.map(\.withProblems), otherwise: rest.withProblems)
     }
 }

@@ -14,7 +14,7 @@ struct NodeEndpoints {
 
     func respond(_ request: RequestContext) async throws -> Response {
         let parts = request.path.dropFirst("/nodes/".count).split(separator: "/", omittingEmptySubsequences: false)
-        let query = try QueryParameters(request.query, known: parts.last == "drain" ? ["plan"] : [])
+        let query = try QueryParameters(request.query, known: parts.count == 2 && parts.last == "drain" ? ["plan"] : [])
         guard let first = parts.first, let bytes = percentDecoded(first.utf8), !bytes.isEmpty,
             let name = String(validating: bytes, as: UTF8.self)
         else { throw Problem.notFound(path: request.path) }
@@ -54,6 +54,7 @@ struct NodeEndpoints {
 
     func heartbeat(_ request: RequestContext) async throws -> Response {
         try request.allow(.post)
+        _ = try QueryParameters(request.query, known: [])
         let body = try await request.body.collect(upTo: Self.maximumHeartbeatLength)
         let heartbeat: Heartbeat
         do {

@@ -28,7 +28,12 @@ final class StateStreams: Sendable {
     func state(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
         let query = try QueryParameters(request.query, known: ["changes"])
-        guard try query.boolean("changes") ?? false else { return try state(for: request.streamClient) }
+        guard try query.boolean("changes") ?? false else {
+            guard request.headers[.lastEventID] == nil else {
+                throw Problem.badRequest("bad_event_id", "this stream has no events to resume; add changes=true")
+            }
+            return try state(for: request.streamClient)
+        }
         return try await changes(from: try start(request, nil), for: request.streamClient)
     }
 
@@ -89,7 +94,7 @@ final class StateStreams: Sendable {
         let limit = try query.integer("limit", in: 1...1_000)
         let after = try query.integer("after", in: 0...Int.max).map(UInt64.init)
         guard request.headers[.accept]?.contains("text/event-stream") == true else {
-            return try JSON.response(await service.events(after: after, limit: limit ?? 100))
+            return try JSON.response(await service.events(after: start(request, after), limit: limit ?? 100))
         }
         guard limit == nil else { throw Problem.badRequest("bad_parameter", "a stream of events has no limit") }
         return try await follow(from: try start(request, after), for: request.streamClient)

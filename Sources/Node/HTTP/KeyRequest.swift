@@ -97,9 +97,6 @@ struct KeyRequest {
             let put = Operation.put(key, value: body.value, expiresAt: ValueBody.expiry(body.ttl), condition)
             return (put, body.keepsExpiry)
         case .increment:
-            guard ifMatch == nil, ifNoneMatch == nil else {
-                throw .badRequest("bad_condition", "an increment takes no condition")
-            }
             let operation = try parseIncrement(body)
             try operation.requireSupport(level: level)
             return (operation, false)

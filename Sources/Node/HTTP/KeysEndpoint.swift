@@ -29,6 +29,10 @@ struct KeysEndpoint {
             after: try KeysEndpoint.cursor(query), preview: try query.integer("preview", in: KeysEndpoint.previews))
         try request.grant.check(listing.prefix)
         let values = try query.boolean("values") ?? (listing.preview != nil)
+        guard values || listing.preview == nil else {
+            throw Problem.badRequest(
+                "bad_parameter", "preview cannot be combined with values=false; remove one of them")
+        }
         let isLocal = try query.isLocal(service)
         var rounds = 0
         repeat {

@@ -20,23 +20,25 @@ extension Routes {
         let writing = RequiredAccess.reading(orChanging: .write)
         let routes: [Route] = [
             Route(
-                "/kv/*", label: "kv", access: writing,
+                "/kv/*", label: "kv", access: writing, inputs: RouteInputs.key,
                 fastPath: usesFastPath ? KeyFastPath(service: service, bounds: bounds) : nil, respond: key.respond),
             Route("/keys", label: "keys", access: writing, respond: keys.respond),
             // Lists of gets are reads; their endpoints check the rights for each operation.
-            Route("/batch", label: "batch", access: .reading(orChanging: .read), respond: batch.respond),
             Route(
-                "/txn", label: "txn", access: .reading(orChanging: .read),
+                "/batch", label: "batch", access: .reading(orChanging: .read), inputs: [.post: .body],
+                respond: batch.respond),
+            Route(
+                "/txn", label: "txn", access: .reading(orChanging: .read), inputs: [.post: .body],
                 fastPath: usesFastPath ? transaction : nil,
                 respond: transaction.respond),
             Route("/replicas", label: "replicas", access: writing, respond: replicas.respond),
-            Route("/watch", label: "watch", access: writing, respond: watch.respond),
+            Route("/watch", label: "watch", access: writing, inputs: [.get: .lastEventID], respond: watch.respond),
             .alive, .version, .whoAmI, .description,
             .get("/readyz", access: .nothing, respond: status.ready),
             .get("/health", respond: status.health),
             .get("/metrics", respond: status.metrics),
         ]
-        let rest = Route("/*", label: "other", access: writing) { throw Problem.notFound(path: $0.path) }
+        let rest = Route("/*", label: "other", access: writing, inputs: [:]) { throw Problem.notFound(path: $0.path) }
         self.init(routes.map { $0.named(service.name) }, otherwise: rest.named(service.name))
     }
 }

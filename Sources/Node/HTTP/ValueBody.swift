@@ -103,7 +103,7 @@ struct ValueBody {
 /// The members that describe a value, wherever they appear in JSON.
 struct ValueMembers {
     private var text: [UInt8]?
-    private var isBase64 = false
+    private var isBase64: Bool?
     private(set) var ttl: Double?
 
     /// Reads the value of member `name`; `false` for any other member.
@@ -133,25 +133,9 @@ struct ValueMembers {
 
     /// The decoded value; `nil` when there was none.
     func value(_ json: inout JSONScanner) throws(JSONError) -> [UInt8]? {
-        guard let text, isBase64 else { return text }
+        guard text != nil || isBase64 == nil else { throw json.error("\"encoding\" needs a \"value\"") }
+        guard let text, isBase64 == true else { return text }
         guard let decoded = Base64.decode(text) else { throw json.error("the value is not base64 with padding") }
         return decoded
-    }
-}
-
-extension ByteBuffer {
-    /// Reads the whole buffer as one JSON document.
-    func withJSON<Result>(
-        _ body: (inout JSONScanner) throws(JSONError) -> Result
-    ) throws(JSONError) -> Result {
-        let result = withUnsafeReadableBytes { bytes in
-            Swift.Result { () throws(JSONError) in
-                var json = JSONScanner(bytes)
-                let result = try body(&json)
-                try json.finish()
-                return result
-            }
-        }
-        return try result.get()
     }
 }

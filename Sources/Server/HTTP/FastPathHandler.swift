@@ -139,7 +139,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         guard found.isPlain, connection.owesNothing,
             let fast = routes.first(where: { $0.route.takes(found.head.path) }),
             found.head.contentLength <= fast.path.maximumBodyLength, fast.path.takes(found.head),
-            isAccepted(found.head.host), isAdmitted(&found.head, fast.route)
+            fast.route.honours(found.head), isAccepted(found.head.host), isAdmitted(&found.head, fast.route)
         else {
             // Bytes that follow a client's last request are left for the parser to refuse.
             state = found.head.ends ? .general : .passing(found.length + found.head.contentLength)

@@ -114,6 +114,7 @@ package struct HTTPServer: Service {
                     access.isStillRight(authorization: field, grant)
                 }
             }
+            try await route.inputs(of: request.method)?.check(request)
             return try await route.respond(request)
         } catch let problem as Problem {
             return problem.response(requestID: request.id)

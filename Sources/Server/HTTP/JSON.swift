@@ -23,3 +23,20 @@ package enum JSON {
             status: status, headers: [.contentType: HTTPField.json.value], body: ResponseBody(byteBuffer: body))
     }
 }
+
+extension ByteBuffer {
+    /// Reads the whole buffer as one JSON document.
+    package func withJSON<Result>(
+        _ body: (inout JSONScanner) throws(JSONError) -> Result
+    ) throws(JSONError) -> Result {
+        let result = withUnsafeReadableBytes { bytes in
+            Swift.Result { () throws(JSONError) in
+                var json = JSONScanner(bytes)
+                let result = try body(&json)
+                try json.finish()
+                return result
+            }
+        }
+        return try result.get()
+    }
+}

@@ -175,7 +175,9 @@ private struct HeadReader {
         case 6 where isName(name, "expect"), 7 where isName(name, "upgrade"), 16 where isName(name, "proxy-connection"),
             17 where isName(name, "transfer-encoding"):
             throw RequestHead.Unclear()
-        default: break
+        // `RouteInputs` checks these on the general path.
+        case 5 where isName(name, "range"), 13 where isName(name, "last-event-id"): isPlain = false
+        default: if isName(name.prefix(3), "if-") || isName(name.prefix(3), "kv-") { isPlain = false }
         }
     }
 

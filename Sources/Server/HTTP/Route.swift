@@ -1,4 +1,4 @@
-internal import HTTPTypes
+package import HTTPTypes
 package import HummingbirdCore
 
 /// Handles the requests for one path, or for all paths below one: the required rights, the label in the metrics, and
@@ -10,6 +10,7 @@ package struct Route: Sendable {
     /// The `route` label in the metrics.
     let label: String
     let access: RequiredAccess
+    private let inputs: RouteInputs.Table
     /// Answers the simple requests among these without a task.
     let fastPath: (any FastPath)?
     let respond: @Sendable (RequestContext) async throws -> Response
@@ -17,13 +18,15 @@ package struct Route: Sendable {
     /// - Parameter respond: an error that it throws becomes a problem document: a `Problem` itself, any other error a
     ///   500.
     package init(
-        _ pattern: StaticString, label: String, access: RequiredAccess, fastPath: (any FastPath)? = nil,
+        _ pattern: StaticString, label: String, access: RequiredAccess, inputs: RouteInputs.Table = [.get: []],
+        fastPath: (any FastPath)? = nil,
         respond: @escaping @Sendable (RequestContext) async throws -> Response
     ) {
         self.pattern = pattern
         isPrefix = pattern.description.hasSuffix("*")
         self.label = label
         self.access = access
+        self.inputs = inputs
         self.fastPath = fastPath
         self.respond = respond
     }
@@ -34,9 +37,20 @@ package struct Route: Sendable {
             @escaping @Sendable (RequestContext, @Sendable (RequestContext) async throws -> Response) async throws
             -> Response
     ) -> Route {
-        Route(pattern, label: label, access: access, fastPath: fastPath) { [respond] request in
+        Route(pattern, label: label, access: access, inputs: inputs, fastPath: fastPath) { [respond] request in
             try await around(request, respond)
         }
+    }
+
+    /// `nil` for a method that the route does not have.
+    func inputs(of method: HTTPRequest.Method) -> RouteInputs? { inputs[method == .head ? .get : method] }
+
+    /// Whether the route honours the conditions and the body of a request that could take the fast path.
+    func honours(_ head: RequestHead) -> Bool {
+        var sent: RouteInputs = head.contentLength > 0 ? .body : []
+        if head.ifMatch != nil { sent.insert(.ifMatch) }
+        if head.ifNoneMatch != nil { sent.insert(.ifNoneMatch) }
+        return sent.isEmpty || inputs(of: head.method)?.isSuperset(of: sent) == true
     }
 
     func takes(_ path: Substring) -> Bool {

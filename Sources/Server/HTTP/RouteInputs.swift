@@ -1,0 +1,65 @@
+package import HTTPTypes
+internal import NIOCore
+
+/// The parts of a request that an endpoint honours. The server rejects the others before the endpoint runs.
+/// `QueryParameters` and `JSONScanner` do the same for query parameters and JSON fields.
+package struct RouteInputs: OptionSet, Sendable {
+    /// The inputs of each method of a route; `GET` also stands for `HEAD`. The endpoint rejects unlisted methods.
+    package typealias Table = [HTTPRequest.Method: RouteInputs]
+
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    package static let body = RouteInputs(rawValue: 1)
+    package static let ifMatch = RouteInputs(rawValue: 2)
+    package static let ifNoneMatch = RouteInputs(rawValue: 4)
+    package static let lastEventID = RouteInputs(rawValue: 8)
+
+    /// The table of `/kv/*`, on nodes and on the controller.
+    package static let key: Table = [
+        .get: [.ifMatch, .ifNoneMatch], .put: [.body, .ifMatch, .ifNoneMatch], .delete: [.ifMatch, .ifNoneMatch],
+        .post: .body,
+    ]
+
+    /// - Throws: 400 for a header or a body that the endpoint would ignore.
+    func check(_ request: RequestContext) async throws {
+        let isRead = request.method == .get || request.method == .head
+        for field in request.headers { try check(field, isRead: isRead) }
+        guard !contains(.body), request.body.hasMore else { return }
+        // Some HTTP libraries send an empty document when they have nothing to send.
+        do {
+            let text = String(buffer: try await request.body.collect(upTo: 64)).filter { !$0.isWhitespace }
+            if ["", "{}", "null"].contains(text) { return }
+        } catch let problem as Problem where problem.status == .contentTooLarge {
+            // A long body is rejected for the same reason as a short one.
+        }
+        throw Self.rejection(
+            "unexpected_body", "this request does not take a body; pass options as query parameters or headers")
+    }
+
+    /// `RequestHead.find` must keep requests with these headers off the fast path.
+    private func check(_ field: HTTPField, isRead: Bool) throws(Problem) {
+        switch field.name.canonicalName {
+        case "if-match" where contains(.ifMatch), "if-none-match" where contains(.ifNoneMatch): return
+        case "last-event-id" where contains(.lastEventID): return
+        // Caches add these to reads, and the full response is a correct result for them (RFC 9110, 13.1 and 14.2).
+        case "if-none-match" where isRead && field.value != "*": return
+        case "if-modified-since" where isRead, "if-range" where isRead, "range" where isRead: return
+        case let name where name.hasPrefix("if-"):
+            throw Self.rejection(
+                "bad_condition",
+                "this request does not support \(field.name.rawName.prefix(64)); use If-Match or If-None-Match on "
+                    + "GET, PUT or DELETE /kv/KEY, or the \"if\" list of /txn")
+        case let name where name.hasPrefix("kv-") || name == "last-event-id" || name == "range":
+            throw Self.rejection(
+                "unsupported_header",
+                "this request does not support \(field.name.rawName.prefix(64)); remove the header")
+        default: return
+        }
+    }
+
+    private static func rejection(_ code: String, _ detail: String) -> Problem {
+        Problem(.badRequest, code, detail, outcome: .notApplied)
+    }
+}
