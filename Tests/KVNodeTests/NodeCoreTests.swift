@@ -41,6 +41,8 @@ import Testing
         /// The outcomes that were sent to peers for their operations, by number.
         var outcomes: [UInt64: Outcome] { state.withLock { $0.outcomes } }
 
+        func isCongested(_ node: NodeID) -> Bool { node == NodeID(3) }
+
         func take() -> [CoreCommand] {
             state.withLock { state in
                 defer { state.answers = [] }
@@ -160,6 +162,29 @@ import Testing
                 Issue.record("told \(String(describing: links.outcomes[8]))")
                 return
             }
+        }
+    }
+
+    @Test func aPeerIsRefusedAnOutcomeThatItCouldNotParseOrReceive() throws {
+        let links = Yielding()
+        try withCore(links: links) { core, _, _ in
+            let key = key(0, of: PartitionID(0))
+            func sent(_ outcome: Outcome, of operation: KVReplication.Operation, to node: UInt32) -> Outcome? {
+                let id = core.newID()
+                core.operations.all[id] = PendingOperation(
+                    partition: PartitionID(0), operation: operation, begunAt: 0, deadline: .max,
+                    origin: .peer(NodeID(node), id: id), stage: .atMachine)
+                core.finish(id, outcome)
+                core.turn([])
+                return links.outcomes[id]
+            }
+            let large = Outcome.value(record(key, [UInt8](repeating: 1, count: 20_000)))
+            #expect(sent(large, of: .get(key), to: 2) == large)
+            #expect(sent(large, of: .get(key), to: 3) == .refused(.overloaded))
+            var transaction = Transaction(tests: [], then: [.get(key)], otherwise: [])
+            #expect(sent(.refused(.tooLarge), of: .transaction(transaction), to: 2) == .refused(.overloaded))
+            transaction.readLimit = 1
+            #expect(sent(.refused(.tooLarge), of: .transaction(transaction), to: 2) == .refused(.tooLarge))
         }
     }
 

@@ -152,7 +152,9 @@ struct RandomMessages {
                 ][number(below: 4)]
             }
         }
-        return Transaction(tests: tests, then: branches[0], otherwise: branches[1])
+        var result = Transaction(tests: tests, then: branches[0], otherwise: branches[1])
+        if tests.count == 1 { result.readLimit = 8_192 }
+        return result
     }
 
     mutating func records() -> [KeyRecord] {

@@ -143,6 +143,7 @@ struct RunHash {
         case .timeout: 5
         case .full: 6
         case .failed: 7
+        case .tooLarge: 8
         }
     }
 

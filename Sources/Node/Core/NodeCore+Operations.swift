@@ -32,7 +32,10 @@ extension NodeCore {
     private func tell(_ origin: PendingOperation.Origin, _ outcome: Outcome, by leader: NodeID?) {
         switch origin {
         case .client(let completion): completion(Answer(outcome: outcome, leader: name(of: leader)))
-        case .peer(let node, let id), .detour(let node, let id): post(.reply(id: id, .outcome(outcome)), to: node)
+        case .peer(let node, let id), .detour(let node, let id):
+            guard outcome.isLargeRead else { return post(.reply(id: id, .outcome(outcome)), to: node) }
+            // Queued immediately, so that `isCongested` counts it for the next read of this turn.
+            links.send([.reply(id: id, .outcome(outcome))], to: node)
         case .listing(let completion): completion(outcome)
         }
     }
@@ -95,6 +98,7 @@ extension NodeCore {
             return operations.wait(id, now: now)
         }
         guard let operation = operations.all.removeValue(forKey: id) else { return }
+        let outcome = deliverable(outcome, of: operation)
         switch outcome {
         case .refused: counters.refused += 1
         case .unknown: counters.unknown += 1
@@ -103,6 +107,20 @@ extension NodeCore {
         if node == nil { noteExpiry(operation.partition, operation.operation, outcome) }
         count(operation, outcome)
         tell(operation.origin, outcome, by: node ?? identity.node)
+    }
+
+    /// Replaces an outcome that could not reach the peer that forwarded the operation, which would wait until its timeout.
+    private func deliverable(_ outcome: Outcome, of operation: PendingOperation) -> Outcome {
+        switch operation.origin {
+        case .client, .listing: return outcome
+        case .peer(let node, _), .detour(let node, _):
+            if case .refused(.tooLarge) = outcome, case .transaction(let transaction) = operation.operation {
+                // A peer that sends a limit can parse this refusal, even if the new level has not reached this node.
+                let isUnderstood = transaction.readLimit != nil || (map?.level ?? 0) >= Transaction.limitsLevel
+                return isUnderstood ? outcome : .refused(.overloaded)
+            }
+            return outcome.isLargeRead && links.isCongested(node) ? .refused(.overloaded) : outcome
+        }
     }
 
     /// Each operation counts at the node that its client asked.
@@ -138,7 +156,7 @@ extension NodeCore {
             let since = operation.quorumLostAt ?? now
             operations.all[id]?.quorumLostAt = since
             return now < since + Self.quorumTimeoutMilliseconds
-        case .overloaded, .timeout, .full, .failed:
+        case .overloaded, .timeout, .full, .failed, .tooLarge:
             return false
         }
     }

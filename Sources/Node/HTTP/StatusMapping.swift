@@ -15,7 +15,7 @@ internal import KVReplication
 /// | absent | 404 for a read, 204 for a delete |
 /// | conditionFailed | 412 with the current `ETag` |
 /// | notANumber | 409 |
-/// | refused | 503, nothing was or will be written |
+/// | refused | 503, 507 or 413: nothing was or will be written |
 /// | unknown | 504, the write may take effect now, later or never |
 enum StatusMapping {
     /// The outcomes that are not problems.
@@ -88,7 +88,15 @@ enum StatusMapping {
         case .notLeader:
             problem = .serviceUnavailable("not_leader", "the leader of the key's partition is changing")
         case .overloaded:
-            problem = .serviceUnavailable("overloaded", "the node holds its limit of waiting operations")
+            problem = .serviceUnavailable(
+                "overloaded",
+                "a node has reached its limit of waiting operations or of memory for responses; retry later, or read less per request"
+            )
+        case .tooLarge:
+            return Problem(
+                .contentTooLarge, "transaction_too_large",
+                "the transaction was rejected because its gets read more than \(Transaction.maximumReadBytes) bytes of values; read fewer keys",
+                outcome: .notApplied)
         case .full:
             problem = Problem(
                 HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage"), "disk_full",

@@ -17,12 +17,13 @@ extension Leadership {
         guard transactions.isDecided else { return park(waiting, first) }
         guard !transactions.isFull || !transaction.isWrite else { return park(waiting, .register) }
         var records: [Key: Record] = [:]
+        var loader = TransactionLoader(transaction, wall: waiting.wall)
         var unchosen: Key?
-        for key in transaction.keys {
+        for key in transaction.keys where !loader.isOverLimit {
             // Others that have waited longer would never have their turn.
             guard !isBuiltOn(key) || parked[key] == nil else { return park(waiting, key) }
             if let held = transactions.held[key] {
-                records[key] = held
+                records[key] = loader.load(held, of: key)
                 unchosen = key
                 continue
             }
@@ -35,13 +36,14 @@ extension Leadership {
                 return query(key, of: &replica, in: &turn)
             }
             switch turn.store.record(of: key) {
-            case .found(let record): records[key] = record
+            case .found(let record): records[key] = loader.load(record, of: key)
             case .absent: break
             case .damaged, .unreadable:
                 park(waiting, key)
                 return foundDamaged(key, of: &replica, in: &turn)
             }
         }
+        guard !loader.isOverLimit else { return finish(waiting, .refused(.tooLarge), in: &turn) }
         for (key, record) in records.sorted(by: { $0.key < $1.key })
         where !record.isTombstone && !record.isLive(at: waiting.wall) {
             return expire(key, record, waiting, of: &replica, in: &turn)

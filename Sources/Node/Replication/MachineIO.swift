@@ -56,6 +56,11 @@ public struct Turn<Store: ReplicaStore> {
 
     /// Answers a client.
     mutating func answer(_ operation: UInt64, _ outcome: Outcome) {
+        if outcome.isLargeRead {
+            // One confirmation can release thousands of reads in one step.
+            guard output.readBytes < Output.maximumReadBytes else { return answer(operation, .refused(.overloaded)) }
+            output.readBytes += outcome.valueBytes
+        }
         output.replies.append(Output.Reply(id: operation, outcome: outcome))
     }
 }
@@ -69,6 +74,9 @@ public struct Output: Sendable {
     public var afterPersist: [Outgoing] = []
     /// Answers to clients, to be given at once.
     public var replies: [Reply] = []
+    /// The length of the large values in `replies`.
+    var readBytes = 0
+    static let maximumReadBytes = 128 << 20
     /// Set when the role, the known leader or the sync state changed.
     public var statusChanged = false
     /// Set when there are changes to report to watchers of the partition.
@@ -91,6 +99,7 @@ public struct Output: Sendable {
         if !now.isEmpty { now.removeAll(keepingCapacity: true) }
         if !afterPersist.isEmpty { afterPersist.removeAll(keepingCapacity: true) }
         if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
+        readBytes = 0
         statusChanged = false
         hasNews = false
     }

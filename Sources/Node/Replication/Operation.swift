@@ -82,6 +82,25 @@ public enum Outcome: Hashable, Sendable {
     case unknown(acked: Int, required: Int)
 }
 
+extension Outcome {
+    /// The total length of the values that the outcome returns.
+    public var valueBytes: Int {
+        switch self {
+        case .value(let record): record.value?.count ?? 0
+        case .transacted(_, let outcomes): outcomes.reduce(0) { $0 + $1.valueBytes }
+        default: 0
+        }
+    }
+
+    /// Whether the outcome holds more than 16 KiB of values and wrote nothing, so that a node short of memory may
+    /// replace it with a refusal.
+    public var isLargeRead: Bool {
+        guard valueBytes > 16 << 10 else { return false }
+        guard case .transacted(_, let outcomes) = self else { return true }
+        return !outcomes.contains { if case .written = $0 { true } else { false } }
+    }
+}
+
 /// Why an operation was refused before anything was proposed.
 public enum Refusal: Hashable, Sendable {
     /// This member does not lead; `leader` is the one that it believes does.
@@ -90,7 +109,7 @@ public enum Refusal: Hashable, Sendable {
     case electing
     /// Fewer than `required` members can be reached.
     case noQuorum(reachable: Int, required: Int)
-    /// The member can't write, or has reached its limit of waiting operations.
+    /// The member can't write, or has reached its limit of waiting operations or of memory for responses.
     case overloaded
     /// The operation timed out before it could be proposed.
     case timeout
@@ -99,4 +118,6 @@ public enum Refusal: Hashable, Sendable {
     case full
     /// The leader's own storage failed.
     case failed
+    /// The gets of a transaction exceed its read limit.
+    case tooLarge
 }

@@ -73,4 +73,11 @@ public protocol PeerLinks: Sendable {
     /// Queues messages, in order, without waiting. They are dropped when there is no connection or its queue is full:
     /// every sender repeats unanswered messages.
     func send(_ messages: [PeerMessage], to node: NodeID)
+
+    /// Whether a queue to the peer is at least half full. The rest is kept for replication.
+    func isCongested(_ node: NodeID) -> Bool
+}
+
+extension PeerLinks {
+    public func isCongested(_ node: NodeID) -> Bool { false }
 }

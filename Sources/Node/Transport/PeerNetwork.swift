@@ -85,6 +85,8 @@ public final class PeerNetwork: PeerLinks, Sendable {
         hub.loop.execute { [hub] in hub.setIdentity(identity) }
     }
 
+    public func isCongested(_ node: NodeID) -> Bool { directory.outbox(of: node)?.isHalfFull ?? false }
+
     /// Sends messages from any thread. Takes one lock and O(messages); the event loop is woken once for all messages
     /// sent until it runs.
     public func send(_ messages: [PeerMessage], to node: NodeID) {

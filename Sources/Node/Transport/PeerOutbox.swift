@@ -34,6 +34,8 @@ final class PeerOutbox: Sendable {
         self.maximumLargeBytes = maximumLargeBytes
     }
 
+    var isHalfFull: Bool { state.withLock { $0.bytes >= maximumBytes / 2 || $0.largeBytes >= maximumLargeBytes / 2 } }
+
     /// The memory of a waiting message: its place in the array and its content.
     static func cost(of message: PeerMessage) -> Int {
         MemoryLayout<PeerMessage>.stride + PeerCodec.length(of: message)

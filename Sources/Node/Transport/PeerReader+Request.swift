@@ -117,9 +117,12 @@ extension PeerReader {
         case .expiringIncrement:
             return .increment(try key(), by: try number(Int64.self), expiresAt: try number(UInt64.self))
         case .barrier: return .barrier
-        case .transaction:
+        case .transaction, .limitedTransaction:
             guard !isNested else { throw .malformed(.message) }
-            return .transaction(try transaction())
+            let limit = tag == .limitedTransaction ? try number(UInt32.self) : nil
+            var parsed = try transaction()
+            parsed.readLimit = limit
+            return .transaction(parsed)
         }
     }
 
@@ -199,6 +202,7 @@ extension PeerReader {
         case .timeout: return .timeout
         case .failed: return .failed
         case .full: return .full
+        case .tooLarge: return .tooLarge
         }
     }
 

@@ -125,7 +125,8 @@ extension PeerSink {
             if expiresAt != 0 { put(expiresAt) }
         case .barrier: put(PeerOperationTag.barrier.rawValue)
         case .transaction(let transaction):
-            put(PeerOperationTag.transaction.rawValue)
+            put((transaction.readLimit == nil ? PeerOperationTag.transaction : .limitedTransaction).rawValue)
+            if let limit = transaction.readLimit { put(limit) }
             put(count: transaction.tests.count)
             for test in transaction.tests {
                 put(test.key)
@@ -215,6 +216,7 @@ extension PeerSink {
         case .timeout: put(PeerRefusalTag.timeout.rawValue)
         case .failed: put(PeerRefusalTag.failed.rawValue)
         case .full: put(PeerRefusalTag.full.rawValue)
+        case .tooLarge: put(PeerRefusalTag.tooLarge.rawValue)
         }
     }
 }

@@ -79,6 +79,7 @@ enum PeerOperationTag: UInt8 {
     case transaction = 6
     // Level 8.
     case expiringIncrement = 7
+    case limitedTransaction = 8
 }
 
 enum PeerConditionTag: UInt8 {
@@ -116,6 +117,8 @@ enum PeerRefusalTag: UInt8 {
     case timeout = 5
     case failed = 6
     case full = 7
+    // Level 8.
+    case tooLarge = 8
 }
 
 enum PeerReplicaTag: UInt8 {

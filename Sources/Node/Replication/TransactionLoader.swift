@@ -1,0 +1,51 @@
+import KVProtocols
+
+/// Bounds the memory of the records that a leader loads to decide one transaction.
+struct TransactionLoader {
+    /// Values up to this length are kept without checking whether the transaction needs them.
+    private static let shortValueBytes = 4 << 10
+
+    private let transaction: Transaction
+    private let wall: UInt64
+    /// The keys of the gets in both branches: the branch that runs is not known until all keys are loaded.
+    private var readKeys: Set<Key> = []
+    private var readBytes = 0
+    private var readValues = 0
+
+    /// - Parameter wall: milliseconds since 1970, by which values expire.
+    init(_ transaction: Transaction, wall: UInt64) {
+        (self.transaction, self.wall) = (transaction, wall)
+        for case .get(let key) in transaction.then { readKeys.insert(key) }
+        for case .get(let key) in transaction.otherwise { readKeys.insert(key) }
+    }
+
+    /// Whether the gets loaded so far exceed the transaction's limit.
+    var isOverLimit: Bool {
+        if let limit = transaction.readLimit, readBytes > Int(limit) { return true }
+        return readBytes > Transaction.maximumReadBytes && readValues > 1
+    }
+
+    /// Counts a record and returns the record to decide with. A long value that the transaction does not need is
+    /// replaced by a short one that leads to the same decision, so the result must not be stored or sent to a replica.
+    mutating func load(_ record: Record, of key: Key) -> Record {
+        guard let value = record.value else { return record }
+        if readKeys.contains(key), record.isLive(at: wall) {
+            readBytes += value.count
+            readValues += 1
+            return record
+        }
+        guard value.count > Self.shortValueBytes else { return record }
+        var compared: [[UInt8]] = []
+        for test in transaction.tests where test.key == key {
+            if case .value(let expected) = test.expectation { compared.append(expected) }
+        }
+        guard !compared.contains(value) else { return record }
+        // Leading zeros can make a number this long. Padding keeps it a number, and keeps other text from being one.
+        var short = Array(
+            (Int64(String(decoding: value, as: UTF8.self)).map { $0 < 0 ? "\($0)" : "+\($0)" } ?? "x").utf8)
+        while compared.contains(short) { short.insert(UInt8(ascii: "0"), at: 1) }
+        var record = record
+        record.value = short
+        return record
+    }
+}
