@@ -39,12 +39,13 @@ import Testing
                 .init(.of("{a}v"), .version(.one)), .init(.of("{a}w"), .value([0, 255])), .init(.of("{a}x"), .present),
                 .init(.of("{a}y"), .absent), .init(.of("{a}z"), .absent),
             ]
-            let wanted = Transaction(
+            var wanted = Transaction(
                 tests: tests,
                 then: [
                     .put(.of("{a}p"), value: [49], expiresAt: 0, .none), .increment(.of("{a}i"), by: 3),
                     .get(.of("{a}g")),
                 ], otherwise: [.delete(.of("{a}p"), .none)])
+            wanted.readLimit = 8 << 10
             #expect(node.operations == [.transaction(wanted)])
             #expect(node.script.withLock { $0.timeouts } == [700])
         }

@@ -16,6 +16,8 @@ struct NodeCall: Sendable {
     let method: HTTPRequest.Method
     /// Whether the request changes nothing, so that any number of nodes can be asked.
     let isRead: Bool
+    /// Whether a batch or transaction has gets, which can make its response large.
+    let hasGets: Bool
     private let uri: String
     private let fields: [(name: String, value: String)]
     private let body: ByteBuffer
@@ -27,7 +29,9 @@ struct NodeCall: Sendable {
     init(_ request: RequestContext, _ target: ForwardedTarget, _ body: ByteBuffer) {
         path = String(request.path)
         method = request.method
-        isRead = method == .get || method == .head || ["/batch", "/txn"].contains(path) && NodeCall.onlyReads(body)
+        let operations = ["/batch", "/txn"].contains(path) ? NodeCall.operations(in: body) : nil
+        isRead = method == .get || method == .head || operations?.allSatisfy { $0 == "get" } == true
+        hasGets = operations?.contains("get") == true
         uri = target.uri
         self.body = body
         client = request.streamClient
@@ -60,15 +64,13 @@ struct NodeCall: Sendable {
         }
     }
 
-    /// Whether there are only gets. An unreadable body is left for the node to refuse.
-    private static func onlyReads(_ body: ByteBuffer) -> Bool {
+    /// The names of the operations; `nil` for an unreadable body, which is left for the node to refuse.
+    private static func operations(in body: ByteBuffer) -> [String]? {
         do {
             let lists = try JSONDecoder().decode(Lists.self, from: Data(body.readableBytesView))
-            return [lists.operations, lists.then, lists.otherwise].allSatisfy {
-                $0?.allSatisfy { $0.op == "get" } ?? true
-            }
+            return [lists.operations, lists.then, lists.otherwise].flatMap { $0 ?? [] }.map(\.op)
         } catch {
-            return false
+            return nil
         }
     }
 }

@@ -39,7 +39,12 @@ final class PassThrough: Sendable {
         let target = try ForwardedTarget(request)
         let nodes = try await candidates(target.node, isStream: request.path == "/watch")
         let body = try await request.body.collect(upTo: maximumBodyLength)
-        return try await ask(NodeCall(request, target, body), nodes)
+        let call = NodeCall(request, target, body)
+        // A write can only be rejected before it is forwarded.
+        if !call.isRead, call.hasGets, request.lease.budget.isExhausted { throw Problem.responsesFull }
+        let response = try await ask(call, nodes)
+        if call.isRead { try request.lease.require(response.body.contentLength ?? 0) }
+        return response
     }
 
     /// The nodes to try, in order.

@@ -29,14 +29,19 @@ struct BatchEndpoint {
         let items = try parse(try await request.body.collect(upTo: bounds.json))
         for item in items { try item.check(request.grant) }
         for item in items { try item.operation.requireSupport(level: service.level) }
-        let answers = await run(items, timeout)
+        // The results of writes cannot be rejected afterwards.
+        try request.lease.require(items.reduce(0) { $0 + $1.key.bytes.count + 128 })
+        let answers = await run(items, timeout, request.lease)
         var json = JSONWriter(capacity: 64 + items.count * 128)
         json.beginObject()
         json.name("results")
         json.beginArray()
         for (item, answer) in zip(items, answers) {
+            let length = json.count
             json.result(of: item) { () throws(Problem) in
                 guard let answer else { throw BatchEndpoint.answerFull }
+                // Escapes may have made the earlier values longer than their reservation.
+                if case .value = answer.outcome { try request.lease.require(length + answer.outcome.valueBytes) }
                 return answer
             }
         }
@@ -46,7 +51,7 @@ struct BatchEndpoint {
             status: .ok, headers: [.contentType: HTTPField.json.value], body: ResponseBody(byteBuffer: json.finish()))
     }
 
-    private func run(_ items: [NamedOperation], _ timeout: Int) async -> [Answer?] {
+    private func run(_ items: [NamedOperation], _ timeout: Int, _ lease: ResponseLease) async -> [Answer?] {
         var order: [[Int]] = []
         var places: [Key: Int] = [:]
         for (index, item) in items.enumerated() {
@@ -68,7 +73,7 @@ struct BatchEndpoint {
                 group.addTask {
                     var answers: [(Int, Answer?)] = []
                     for index in indices {
-                        answers.append((index, await answer(items[index].operation, timeout, room)))
+                        answers.append((index, await answer(items[index].operation, timeout, room, lease)))
                     }
                     return answers
                 }
@@ -83,12 +88,17 @@ struct BatchEndpoint {
     }
 
     /// Runs one operation; returns `nil` for a get whose value no longer fits into the answer.
-    private func answer(_ operation: Operation, _ timeout: Int, _ room: AnswerRoom) async -> Answer? {
-        guard case .get = operation else { return await service.execute(operation, timeoutMilliseconds: timeout) }
+    private func answer(_ operation: Operation, _ timeout: Int, _ room: AnswerRoom, _ lease: ResponseLease) async
+        -> Answer?
+    {
+        guard case .get(let key) = operation else {
+            return await service.execute(operation, timeoutMilliseconds: timeout)
+        }
         guard room.isLeft else { return nil }
-        let answer = await service.execute(operation, timeoutMilliseconds: timeout)
-        guard case .value(let record) = answer.outcome else { return answer }
-        return room.take(record.value?.count ?? 0) ? answer : nil
+        return await service.read(key, timeout: timeout) { answer -> Answer? in
+            guard case .value = answer.outcome else { return answer }
+            return room.take(answer.outcome.valueBytes) ? lease.admit(answer) : nil
+        }
     }
 
     private static let answerFull = Problem(

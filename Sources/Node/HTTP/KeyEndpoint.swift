@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import KVHTTP
 internal import KVNode
 internal import KVProtocols
+internal import KVReplication
 internal import NIOCore
 
 /// Handles the requests for `/kv/{key}` that `KeyFastPath` leaves: those with bodies of any allowed length, in chunks
@@ -10,6 +11,7 @@ internal import NIOCore
 struct KeyEndpoint {
     let service: any NodeService
     let bounds: BodyBounds
+    private let localReads = ReadQueue(concurrency: 64)
 
     func respond(_ request: RequestContext) async throws -> Response {
         let key = try KeyRequest(RequestHead(request), service: service)
@@ -17,6 +19,11 @@ struct KeyEndpoint {
         var body = ByteBuffer()
         if let limit = key.bodyLimit(bounds) { body = try await request.body.collect(upTo: limit) }
         let (operation, keepsExpiry) = try key.call(body, bounds)
+        if case .get = operation {
+            let answer = await service.read(key.key, timeout: key.timeout) { [lease = request.lease] in lease.admit($0)
+            }
+            return try key.document(of: answer, to: operation).response
+        }
         let write = KeyWrite(
             service: service, operation: operation, keepsExpiry: keepsExpiry, isTraced: key.isTraced,
             timeout: key.timeout)
@@ -25,6 +32,8 @@ struct KeyEndpoint {
     }
 
     private func local(_ key: Key) async throws(Problem) -> Record {
+        try await localReads.enter()
+        defer { localReads.leave() }
         let record: Record?
         do {
             record = try await service.local(key)

@@ -1,6 +1,7 @@
 internal import KVHTTP
 internal import KVNode
 internal import KVProtocols
+internal import KVReplication
 internal import NIOCore
 
 /// The hot path of `/kv/{key}`: get, head, put or delete without parameters and with a short body. It leads from the
@@ -8,6 +9,7 @@ internal import NIOCore
 struct KeyFastPath: FastPath {
     let service: any NodeService
     let bounds: BodyBounds
+    let responses: ResponseBudget
 
     /// The maximum length of a body on this path. The general path handles longer ones, and keeps no more of them in
     /// memory than it must.
@@ -27,7 +29,15 @@ struct KeyFastPath: FastPath {
             let finish = { @Sendable (answer: Answer) in
                 var document: Document
                 do throws(Problem) {
+                    let bytes = answer.outcome.valueBytes
+                    let isSmall = bytes * JSONWriter.maximumExpansion < ResponseBudget.exemptBytes
+                    let lease = isSmall ? nil : ResponseLease(responses)
+                    try lease?.require(bytes)
                     document = try request.document(of: answer, to: operation)
+                    // Escapes can make a small value a large response.
+                    if bytes <= ResponseBudget.exemptBytes { try lease?.require(document.body.count) }
+                    lease?.settle(at: document.body.count)
+                    document.lease = lease
                 } catch {
                     document = error.document(requestID: requestID)
                 }

@@ -19,7 +19,12 @@ struct KeyWrite {
         let deadline = ContinuousClock.now + .milliseconds(timeout)
         var left = timeout
         while left > 0 {
-            let found = await service.execute(.get(key), timeoutMilliseconds: left)
+            let found = await service.read(key, timeout: left) { answer -> Answer in
+                // Only the version and the expiry are needed while the write is in flight.
+                guard case .value(var record) = answer.outcome else { return answer }
+                record.value = []
+                return Answer(outcome: .value(record), leader: answer.leader)
+            }
             let (current, expiresAt): (Version?, UInt64)
             switch found.outcome {
             case .value(let record): (current, expiresAt) = (record.version, record.expiresAt)

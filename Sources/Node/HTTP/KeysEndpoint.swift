@@ -17,6 +17,9 @@ struct KeysEndpoint {
     static let previews = 1...4_096
 
     let service: any NodeService
+    /// A listing with values holds up to 4 MiB from each leader until the pages are merged.
+    private let valueListings = ReadQueue(concurrency: 16)
+    private let keyListings = ReadQueue(concurrency: 128)
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
@@ -34,6 +37,9 @@ struct KeysEndpoint {
                 "bad_parameter", "preview cannot be combined with values=false; remove one of them")
         }
         let isLocal = try query.isLocal(service)
+        let queue = values ? valueListings : keyListings
+        try await queue.enter()
+        defer { queue.leave() }
         var rounds = 0
         repeat {
             let request = ListRequest(

@@ -29,10 +29,13 @@ public struct NodeHTTPServer: Service {
         eventLoopGroup: any EventLoopGroup, logger: Logger, onBound: @escaping @Sendable (Int) async -> Void = { _ in }
     ) {
         streams = EventStreams(limit: maximumStreams)
+        let responses = ResponseBudget(limit: limits.maximumResponseBytes)
         let routes = Routes(
-            service, maximumBodyLength: maximumBodyLength, streams: streams, usesFastPath: usesFastPath)
+            service, maximumBodyLength: maximumBodyLength, streams: streams, responses: responses,
+            usesFastPath: usesFastPath)
         server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security, routes: routes,
+            responses: responses,
             eventLoopGroup: eventLoopGroup, logger: logger, onBound: onBound)
     }
 

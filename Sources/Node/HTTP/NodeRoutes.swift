@@ -8,12 +8,15 @@ extension Routes {
     /// The routes of a node.
     /// - Parameter usesFastPath: `false` sends every request the general way, with the same answers for more processor
     ///   time.
-    init(_ service: any NodeService, maximumBodyLength: Int?, streams: EventStreams, usesFastPath: Bool) {
+    init(
+        _ service: any NodeService, maximumBodyLength: Int?, streams: EventStreams, responses: ResponseBudget,
+        usesFastPath: Bool
+    ) {
         let bounds = BodyBounds(maximumValueLength: service.maximumValueLength, maximumBodyLength: maximumBodyLength)
         let key = KeyEndpoint(service: service, bounds: bounds)
         let keys = KeysEndpoint(service: service)
         let batch = BatchEndpoint(service: service, bounds: bounds)
-        let transaction = TransactionEndpoint(service: service, bounds: bounds)
+        let transaction = TransactionEndpoint(service: service, bounds: bounds, responses: responses)
         let replicas = ReplicasEndpoint(service: service)
         let watch = WatchEndpoint(service: service, streams: streams)
         let status = StatusEndpoints(service: service)
@@ -21,7 +24,8 @@ extension Routes {
         let routes: [Route] = [
             Route(
                 "/kv/*", label: "kv", access: writing, inputs: RouteInputs.key,
-                fastPath: usesFastPath ? KeyFastPath(service: service, bounds: bounds) : nil, respond: key.respond),
+                fastPath: usesFastPath ? KeyFastPath(service: service, bounds: bounds, responses: responses) : nil,
+                respond: key.respond),
             Route("/keys", label: "keys", access: writing, respond: keys.respond),
             // Lists of gets are reads; their endpoints check the rights for each operation.
             Route(

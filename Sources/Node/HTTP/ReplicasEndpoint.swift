@@ -7,6 +7,8 @@ internal import KVProtocols
 /// `GET /replicas?key=` shows what each member of the key's partition holds.
 struct ReplicasEndpoint {
     let service: any NodeService
+    /// Each replica sends its whole value.
+    private let queue = ReadQueue(concurrency: 32)
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
@@ -17,6 +19,8 @@ struct ReplicasEndpoint {
         }
         let key = try KeyPath.key(bytes)
         try request.grant.check(key.bytes)
+        try await queue.enter()
+        defer { queue.leave() }
         let reply = await service.replicas(of: key)
         guard !reply.replicas.isEmpty else {
             throw Problem.serviceUnavailable("no_map", "\(service.name) knows no members of the key's partition yet")

@@ -12,6 +12,7 @@ internal import KVSecurity
 struct TransactionEndpoint: FastPath {
     let service: any NodeService
     let bounds: BodyBounds
+    let responses: ResponseBudget
 
     let maximumBodyLength = 64 << 10
     private var limit: Int { min(bounds.json, TransactionBody.maximumLength) }
@@ -20,7 +21,7 @@ struct TransactionEndpoint: FastPath {
         try request.allow(.post)
         let body = try await request.body.collect(upTo: limit)
         return try await withCheckedContinuation { continuation in
-            run(request.query, body, request.grant) { continuation.resume(returning: $0) }
+            run(request.query, body, request.grant, request.lease) { continuation.resume(returning: $0) }
         }.get().response
     }
 
@@ -29,7 +30,7 @@ struct TransactionEndpoint: FastPath {
     func answer(
         _ head: RequestHead, body: ByteBuffer, requestID: String, completion: @escaping @Sendable (Document) -> Void
     ) {
-        run(head.query, body, head.grant) { result in
+        run(head.query, body, head.grant, ResponseLease(responses)) { result in
             var document: Document
             do throws(Problem) { document = try result.get() } catch { document = error.document(requestID: requestID) }
             document.server = service.name
@@ -38,12 +39,13 @@ struct TransactionEndpoint: FastPath {
     }
 
     private func run(
-        _ query: Substring?, _ body: ByteBuffer, _ grant: Grant,
+        _ query: Substring?, _ body: ByteBuffer, _ grant: Grant, _ lease: ResponseLease,
         completion: @escaping @Sendable (Result<Document, Problem>) -> Void
     ) {
         do throws(Problem) {
             let query = try QueryParameters(query, known: ["timeout", "node"])
             try query.checkNode(service)
+            let timeout = try query.timeout()
             let wanted = try TransactionBody(body, bounds)
             try wanted.check(grant)
             let transaction = try wanted.transaction()
@@ -54,11 +56,18 @@ struct TransactionEndpoint: FastPath {
             }
             for item in wanted.then + wanted.otherwise { try item.operation.requireSupport(level: service.level) }
             let finish = { @Sendable (outcome: Outcome) in
-                completion(Result { () throws(Problem) in try wanted.document(of: outcome, transaction) })
+                completion(
+                    Result { () throws(Problem) -> Document in
+                        var document = try wanted.document(of: outcome, transaction)
+                        lease.settle(at: document.body.count)
+                        document.lease = lease
+                        return document
+                    })
             }
             // With no key there is nothing to decide, and nobody who could.
             guard !transaction.keys.isEmpty else { return finish(.transacted(true, [])) }
-            service.submit(.transaction(transaction), timeoutMilliseconds: try query.timeout()) { finish($0.outcome) }
+            TransactionRun(service: service, transaction: transaction, lease: lease, completion: finish).start(
+                timeout: timeout)
         } catch {
             completion(.failure(error))
         }

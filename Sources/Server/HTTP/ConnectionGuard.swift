@@ -215,7 +215,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             head.headers.replaceOrAdd(name: "connection", value: "close")
             if isOldClient { head.version = .http1_0 }
             context.write(wrapOutboundOut(.head(head)), promise: promise)
-        case .head, .body:
+        case .body(let body):
+            context.write(data, promise: charging(body.readableBytes, until: promise, context))
+        case .head:
             context.write(data, promise: promise)
         case .end:
             context.write(data, promise: promise)
@@ -227,10 +229,22 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func send(_ document: Document, requestID: String, isHead: Bool = false, ends: Bool) {
         guard let context, let encoder else { return }
         let bytes = common.bytes(of: document, requestID: requestID, isHead: isHead, ends: ends)
-        encoder.writeAndFlush(NIOAny(bytes), promise: nil)
+        encoder.writeAndFlush(NIOAny(bytes), promise: charging(bytes.readableBytes, until: nil, context))
         lastActivity = .now()
         answered()
         if ends { close(context: context, mode: .all, promise: nil) }
+    }
+
+    /// Counts a large write against the response budget until the socket has taken it or the connection has closed.
+    private func charging(
+        _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
+    ) -> EventLoopPromise<Void>? {
+        guard bytes > ResponseBudget.exemptBytes else { return promise }
+        let lease = ResponseLease(common.responses)
+        lease.settle(at: bytes)
+        let written = promise ?? context.eventLoop.makePromise(of: Void.self)
+        written.futureResult.whenComplete { _ in lease.settle(at: 0) }
+        return written
     }
 
     private func answered() {

@@ -27,6 +27,8 @@ package struct Document: Sendable {
     /// Further header fields.
     package var fields: [HTTPField]
     package var body: [UInt8]
+    /// Accounts for a large body until the connection takes it over.
+    package var lease: ResponseLease?
 
     package init(
         _ status: HTTPResponse.Status, version: Version? = nil, leader: String? = nil, contentType: ContentType? = nil,

@@ -20,18 +20,22 @@ package struct HTTPServer: Service {
     /// - Parameters:
     ///   - port: 0 selects any free port.
     ///   - hosts: the names by which clients may call this server.
+    ///   - responses: the budget that the fast paths of `routes` use, if there are any.
     ///   - onBound: receives the port before the first request is answered.
     package init(
         host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts = AcceptedHosts(),
-        security: ServerSecurity, routes: Routes, eventLoopGroup: any EventLoopGroup, logger: Logger,
+        security: ServerSecurity, routes: Routes, responses: ResponseBudget? = nil, eventLoopGroup: any EventLoopGroup,
+        logger: Logger,
         onBound: @escaping @Sendable (Int) async -> Void
     ) {
         self.host = host
         self.port = port
         self.routes = routes
+        let responses = responses ?? ResponseBudget(limit: limits.maximumResponseBytes)
         common = ServerCommons(
-            limits: limits, hosts: hosts, metrics: RequestMetrics(labels: routes.labels, security: security),
-            security: security)
+            limits: limits, hosts: hosts,
+            metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses),
+            security: security, responses: responses)
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
         self.onBound = onBound
@@ -95,6 +99,8 @@ package struct HTTPServer: Service {
             // for instance, says nothing about the client's.
             throw ConnectionEnd()
         }
+        // The connection now accounts for the bytes that the client has not read.
+        request.lease.settle(at: 0)
         common.metrics.count(
             label: label, status: response.status.code,
             microseconds: UInt64((NIODeadline.now() - started).nanoseconds / 1_000))
@@ -115,7 +121,12 @@ package struct HTTPServer: Service {
                 }
             }
             try await route.inputs(of: request.method)?.check(request)
-            return try await route.respond(request)
+            let response = try await route.respond(request)
+            let length = response.body.contentLength ?? 0
+            // Other methods may have changed something by now: their endpoints reserve memory before they do.
+            if request.method == .get { try request.lease.require(length) }
+            request.lease.settle(at: length)
+            return response
         } catch let problem as Problem {
             return problem.response(requestID: request.id)
         } catch {

@@ -17,6 +17,8 @@ public struct HTTPServerLimits: Hashable, Sendable {
     /// How many bytes of a refused body are read and discarded before the connection is closed, so that the client sees
     /// the answer.
     public var maximumDiscardedLength: Int
+    /// The memory for large responses in flight, in bytes; further ones are rejected with 503.
+    public var maximumResponseBytes = ResponseBudget.defaultLimit
 
     public init(
         idleTimeout: Duration = .seconds(15), keepAlive: Duration = .seconds(120), bodyTimeout: Duration = .seconds(10),

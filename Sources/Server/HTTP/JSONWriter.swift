@@ -12,6 +12,12 @@ package struct JSONWriter {
         bytes = ByteSink(capacity: capacity)
     }
 
+    /// The worst ratio of a value's length in JSON to its own: a control character takes six bytes.
+    package static let maximumExpansion = 6
+
+    /// The number of bytes written so far.
+    package var count: Int { bytes.count }
+
     package mutating func beginObject() { open(UInt8(ascii: "{")) }
     package mutating func endObject() { close(UInt8(ascii: "}")) }
     package mutating func beginArray() { open(UInt8(ascii: "[")) }

@@ -46,7 +46,7 @@ package struct Problem: Error, Sendable {
         json.name("status")
         json.integer(status.code)
         json.name("detail")
-        json.string(detail)
+        json.string(shortenedDetail)
         json.name("code")
         json.string(code)
         if let required {
@@ -65,6 +65,13 @@ package struct Problem: Error, Sendable {
             json.name("request_id")
             json.string(requestID)
         }
+    }
+
+    /// At most about 2 KiB, because details quote the client's input. The end is kept, as it names the fix.
+    private var shortenedDetail: String {
+        guard detail.utf8.count > 2_048 else { return detail }
+        return String(decoding: detail.utf8.prefix(1_536), as: UTF8.self) + "…"
+            + String(decoding: detail.utf8.suffix(500), as: UTF8.self)
     }
 
     package func response(requestID: String) -> Response { document(requestID: requestID).response }

@@ -15,6 +15,8 @@ package struct RequestContext {
     /// The client's `X-Request-Id`, or a generated one.
     package let id: String
     package let body: BodyReader
+    /// The memory reserved for the response.
+    package let lease: ResponseLease
     /// The metrics of this server's answers.
     package let metrics: RequestMetrics
     /// The sender's rights, set before an endpoint sees the request.
@@ -28,6 +30,7 @@ package struct RequestContext {
         headers = request.head.headerFields
         host = request.head.authority
         metrics = common.metrics
+        lease = ResponseLease(common.responses)
         self.id = id
         let target = RequestContext.originForm(request.head.path ?? "")
         if let mark = target.utf8.firstIndex(of: UInt8(ascii: "?")) {

@@ -19,10 +19,12 @@ package final class RequestMetrics: Sendable {
 
     private let labels: [String]
     private let security: ServerSecurity
+    private let responses: ResponseBudget
     private let rows: Mutex<[Row]>
 
     /// - Parameter labels: the labels of the routes; `count` takes an index into them.
-    init(labels: [String], security: ServerSecurity) {
+    init(labels: [String], security: ServerSecurity, responses: ResponseBudget = ResponseBudget()) {
+        self.responses = responses
         self.labels = labels
         self.security = security
         rows = Mutex([Row](repeating: Row(), count: labels.count))
@@ -39,6 +41,7 @@ package final class RequestMetrics: Sendable {
 
     package func write(to text: inout PrometheusText) {
         writeSecurity(to: &text)
+        text.gauge("kv_http_response_bytes", "Memory reserved for large responses in flight.", responses.usedBytes)
         let rows = rows.withLock { $0 }
         text.family("kv_http_requests_total", "Requests answered, by route and class of status.", "counter")
         for (route, row) in zip(labels, rows) {

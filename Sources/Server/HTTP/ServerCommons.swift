@@ -8,6 +8,7 @@ struct ServerCommons: Sendable {
     let hosts: AcceptedHosts
     let metrics: RequestMetrics
     let security: ServerSecurity
+    var responses = ResponseBudget()
     let requestIDs = RequestIDs()
     let dates = DateField()
     let windingDown = WindingDown()

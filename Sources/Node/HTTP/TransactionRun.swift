@@ -1,0 +1,46 @@
+internal import KVHTTP
+internal import KVNode
+internal import KVReplication
+
+/// Submits a transaction so that its response fits the server's response budget.
+///
+/// A response cannot be rejected once its writes are committed, and reserving the worst case for every transaction
+/// would allow only a few at a time. So a transaction that both reads and writes starts with a small read limit. If the
+/// leader rejects it, which applies nothing, it is resubmitted with a larger limit and reservation.
+struct TransactionRun: Sendable {
+    private static let readLimits: [UInt32] = [8 << 10, 128 << 10, 1 << 20]
+
+    let service: any NodeService
+    let transaction: Transaction
+    let lease: ResponseLease
+    let completion: @Sendable (Outcome) -> Void
+
+    /// - Parameter timeout: in milliseconds, for all attempts together.
+    func start(timeout: Int) {
+        let operation = Operation.transaction(transaction)
+        let isWrite = operation.isWrite
+        if isWrite, !(transaction.then.allSatisfy(\.isWrite) && transaction.otherwise.allSatisfy(\.isWrite)) {
+            if service.level >= Transaction.limitsLevel { return attempt(Self.readLimits[...], timeout: timeout) }
+            // Older nodes cannot parse a limit, so the response is only counted once it has arrived.
+            if lease.budget.isExhausted { return completion(.refused(.overloaded)) }
+        }
+        service.submit(operation, timeoutMilliseconds: timeout) { answer in
+            completion(isWrite || lease.add(answer.outcome.valueBytes) ? answer.outcome : .refused(.overloaded))
+        }
+    }
+
+    private func attempt(_ limits: ArraySlice<UInt32>, timeout: Int) {
+        let bytes = limits.first.map { Int($0) } ?? max(Transaction.maximumReadBytes, service.maximumValueLength)
+        lease.settle(at: 0)
+        guard lease.add(bytes * JSONWriter.maximumExpansion) else { return completion(.refused(.overloaded)) }
+        var limited = transaction
+        limited.readLimit = limits.first
+        let started = ContinuousClock.now
+        service.submit(.transaction(limited), timeoutMilliseconds: timeout) { answer in
+            guard case .refused(.tooLarge) = answer.outcome, !limits.isEmpty else { return completion(answer.outcome) }
+            let left = timeout - Int((ContinuousClock.now - started) / .milliseconds(1))
+            guard left > 0 else { return completion(.refused(.timeout)) }
+            attempt(limits.dropFirst(), timeout: left)
+        }
+    }
+}
