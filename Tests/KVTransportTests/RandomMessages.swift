@@ -148,12 +148,15 @@ struct RandomMessages {
             (0..<number(below: 5)).map { _ in
                 [
                     Operation.get(key()), .put(key(), value: bytes(300), expiresAt: word(), .none),
-                    .delete(key(), .none), .increment(key(), by: Int64(bitPattern: word()), expiresAt: word()),
+                    .delete(key(), .none),
+                    .increment(
+                        key(), by: Int64(bitPattern: word()),
+                        expiresAt: level >= ClusterLevel.expiringIncrements ? word() : 0),
                 ][number(below: 4)]
             }
         }
         var result = Transaction(tests: tests, then: branches[0], otherwise: branches[1])
-        if tests.count == 1 { result.readLimit = 8_192 }
+        if level >= Transaction.limitsLevel, tests.count % 2 == 1 { result.readLimit = 8_192 }
         return result
     }
 
@@ -221,7 +224,9 @@ struct RandomMessages {
         case 7: return .outcome(.refused(.notLeader(leader: flag() ? node() : nil)))
         case 8: return .outcome(.refused(.electing))
         case 9: return .outcome(.refused(.noQuorum(reachable: integer(), required: integer())))
-        case 10: return .outcome(.refused(.overloaded))
+        case 10:
+            return .outcome(
+                .refused(level >= Transaction.limitsLevel && number(below: 2) == 0 ? .tooLarge : .overloaded))
         case 11: return .outcome(.refused(.timeout))
         case 12: return .outcome(.refused(.failed))
         case 13: return .outcome(.refused(.full))

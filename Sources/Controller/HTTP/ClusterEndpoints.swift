@@ -78,7 +78,7 @@ struct ClusterEndpoints {
             switch name {
             case "replicas", "write_quorum", "read_quorum", "nodes", "partitions_left":
                 if !json.acceptNull() { _ = try json.double() }
-            case "source": _ = try json.string()
+            case "source", "pending": _ = try json.string()
             default: throw json.error("unknown field \"\(name)\"; use replicas, write_quorum and read_quorum")
             }
         }

@@ -109,7 +109,7 @@ extension NodeCore {
         tell(operation.origin, outcome, by: node ?? identity.node)
     }
 
-    /// Replaces an outcome that could not reach the peer that forwarded the operation, which would wait until its timeout.
+    /// Replaces an outcome that could not reach the forwarding peer, which would otherwise wait until its timeout.
     private func deliverable(_ outcome: Outcome, of operation: PendingOperation) -> Outcome {
         switch operation.origin {
         case .client, .listing: return outcome
