@@ -1,4 +1,4 @@
-package import HTTPTypes
+internal import HTTPTypes
 package import HummingbirdCore
 
 /// Handles the requests for one path, or for all paths below one: the required rights, the label in the metrics, and
