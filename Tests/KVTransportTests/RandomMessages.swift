@@ -121,6 +121,10 @@ struct RandomMessages {
         case 28: return .register(register())
         case 29: return .promised(digest(), .found(register()))
         case 30: return .promised(digest(), .damaged)
+        case 31:
+            let keys = (0..<number(below: 5)).map { _ in self.key() }
+            return .verify(round: word(), VersionClaim(keys: keys, buckets: word(), versions: word()))
+        case 32: return .verified(round: word())
         default:
             return .rejected(
                 Rejection(
@@ -148,11 +152,16 @@ struct RandomMessages {
             (0..<number(below: 5)).map { _ in
                 [
                     Operation.get(key()), .put(key(), value: bytes(300), expiresAt: word(), .none),
-                    .delete(key(), .none), .increment(key(), by: Int64(bitPattern: word())),
+                    .delete(key(), .none),
+                    .increment(
+                        key(), by: Int64(bitPattern: word()),
+                        expiresAt: level >= ClusterLevel.expiringIncrements ? word() : 0),
                 ][number(below: 4)]
             }
         }
-        return Transaction(tests: tests, then: branches[0], otherwise: branches[1])
+        var result = Transaction(tests: tests, then: branches[0], otherwise: branches[1])
+        if level >= Transaction.limitsLevel, tests.count % 2 == 1 { result.readLimit = 8_192 }
+        return result
     }
 
     mutating func records() -> [KeyRecord] {
@@ -219,7 +228,9 @@ struct RandomMessages {
         case 7: return .outcome(.refused(.notLeader(leader: flag() ? node() : nil)))
         case 8: return .outcome(.refused(.electing))
         case 9: return .outcome(.refused(.noQuorum(reachable: integer(), required: integer())))
-        case 10: return .outcome(.refused(.overloaded))
+        case 10:
+            return .outcome(
+                .refused(level >= Transaction.limitsLevel && number(below: 2) == 0 ? .tooLarge : .overloaded))
         case 11: return .outcome(.refused(.timeout))
         case 12: return .outcome(.refused(.failed))
         case 13: return .outcome(.refused(.full))

@@ -32,7 +32,10 @@ extension NodeCore {
     private func tell(_ origin: PendingOperation.Origin, _ outcome: Outcome, by leader: NodeID?) {
         switch origin {
         case .client(let completion): completion(Answer(outcome: outcome, leader: name(of: leader)))
-        case .peer(let node, let id), .detour(let node, let id): post(.reply(id: id, .outcome(outcome)), to: node)
+        case .peer(let node, let id), .detour(let node, let id):
+            guard outcome.isLargeRead else { return post(.reply(id: id, .outcome(outcome)), to: node) }
+            // Queued immediately, so that `isCongested` counts it for the next read of this turn.
+            links.send([.reply(id: id, .outcome(outcome))], to: node)
         case .listing(let completion): completion(outcome)
         }
     }
@@ -44,7 +47,7 @@ extension NodeCore {
         guard operation.isWrite, replicas[Int(partition.rawValue)]?.machine.isLeading == true else { return nil }
         if storage.isDamaged { return .failed }
         if refusesWrites, !(storage.isDiskLow && operation.freesSpace) { return .full }
-        if !operation.freesSpace, lacksRoom(partition) { return .full }
+        if lacksRoom(partition), !fullPeersAccept(operation) { return .full }
         return storage.isOverLimit ? .overloaded : nil
     }
 
@@ -95,6 +98,7 @@ extension NodeCore {
             return operations.wait(id, now: now)
         }
         guard let operation = operations.all.removeValue(forKey: id) else { return }
+        let outcome = deliverable(outcome, of: operation)
         switch outcome {
         case .refused: counters.refused += 1
         case .unknown: counters.unknown += 1
@@ -103,6 +107,20 @@ extension NodeCore {
         if node == nil { noteExpiry(operation.partition, operation.operation, outcome) }
         count(operation, outcome)
         tell(operation.origin, outcome, by: node ?? identity.node)
+    }
+
+    /// Replaces an outcome that could not reach the forwarding peer, which would otherwise wait until its timeout.
+    private func deliverable(_ outcome: Outcome, of operation: PendingOperation) -> Outcome {
+        switch operation.origin {
+        case .client, .listing: return outcome
+        case .peer(let node, _), .detour(let node, _):
+            if case .refused(.tooLarge) = outcome, case .transaction(let transaction) = operation.operation {
+                // A peer that sends a limit can parse this refusal, even if the new level has not reached this node.
+                let isUnderstood = transaction.readLimit != nil || (map?.level ?? 0) >= Transaction.limitsLevel
+                return isUnderstood ? outcome : .refused(.overloaded)
+            }
+            return outcome.isLargeRead && links.isCongested(node) ? .refused(.overloaded) : outcome
+        }
     }
 
     /// Each operation counts at the node that its client asked.
@@ -138,7 +156,7 @@ extension NodeCore {
             let since = operation.quorumLostAt ?? now
             operations.all[id]?.quorumLostAt = since
             return now < since + Self.quorumTimeoutMilliseconds
-        case .overloaded, .timeout, .full, .failed:
+        case .overloaded, .timeout, .full, .failed, .tooLarge:
             return false
         }
     }
@@ -157,7 +175,15 @@ extension NodeCore {
 
     func checkDeadlines() {
         lastDeadlineCheck = now
-        for id in operations.overdue(now: now) { expire(id) }
+        let overdue = operations.overdue(now: now)
+        // A machine searches all its queues for each cancellation, so they are batched.
+        var atMachines: [PartitionID: Set<UInt64>] = [:]
+        for id in overdue {
+            guard let operation = operations.all[id], case .atMachine = operation.stage else { continue }
+            atMachines[operation.partition, default: []].insert(id)
+        }
+        for (partition, ids) in atMachines.sorted(by: { $0.key < $1.key }) { step(partition, .cancelAll(ids)) }
+        for id in overdue { expire(id) }
         questions.expire(now: now)
     }
 

@@ -39,14 +39,16 @@ extension Leadership {
             }
         }
         var records: [Key: Record] = [:]
+        var loader = TransactionLoader(transaction, wall: waiting.wall)
         var unchosen: Key?
-        for key in transaction.keys {
+        for key in transaction.keys where !loader.isOverLimit {
             let held = transactions.held[key]
             if held != nil || newestInFlight[key] != nil { unchosen = key }
             let found = held.map { .verified($0) } ?? lookUp(key, for: waiting, of: &replica, in: &turn)
             guard case .verified(let record) = found else { return }
-            records[key] = record
+            if let record { records[key] = loader.load(record, of: key) }
         }
+        guard !loader.isOverLimit else { return finish(waiting, .refused(.tooLarge), in: &turn) }
         for (key, record) in records.sorted(by: { $0.key < $1.key })
         where !record.isTombstone && !record.isLive(at: waiting.wall) {
             return expire(key, record, waiting, of: &replica, in: &turn)

@@ -6,8 +6,9 @@ public enum Operation: Hashable, Sendable {
     /// Writes a value. `expiresAt` is in milliseconds since 1970; 0 means never.
     case put(Key, value: [UInt8], expiresAt: UInt64, Condition)
     case delete(Key, Condition)
-    /// Adds to a decimal number in the value; an absent key counts as 0. Keeps the expiry.
-    case increment(Key, by: Int64)
+    /// Adds to a decimal number in the value; an absent key counts as 0. `expiresAt` applies only if the key is
+    /// absent or has expired: an existing value keeps its expiry, or stays without one.
+    case increment(Key, by: Int64, expiresAt: UInt64 = 0)
     case transaction(Transaction)
     /// Answered with `.passed` once this leader was confirmed after the operation arrived, and everything proposed
     /// before it is chosen: whatever its store showed at that moment was the newest. Refused with `.electing` while not
@@ -25,13 +26,17 @@ public enum Operation: Hashable, Sendable {
 
     /// Whether the operation frees space, so that it is accepted when little is left.
     public var freesSpace: Bool {
-        if case .delete = self { true } else { false }
+        switch self {
+        case .delete: true
+        case .transaction(let transaction): transaction.onlyDeletes
+        case .get, .put, .increment, .barrier: false
+        }
     }
 
     /// The operation's key, or the first of a transaction's; `nil` for a barrier.
     public var key: Key? {
         switch self {
-        case .get(let key), .put(let key, _, _, _), .delete(let key, _), .increment(let key, _): key
+        case .get(let key), .put(let key, _, _, _), .delete(let key, _), .increment(let key, _, _): key
         case .transaction(let transaction): transaction.keys.first
         case .barrier: nil
         }
@@ -77,6 +82,25 @@ public enum Outcome: Hashable, Sendable {
     case unknown(acked: Int, required: Int)
 }
 
+extension Outcome {
+    /// The total length of the values that the outcome returns.
+    public var valueBytes: Int {
+        switch self {
+        case .value(let record): record.value?.count ?? 0
+        case .transacted(_, let outcomes): outcomes.reduce(0) { $0 + $1.valueBytes }
+        default: 0
+        }
+    }
+
+    /// Whether the outcome holds more than 16 KiB of values and wrote nothing, so that a node short of memory may
+    /// replace it with a refusal.
+    public var isLargeRead: Bool {
+        guard valueBytes > 16 << 10 else { return false }
+        guard case .transacted(_, let outcomes) = self else { return true }
+        return !outcomes.contains { if case .written = $0 { true } else { false } }
+    }
+}
+
 /// Why an operation was refused before anything was proposed.
 public enum Refusal: Hashable, Sendable {
     /// This member does not lead; `leader` is the one that it believes does.
@@ -85,7 +109,7 @@ public enum Refusal: Hashable, Sendable {
     case electing
     /// Fewer than `required` members can be reached.
     case noQuorum(reachable: Int, required: Int)
-    /// The member can't write, or has reached its limit of waiting operations.
+    /// The member can't write, or has reached its limit of waiting operations or of memory for responses.
     case overloaded
     /// The operation timed out before it could be proposed.
     case timeout
@@ -94,4 +118,6 @@ public enum Refusal: Hashable, Sendable {
     case full
     /// The leader's own storage failed.
     case failed
+    /// The gets of a transaction exceed its read limit.
+    case tooLarge
 }

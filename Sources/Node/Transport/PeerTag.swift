@@ -80,6 +80,9 @@ enum PeerOperationTag: UInt8 {
     case barrier = 5
     // Level 7.
     case transaction = 6
+    // Level 8.
+    case expiringIncrement = 7
+    case limitedTransaction = 8
 }
 
 enum PeerConditionTag: UInt8 {
@@ -117,6 +120,8 @@ enum PeerRefusalTag: UInt8 {
     case timeout = 5
     case failed = 6
     case full = 7
+    // Level 8.
+    case tooLarge = 8
 }
 
 enum PeerReplicaTag: UInt8 {
