@@ -31,7 +31,9 @@ struct RandomMessages {
     /// One message of each case; the variants of what they hold are drawn.
     mutating func everyCase() -> [PeerMessage] {
         let hasTransactions = level >= ClusterLevel.transactions
-        return (0..<(hasTransactions ? 31 : 28)).map { .machine(partition(), header(), message($0)) }
+        return (0..<(level >= ClusterLevel.verification ? 33 : hasTransactions ? 31 : 28)).map {
+            .machine(partition(), header(), message($0))
+        }
             + (0..<(level < ClusterLevel.detours ? 8 : hasTransactions ? 10 : 9)).map {
                 .request(id: word(), request($0))
             }
