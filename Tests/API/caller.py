@@ -57,7 +57,7 @@ class Caller:
             if status < 400:
                 self._note_success(method, target, headers, body)
             if method == "GET":
-                self._compare_head(target, headers, answer)
+                self._compare_head(target, sent, headers, answer)
         return answer
 
     def messages(self, target, wanted, headers=None, meanwhile=lambda: None):
@@ -84,7 +84,7 @@ class Caller:
         answer = Answer(response.status, response.headers, content)
         if self._judge("GET", target, answer, 200):
             self._note_success("GET", target, headers)
-            self._compare_head(target, headers, answer)
+            self._compare_head(target, None, headers, answer)
         return found
 
     def note(self, place, text):
@@ -135,8 +135,8 @@ class Caller:
             self.note(f"{place}: {status}" + (found and f" {found}"), difference)
         return True
 
-    def _compare_head(self, target, headers, answer):
-        head = self._ask("HEAD", target, None, headers)
+    def _compare_head(self, target, body, headers, answer):
+        head = self._ask("HEAD", target, body, headers)
         if self._judge("HEAD", target, head, answer.status):
             if answer.status < 400:
                 self._note_success("HEAD", target, headers)
