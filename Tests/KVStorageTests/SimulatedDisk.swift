@@ -20,6 +20,8 @@ final class SimulatedDisk: StorageDisk {
         /// The free space that the disk reports.
         var room = DiskRoom(total: 0, bytes: 0, files: 0)
         var failsNextSync = false
+        /// Reads of this file fail if they include this offset.
+        var unreadable: (file: Int, offset: Int)?
         /// These calls fail like this.
         var failing: Range<Int> = 0..<0
         var failure = SimulatedDisk.broken
@@ -220,6 +222,11 @@ private final class SimulatedFile: StorageFile {
     }
 
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
+        if let bad = disk.state.withLock({ $0.unreadable }), bad.file == id,
+            offset..<offset + buffer.count ~= bad.offset
+        {
+            throw SimulatedDisk.broken
+        }
         let bytes = disk.read(id, at: offset, count: buffer.count)
         buffer.copyBytes(from: bytes)
         return bytes.count

@@ -32,21 +32,36 @@ struct EngineCheck {
     func changed(_ digests: [PartitionDigest?]) throws(StorageError) -> Set<Int> {
         var changed: Set<Int> = []
         var listed: UInt64 = 0
+        var isComplete = true
         for (partition, digest) in digests.enumerated() {
-            let found = try list(PartitionID(UInt16(partition)), &listed)
+            var isReadable = true
+            let found = try list(PartitionID(UInt16(partition)), &listed, &isReadable)
+            // Reads that need the unreadable part fail too, and this may be the last copy of the rest.
+            guard isReadable else {
+                isComplete = false
+                continue
+            }
             if let found, digest == nil || digest == found { continue }
             changed.insert(partition)
         }
-        guard listed == count else { throw EngineCheck.damaged }
+        guard listed == count || !isComplete else { throw EngineCheck.damaged }
         return changed
     }
 
     /// - Returns: the digest of the partition's records; `nil` when not all have a version.
-    private func list(_ partition: PartitionID, _ listed: inout UInt64) throws(StorageError) -> PartitionDigest? {
+    private func list(
+        _ partition: PartitionID, _ listed: inout UInt64, _ isReadable: inout Bool
+    ) throws(StorageError) -> PartitionDigest? {
         var digest: PartitionDigest? = PartitionDigest()
         var request = ScanRequest(partition: partition, limit: 4_096, values: false)
         while true {
-            let page = try backend.scan(request)
+            let page: ScanPage
+            do throws(StorageError) {
+                page = try backend.scan(request)
+            } catch  where error.code == .damaged {
+                isReadable = false
+                return nil
+            }
             listed += UInt64(page.entries.count)
             for entry in page.entries {
                 if let last = request.after, entry.key <= last { throw EngineCheck.damaged }

@@ -86,10 +86,21 @@ struct JournalRecovery {
         return segment.lastPosition + 1
     }
 
+    /// An unreadable block may hold acknowledged entries, so it is corruption like any other.
+    private static func load(
+        _ file: any StorageFile, _ name: String, into buffer: UnsafeMutableRawBufferPointer
+    ) throws(StorageError) -> Int {
+        do {
+            return try file.read(at: 0, into: buffer)
+        } catch  where error.cause == "EIO" {
+            throw Journal.damaged("a disk block is unreadable", path: name)
+        }
+    }
+
     private static func header(_ file: any StorageFile, _ name: String) throws(StorageError) -> SegmentHeader {
         let block = UnsafeMutableRawBufferPointer.allocate(byteCount: SegmentHeader.length, alignment: 16)
         defer { block.deallocate() }
-        let length = try file.read(at: 0, into: block)
+        let length = try load(file, name, into: block)
         return try SegmentHeader(UnsafeRawBufferPointer(rebasing: block[..<length]), path: name)
     }
 
@@ -99,7 +110,7 @@ struct JournalRecovery {
     ) throws(StorageError) {
         let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: segment.file.length, alignment: 16)
         defer { memory.deallocate() }
-        let length = try segment.file.read(at: 0, into: memory)
+        let length = try load(segment.file, segment.header.name, into: memory)
         let bytes = UnsafeRawBufferPointer(rebasing: memory[..<length])
         let name = segment.header.name
         let salt = segment.header.salt
