@@ -87,15 +87,16 @@ let package = Package(
         .systemLibrary(
             name: "CLMDB", path: "Sources/Backends/CLMDB", pkgConfig: "lmdb",
             providers: [.apt(["liblmdb-dev"]), .brew(["lmdb"])]),
+        .target(name: "CFaults", path: "Sources/Backends/CFaults"),
         room("KVMemoryBackend", "Backends/Memory", ["KVProtocols"]),
         .systemLibrary(name: "CFileSystem", path: "Sources/Backends/CFileSystem"),
         room("KVFileBackend", "Backends/File", ["KVProtocols", "CFileSystem"]),
         room(
             "KVSQLiteBackend", "Backends/SQLite",
-            ["KVProtocols", .target(name: "CSQLite", condition: .when(traits: ["SQLite"]))]),
+            ["KVProtocols", "CFaults", .target(name: "CSQLite", condition: .when(traits: ["SQLite"]))]),
         room(
             "KVLMDBBackend", "Backends/LMDB",
-            ["KVProtocols", .target(name: "CLMDB", condition: .when(traits: ["LMDB"]))]),
+            ["KVProtocols", "CFaults", .target(name: "CLMDB", condition: .when(traits: ["LMDB"]))]),
         // Seen by the plugin backend here, and by whoever writes an engine elsewhere.
         .systemLibrary(name: "CPlugin", path: "Sources/Backends/CPlugin"),
         room("KVPluginBackend", "Backends/Plugin", ["KVProtocols", "CPlugin"]),
@@ -169,7 +170,7 @@ let package = Package(
             [
                 "KVProtocols", "KVDocuments", "KVConfiguration", "KVBackends", "KVClient", "KVStorage", "KVTransport",
                 "KVNode", "KVSecurity", "KVHTTP", "KVNodeHTTP", "KVController", "KVControllerHTTP", asyncHTTPClient,
-                lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL,
+                lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults",
             ]),
 
         // The command
@@ -264,8 +265,8 @@ let package = Package(
         tests(
             "KVServerTests",
             [
-                "KVServer", "KVBackends", "KVClient", "KVController", "KVProtocols", logging, nioCore, nioHTTP1,
-                nioPosix,
+                "KVServer", "KVBackends", "KVClient", "KVController", "KVProtocols", "KVStorage", logging, nioCore,
+                nioHTTP1, nioPosix,
             ]),
         tests(
             "KVClientTests",

@@ -145,7 +145,9 @@ import Testing
 
     @Test("a key belongs to the partition of its slot")
     func partitions() throws {
-        let backend = try open(try TestFolder())
+        let folder = try TestFolder()
+        defer { withExtendedLifetime(folder) {} }
+        let backend = try open(folder)
         let key = try Key("k")
         let other = PartitionID((key.partition.rawValue + 1) % 8)
         #expect(code { try backend.apply([.put(other, key, record(key, [1]))]) } == .invalid)

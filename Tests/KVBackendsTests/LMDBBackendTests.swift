@@ -43,7 +43,9 @@ import Testing
 
     @Test("keys in ascending order fill their pages, with metadata in the store")
     func ascending() throws {
-        let backend = try open(try TestFolder())
+        let folder = try TestFolder()
+        defer { withExtendedLifetime(folder) {} }
+        let backend = try open(folder)
         try backend.apply([.metadata(.node, "identity", [1]), .metadata(.partition(PartitionID(7)), "digest", [2])])
         let keys = try (0..<10_000).map { try Key("key\(100_000 + $0)") }
             .sorted { ($0.partition, $0) < ($1.partition, $1) }
@@ -60,7 +62,9 @@ import Testing
 
     @Test("a scan for what no key begins with finds nothing, metadata neither")
     func prefixOfMetadata() throws {
-        let backend = try open(try TestFolder())
+        let folder = try TestFolder()
+        defer { withExtendedLifetime(folder) {} }
+        let backend = try open(folder)
         try backend.apply([.metadata(.node, "identity", [1]), .metadata(.partition(PartitionID(0)), "digest", [2])])
         for prefix in [[], [0], [0, 0], [0, 1]] as [[UInt8]] {
             for after in [nil, Key(unchecked: [0])] {
@@ -73,7 +77,9 @@ import Testing
 
     @Test("what a reader saw last keeps no pages from being used again")
     func idleReaders() throws {
-        let backend = try open(try TestFolder())
+        let folder = try TestFolder()
+        defer { withExtendedLifetime(folder) {} }
+        let backend = try open(folder)
         let keys = try (0..<100).map { try Key("k\($0)") }
         func write(_ number: UInt8) throws {
             try backend.apply(keys.map { .put($0.partition, $0, record($0, [UInt8](repeating: number, count: 1_000))) })

@@ -4,6 +4,8 @@ import KVLMDBBackend
 import KVProtocols
 import Testing
 
+@testable import KVStorage
+
 /// Mapped memory behind the end of a file that was cut off gives the same signal as a block that the disk can't read.
 @Suite struct UnreadableBlockTests {
     private let folder: TestFolder
@@ -39,6 +41,13 @@ import Testing
         #expect(code { _ = try backend.read(last.partition, last) } == .closed)
     }
 
+    @Test func `the startup check leaves partitions that can't be scanned to later reads`() throws {
+        let check = try #require(try EngineCheck(backend, seed: 1))
+        try #require(truncate("\(folder.path)/data.mdb", off_t(2 * getpagesize())) == 0)
+        #expect(try check.changed([PartitionDigest?](repeating: PartitionDigest(), count: 8)).isEmpty)
+        #expect(code { _ = try backend.value(keys[0]) } == .damaged)
+    }
+
     @Test func `a batch that needs an unreadable block is refused, and so is every other one from then on`() throws {
         try cutFile()
         let found = Set(keys.map { key in code { try backend.apply([.purge(key.partition, key)]) } })
@@ -47,6 +56,12 @@ import Testing
         try backend.close()
         // LMDB can't end the interrupted transaction.
         #expect(code { _ = try LMDBBackend(BackendContext(path: folder.path, partitions: 8)) } == .inUse)
+        for name in ["data.mdb", "lock.mdb"] {
+            try #require(rename("\(folder.path)/\(name)", "\(folder.path)/old-\(name)") == 0)
+        }
+        let empty = try LMDBBackend(BackendContext(path: folder.path, partitions: 8))
+        try empty.put(keys[0], [2])
+        #expect(try empty.value(keys[0]) == [2])
     }
 }
 #endif

@@ -1,8 +1,6 @@
-#include <limits.h>
 #include <lmdb.h>
 #include <pthread.h>
 #include <setjmp.h>
-#include <signal.h>
 #include <stddef.h>
 #include <unistd.h>
 
@@ -35,9 +33,8 @@ static inline void kv_prefetch(const void *bytes, size_t count) {
     for (size_t offset = 0; offset < count && offset < 1024; offset += 64) __builtin_prefetch(start + offset);
 }
 
-// LMDB reads through mapped memory. A block of the disk that can't be read is no error code there but a SIGBUS (mmap(2)), which ends
-// the process. The guarded calls below return `kv_unreadable` instead: while one runs, its thread keeps the way back under a key,
-// and the signal's handler takes it.
+// LMDB reads through mapped memory and trusts its pages. An unreadable disk block raises SIGBUS (mmap(2)); a corrupt page can raise
+// SIGSEGV or fail an assertion. The guarded calls below return `kv_unreadable` instead, with the help of the handler in CFaults.
 //
 // That leaves LMDB's function in its middle. One that only reads has changed nothing but its own variables and the cursor. One that
 // writes may have changed the transaction: from then on neither the transaction nor the environment may be used for writing, or be
@@ -46,39 +43,13 @@ static inline void kv_prefetch(const void *bytes, size_t count) {
 /// None of LMDB's own codes.
 static const int kv_unreadable = -30700;
 
-struct kv_guard {
-    pthread_key_t key;
-    struct sigaction previous;
-};
+/// Defined in CFaults.
+void kv_faults_escape(void);
 
-/// The one guard, for the handler and whoever installs it. In a function, as Swift emits no variables of a header.
-static inline struct kv_guard *kv_guard(void) {
-    static struct kv_guard guard;
-    return &guard;
-}
-
-static void kv_guard_handle(int number, siginfo_t *info, void *context) {
-    (void)context;
-    // A signal that another process sent says nothing about memory.
-    if (info->si_code > 0) {
-        sigjmp_buf *back = (sigjmp_buf *)pthread_getspecific(kv_guard()->key);
-        if (back) siglongjmp(*back, 1);
-    }
-    // Not from a guarded call: whoever was there before gets it, as the access is tried again.
-    sigaction(SIGBUS, &kv_guard()->previous, NULL);
-    if (info->si_code <= 0) raise(number);
-}
-
-/// Installs the handler; to be called once. Returns the key for guarded calls; without a free one they run unguarded.
-static inline pthread_key_t kv_guard_install(void) {
-    struct sigaction action = {0};
-    if (pthread_key_create(&kv_guard()->key, NULL)) return (pthread_key_t)UINT_MAX;
-    action.sa_sigaction = kv_guard_handle;
-    // The handler may be left by a jump, which must not leave the signal blocked.
-    action.sa_flags = SA_SIGINFO | SA_NODEFER | SA_ONSTACK;
-    sigemptyset(&action.sa_mask);
-    sigaction(SIGBUS, &action, &kv_guard()->previous);
-    return kv_guard()->key;
+static void kv_failed_assertion(MDB_env *environment, const char *message) {
+    (void)environment;
+    (void)message;
+    kv_faults_escape();
 }
 
 static inline void kv_touch(const void *bytes, size_t count) {
@@ -97,6 +68,12 @@ static inline void kv_touch(const void *bytes, size_t count) {
     int code = call;                          \
     pthread_setspecific(guard, NULL);         \
     return code
+
+/// `mdb_env_open` divides by the page size in the file, and finds the second meta page with it.
+static inline int kv_guarded_open(pthread_key_t guard, MDB_env *environment, const char *path, unsigned int flags) {
+    mdb_env_set_assert(environment, kv_failed_assertion);
+    KV_GUARDED(guard, mdb_env_open(environment, path, flags, 0600));
+}
 
 static inline int kv_get_and_touch(MDB_txn *txn, MDB_dbi database, MDB_val *key, MDB_val *value, size_t most) {
     int code = mdb_get(txn, database, key, value);
@@ -120,9 +97,17 @@ static inline int kv_guarded_look(pthread_key_t guard, const void *bytes, size_t
     KV_GUARDED(guard, kv_touch_all(bytes, count));
 }
 
+static inline int kv_cursor_get_and_touch(MDB_cursor *cursor, MDB_val *key, MDB_val *value, MDB_cursor_op operation) {
+    int code = mdb_cursor_get(cursor, key, value, operation);
+    if (code != MDB_SUCCESS) return code;
+    // LMDB stores no longer key.
+    return key->mv_size > 511 ? MDB_CORRUPTED : kv_touch_all(key->mv_data, key->mv_size);
+}
+
+/// `mdb_cursor_get`, after which the key can be read as well.
 static inline int kv_guarded_cursor_get(
     pthread_key_t guard, MDB_cursor *cursor, MDB_val *key, MDB_val *value, MDB_cursor_op operation) {
-    KV_GUARDED(guard, mdb_cursor_get(cursor, key, value, operation));
+    KV_GUARDED(guard, kv_cursor_get_and_touch(cursor, key, value, operation));
 }
 
 static inline int kv_guarded_cursor_put(

@@ -9,6 +9,7 @@ extension FileBackend {
         for operation in batch { try check(operation) }
         try writing.withLock { writing throws(StorageError) in
             let folders = try openFolders()
+            try folders.requirePresent()
             do throws(StorageError) {
                 for run in FileBackend.runs(batch) {
                     if case .wipe(let partition)? = run.first {

@@ -105,6 +105,7 @@ public final class FileBackend: StorageBackend {
     /// See `StorageBackend.statistics`. Keys are exact, the space on the disk is estimated from a sample of files.
     public func statistics() throws(StorageError) -> BackendStatistics {
         let folders = try openFolders()
+        try folders.requirePresent()
         var count = 0
         var sample: [(key: Key, place: KeyIndex.Place)] = []
         for shard in shards {

@@ -43,6 +43,15 @@ final class FileFolders: Sendable {
         }
     }
 
+    /// - Throws: `.damaged` if one of the directories was deleted.
+    func requirePresent() throws(StorageError) {
+        guard let name = FileFolders.hidden.first(where: values.isMissing) else { return }
+        throw StorageError(
+            .damaged,
+            "writes are rejected because a directory of the backend was deleted while in use; if there is no other "
+                + "replica, save a snapshot before stopping the node", path: "\(values.path)/\(name)")
+    }
+
     // MARK: Records
 
     /// The header of a key's record; `nil` when the file is missing.

@@ -28,7 +28,7 @@ struct LMDBCursor {
 
     /// Removes the entry that the cursor is at.
     func remove() throws(LMDBError) {
-        try LMDBError.check(kv_guarded_cursor_del(LMDBGuard.key, handle))
+        try LMDBError.check(kv_guarded_cursor_del(LMDBGuard.writeKey, handle))
     }
 
     private func get(

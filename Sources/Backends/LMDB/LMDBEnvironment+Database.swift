@@ -48,6 +48,11 @@ extension LMDBEnvironment {
         try LMDBError.check(mdb_txn_begin(environment, nil, UInt32(MDB_RDONLY), &transaction))
         guard let transaction else { throw LMDBError(code: MDB_BAD_TXN) }
         defer { mdb_txn_abort(transaction) }
+        // The last process may have detached the reader table from its file. LMDB rebuilds the table only if no other
+        // program has it open, and a commit with a stale transaction number would corrupt the database.
+        var information = MDB_envinfo()
+        try LMDBError.check(mdb_env_info(environment, &information))
+        guard mdb_txn_id(transaction) == information.me_last_txnid else { throw .staleTable }
         var database: MDB_dbi = 0
         try LMDBError.check(mdb_dbi_open(transaction, nil, 0, &database))
         let code = Array(firstMetadataName.utf8).withValue { key in

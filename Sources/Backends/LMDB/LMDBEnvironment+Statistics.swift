@@ -33,7 +33,9 @@ extension LMDBEnvironment {
         var status = stat()
         var disk = statvfs()
         guard fstat(file, &status) == 0, fstatvfs(file, &disk) == 0 else { throw LMDBError(code: errno) }
-        let pages = information.me_last_pgno + 1
+        try LMDBEnvironment.requireFile(of: mdb_txn_env(transaction))
+        let pages = try information.pageCount()
+        guard tree.isPlausible, list.isPlausible else { throw .torn }
         let free = max(0, pages - LMDBEnvironment.rootPages - tree.pages - list.pages) * Int(tree.ms_psize)
         let held = try self.held(transaction, of: free)
         return BackendStatistics(
@@ -44,7 +46,7 @@ extension LMDBEnvironment {
                 ("map_bytes", UInt64(information.me_mapsize)),
                 ("pages", UInt64(pages)),
                 ("tree_depth", UInt64(tree.ms_depth)),
-                ("transactions", UInt64(information.me_last_txnid)),
+                ("transactions", UInt64(truncatingIfNeeded: information.me_last_txnid)),
             ], bytesReusable: UInt64(free - held.bytes), notice: held.notice)
     }
 
@@ -93,7 +95,22 @@ extension LMDBEnvironment {
     }
 }
 
+/// Meta pages have no checksum. Counts in this range can be added and multiplied by a page size without overflow.
+private let plausibleCounts = 0..<(1 << 44)
+
+extension MDB_envinfo {
+    /// The number of pages in use or on the free list.
+    func pageCount() throws(LMDBError) -> Int {
+        guard plausibleCounts.contains(me_last_pgno) else { throw .torn }
+        return me_last_pgno + 1
+    }
+}
+
 extension MDB_stat {
+    fileprivate var isPlausible: Bool {
+        [ms_branch_pages, ms_leaf_pages, ms_overflow_pages, ms_entries].allSatisfy { plausibleCounts.contains($0) }
+    }
+
     fileprivate var pages: Int { ms_branch_pages + ms_leaf_pages + ms_overflow_pages }
 }
 #endif

@@ -16,6 +16,12 @@ extension LMDBEnvironment {
         try writer.withLock { _ throws(StorageError) in
             guard !isFrozen else { throw frozen }
             while try !attempt(body, in: usableHandle()) { try grow() }
+            let environment = try usableHandle()
+            do throws(LMDBError) {
+                try LMDBEnvironment.requireFile(of: environment)
+            } catch {
+                throw error.storageError("the batch is not durable", path: path)
+            }
         }
     }
 
@@ -42,6 +48,8 @@ extension LMDBEnvironment {
         } catch {
             guard !error.isUnreadable else { throw freeze() }
             if error.isMapFull { return false }
+            // LMDB finds corruption while it updates the free list, before it writes the root.
+            if error.isCorruption { throw error.storageError("the batch can't be committed", path: path) }
             // Pages of a transaction never replace pages in use, so a transaction that ran out of space before its root
             // was written left nothing behind. If writing the root had failed, LMDB would refuse the next transaction.
             if let full = lackOfSpace(error, environment), canBegin(environment) {
@@ -71,7 +79,7 @@ extension LMDBEnvironment {
         begunCommits.add(1, ordering: .sequentiallyConsistent)
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         defer { endedCommits.add(1, ordering: .releasing) }
-        try LMDBError.check(kv_guarded_commit(LMDBGuard.key, transaction))
+        try LMDBError.check(kv_guarded_commit(LMDBGuard.writeKey, transaction))
     }
 
     /// The error that explains why there is no room; `nil` when that was not the reason. LMDB reports a partial write
@@ -113,8 +121,8 @@ extension LMDBEnvironment {
     private var frozen: StorageError {
         StorageError(
             .damaged,
-            "a block of data.mdb can't be read, and writing needs it: the node gives out what it has and stores nothing more; "
-                + "check the disk, then start the node with an empty folder, and it gets its data from the other replicas",
+            "writes are rejected because a page of data.mdb is corrupt or unreadable; check the disk. The data must be "
+                + "rebuilt from other replicas or restored from a backup",
             path: path)
     }
 
@@ -125,27 +133,24 @@ extension LMDBEnvironment {
             cause: String(cString: mdb_strerror(error.code)), path: path)
     }
 
-    /// Makes the file as long as its highest page, which LMDB skips when a transaction allocated and freed it. From
-    /// then on a shorter file is one that was cut off, which `init` refuses: reading past its end would be a SIGBUS.
+    /// Makes the file as long as its highest page, which LMDB skips when a transaction allocated and freed it.
     private func coverFile(of environment: OpaquePointer) throws(LMDBError) {
         let end = try LMDBEnvironment.neededBytes(environment)
         // No process truncates the file while it is open, so what it once covered needs no second check.
         guard end > coveredBytes else { return }
-        if try LMDBEnvironment.missingBytes(environment) > 0 {
-            var file: mdb_filehandle_t = -1
-            try LMDBError.check(mdb_env_get_fd(environment, &file))
-            guard ftruncate(file, off_t(end)) == 0, fsync(file) == 0 else { throw LMDBError(code: errno) }
-        }
+        try LMDBEnvironment.extendFile(of: environment)
         coveredBytes = end
     }
 
-    /// How many bytes the file lacks of the pages that its root counts.
-    static func missingBytes(_ environment: OpaquePointer) throws(LMDBError) -> Int {
+    /// Extends the file to the number of pages that its root counts.
+    static func extendFile(of environment: OpaquePointer) throws(LMDBError) {
         var file: mdb_filehandle_t = -1
         try LMDBError.check(mdb_env_get_fd(environment, &file))
         var status = stat()
         guard fstat(file, &status) == 0 else { throw LMDBError(code: errno) }
-        return try max(0, neededBytes(environment) - Int(status.st_size))
+        let end = off_t(try neededBytes(environment))
+        guard status.st_size < end else { return }
+        guard ftruncate(file, end) == 0, fsync(file) == 0 else { throw LMDBError(code: errno) }
     }
 
     private static func neededBytes(_ environment: OpaquePointer) throws(LMDBError) -> Int {
@@ -153,7 +158,7 @@ extension LMDBEnvironment {
         var pages = MDB_stat()
         try LMDBError.check(mdb_env_info(environment, &information))
         try LMDBError.check(mdb_env_stat(environment, &pages))
-        return (information.me_last_pgno + 1) * Int(pages.ms_psize)
+        return try information.pageCount() * Int(pages.ms_psize)
     }
 
     // MARK: Exclusive states
@@ -183,8 +188,8 @@ extension LMDBEnvironment {
             withoutReaders {
                 guard let handle else { return }
                 self.handle = nil
-                // LMDB can't end the interrupted transaction, so the folder stays locked until the process ends.
-                guard !isFrozen else { return }
+                // LMDB can't end the interrupted transaction, so these files stay open until the process exits.
+                guard !isFrozen else { return folder.abandon(path) }
                 mdb_env_close(handle)
                 folder.release()
             }

@@ -74,13 +74,12 @@ final class LMDBEnvironment: @unchecked Sendable {
             try LMDBError.check(mdb_env_set_maxdbs(handle, 1))
             // Default sync mode: no MDB_NOSYNC, MDB_NOMETASYNC or MDB_WRITEMAP. MDB_NOTLS ties a read transaction to
             // its object instead of to a thread, so that a pool can hold it.
-            try LMDBError.check(mdb_env_open(handle, path, UInt32(MDB_NOTLS), 0o600))
+            try LMDBGuard.open(handle, path: path, flags: MDB_NOTLS)
             try LMDBFolder.sync(path)
             // A process killed during a commit may leave a root that is visible but not on the disk yet.
             try LMDBError.check(mdb_env_sync(handle, 1))
-            // The length is checked before anything but the two meta pages is read.
-            guard try missingBytes(handle) == 0 else { throw LMDBError.cutOff }
             try LMDBPageCheck.run(handle)
+            try extendFile(of: handle)
             // Slots of dead readers keep old pages from being reused, so that the file grows.
             try LMDBError.check(mdb_reader_check(handle, nil))
             return (handle, try openDatabase(handle))
@@ -201,6 +200,15 @@ final class LMDBEnvironment: @unchecked Sendable {
     func usableHandle() throws(StorageError) -> OpaquePointer {
         guard let handle, !isPoisoned.load(ordering: .relaxed), !isBroken else { throw unusable }
         return handle
+    }
+
+    /// LMDB continues to use a deleted file, but its content is lost when the file is closed.
+    /// - Throws: `.deleted` if `data.mdb` was deleted or replaced.
+    static func requireFile(of environment: OpaquePointer) throws(LMDBError) {
+        var file: mdb_filehandle_t = -1
+        var status = stat()
+        try LMDBError.check(mdb_env_get_fd(environment, &file))
+        if fstat(file, &status) == 0, status.st_nlink == 0 { throw .deleted }
     }
 
     private var unusable: StorageError {

@@ -18,7 +18,10 @@ struct LMDBError: Error {
     /// See `LMDBPageCheck`.
     static let torn = LMDBError(code: .min + 1)
 
-    /// A block of the file can't be read; see `LMDBGuard`.
+    static let deleted = LMDBError(code: .min + 2)
+    static let staleTable = LMDBError(code: .min + 3)
+
+    /// A block of the file can't be read, or a page made LMDB crash; see `LMDBGuard`.
     static let unreadable = LMDBError(code: kv_unreadable)
 
     /// Throws unless `code` is success.
@@ -29,6 +32,14 @@ struct LMDBError: Error {
     var isMapFull: Bool { code == MDB_MAP_FULL }
     var isUnreadable: Bool { code == kv_unreadable }
     var isDiskFull: Bool { [ENOSPC, EDQUOT, EFBIG].contains(code) }
+
+    /// Whether only a corrupt file explains the code, given how this backend calls LMDB.
+    var isCorruption: Bool {
+        [
+            MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INCOMPATIBLE, MDB_CURSOR_FULL, MDB_PAGE_FULL, MDB_BAD_TXN,
+            MDB_BAD_VALSIZE, MDB_KEYEXIST, MDB_NOTFOUND, MDB_MAP_RESIZED,
+        ].contains(code)
+    }
 
     /// The error that the contract prescribes.
     func storageError(_ doing: String, path: String) -> StorageError {
@@ -60,9 +71,18 @@ struct LMDBError: Error {
                     + "let the node copy its data from the other replicas", path: path)
         case kv_unreadable:
             return StorageError(
-                .damaged, "\(doing): a block of data.mdb can't be read; what is in it has to come from another replica",
+                .damaged,
+                "\(doing): a page of data.mdb is corrupt or unreadable; its records must come from another replica",
                 path: path)
-        case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INCOMPATIBLE:
+        case LMDBError.deleted.code:
+            return StorageError(
+                .damaged,
+                "\(doing): data.mdb was deleted or replaced while in use; if there is no other replica, save a "
+                    + "snapshot before stopping the node", path: path)
+        case LMDBError.staleTable.code:
+            return StorageError(
+                .inUse, "\(doing): another program has an outdated lock.mdb open; stop that program", path: path)
+        case _ where isCorruption:
             return StorageError(
                 .damaged,
                 "\(doing): the database file is damaged; restore the folder, or empty it to let the node copy "

@@ -27,7 +27,12 @@ struct LMDBFolder: Sendable {
             throw LMDBError(code: errno).storageError("the folder can't be opened", path: path)
         }
         let identity = Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
-        guard LMDBFolder.open.withLock({ $0.insert(identity).inserted }) else {
+        let table = LMDBFolder.table(in: path)
+        let isFree = LMDBFolder.open.withLock { open in
+            if let table, open.contains(table) { return false }
+            return open.insert(identity).inserted
+        }
+        guard isFree else {
             throw StorageError(
                 .inUse,
                 "this process has the folder open already; close that backend first, or give each its own folder",
@@ -50,6 +55,19 @@ struct LMDBFolder: Sendable {
         #else
         Darwin.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         #endif
+    }
+
+    private static func table(in path: String) -> Identity? {
+        var status = stat()
+        guard stat("\(path)/lock.mdb", &status) == 0 else { return nil }
+        return Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
+    }
+
+    /// For an environment that can't be closed: its reader table stays claimed, so the directory can be opened again
+    /// only after its files were moved away.
+    func abandon(_ path: String) {
+        if let table = LMDBFolder.table(in: path) { LMDBFolder.open.withLock { _ = $0.insert(table) } }
+        release()
     }
 
     func release() {

@@ -1,4 +1,5 @@
 #if LMDB
+import CFaults
 import CLMDB
 
 #if canImport(Glibc)
@@ -7,10 +8,25 @@ import Glibc
 import Darwin
 #endif
 
-/// Makes calls of LMDB return `LMDBError.unreadable` for an unreadable block of the disk; `CLMDB/shim.h` explains how.
+/// Makes calls of LMDB return `LMDBError.unreadable` for an unreadable block or a corrupt page; see `CLMDB/shim.h`.
 enum LMDBGuard {
-    /// For the guarded calls. The first use installs the handler.
-    static let key = kv_guard_install()
+    /// For guarded calls that only read.
+    static let key = kv_faults_read_key()
+    /// For guarded calls that write.
+    static let writeKey = kv_faults_write_key()
+
+    /// Opens the environment, and protects its reader table against SIGBUS on a file system that is over quota.
+    static func open(_ environment: OpaquePointer, path: String, flags: Int32) throws(LMDBError) {
+        kv_faults_protect_mapping("lock.mdb", 0)
+        let detached = kv_faults_detached_mappings()
+        let code = kv_guarded_open(key, environment, path, UInt32(flags))
+        // A file that is long enough for both meta pages is a database with a corrupt header, not a foreign file.
+        var status = stat()
+        if code == MDB_INVALID, stat("\(path)/data.mdb", &status) == 0, status.st_size >= 8_192 { throw .torn }
+        try LMDBError.check(code)
+        // LMDB downgrades its lock at the end of the call, so a table that was detached during it is not protected.
+        guard kv_faults_detached_mappings() == detached else { throw LMDBError(code: EDQUOT) }
+    }
 
     /// Whether these bytes of the map can be read now. They stay in memory long enough to be copied, unless the system
     /// reclaims their page within that moment.

@@ -12,6 +12,7 @@ struct LMDBPage {
     enum Kind: UInt16 {
         case branch = 1
         case leaf = 2
+        case overflow = 4
     }
 
     let bytes: UnsafeRawBufferPointer
@@ -19,6 +20,9 @@ struct LMDBPage {
     var number: UInt64 { load(0) }
     /// `nil` for a page that no tree has.
     var kind: Kind? { Kind(rawValue: load(10)) }
+
+    /// In the first page of an overflow value: how many pages the value occupies.
+    var overflowPages: UInt64 { UInt64(load(12) as UInt32) }
 
     private var end: Int { Int(load(12) as UInt16) }
     private var beginning: Int { Int(load(14) as UInt16) }

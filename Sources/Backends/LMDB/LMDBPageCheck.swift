@@ -32,14 +32,18 @@ final class LMDBPageCheck {
     private let pageLength: Int
     /// The number of pages in use; the file may be longer.
     private let pages: UInt64
+    /// The number of pages in the file. LMDB does not write pages that a transaction allocated and freed again, so a
+    /// sound file may lack free pages at its end.
+    private let storedPages: UInt64
     /// A bit for each page that was met.
     private var met: [UInt64]
-    /// A page for each level of a tree.
+    /// A page for each level of a tree, and one for overflow pages.
     private let buffer: UnsafeMutableRawBufferPointer
 
     // Of the tree that is being read.
     private var order = Order.bytes
     private var readsLeaves = true
+    private var readsOverflow = true
     /// The greatest key so far, or a bound: a key of a branch, which the entries below it may have, too.
     private var last: (key: [UInt8], isBound: Bool)?
     private var branchPages: UInt64 = 0
@@ -59,17 +63,25 @@ final class LMDBPageCheck {
         try LMDBError.check(mdb_env_info(environment, &information))
         try LMDBError.check(mdb_env_stat(environment, &statistics))
         try LMDBError.check(mdb_env_get_fd(environment, &file))
-        let check = LMDBPageCheck(
-            file, pageLength: Int(statistics.ms_psize), pages: UInt64(information.me_last_pgno) + 1)
+        var status = stat()
+        guard fstat(file, &status) == 0 else { throw LMDBError(code: errno) }
+        let (pageLength, pages) = (Int(statistics.ms_psize), try information.pageCount())
+        guard 512...65_536 ~= pageLength, pageLength.nonzeroBitCount == 1, information.me_last_txnid >= 0 else {
+            throw .torn
+        }
+        let stored = min(pages, Int(status.st_size) / pageLength)
+        // Each missing page needs an entry in the free list. This also bounds the memory for `met`.
+        guard pages - stored <= Int(status.st_size) / wordLength else { throw .cutOff }
+        let check = LMDBPageCheck(file, pageLength: pageLength, pages: UInt64(pages), stored: UInt64(stored))
         do throws(LMDBError) {
             try check.run(commit: UInt64(information.me_last_txnid))
-        } catch  where error.isUnreadable {}
+        } catch  where error.isUnreadable && stored == pages {}
     }
 
-    private init(_ file: mdb_filehandle_t, pageLength: Int, pages: UInt64) {
-        (self.file, self.pageLength, self.pages) = (file, pageLength, pages)
+    private init(_ file: mdb_filehandle_t, pageLength: Int, pages: UInt64, stored: UInt64) {
+        (self.file, self.pageLength, self.pages, storedPages) = (file, pageLength, pages, stored)
         met = [UInt64](repeating: 0, count: Int(pages / 64) + 1)
-        buffer = .allocate(byteCount: pageLength * LMDBPageCheck.deepest, alignment: 8)
+        buffer = .allocate(byteCount: pageLength * (LMDBPageCheck.deepest + 1), alignment: 8)
     }
 
     deinit { buffer.deallocate() }
@@ -81,9 +93,16 @@ final class LMDBPageCheck {
         // After the page's header: u32 mark, u32 version, u64 address, u64 length of the map.
         let free = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24)...]))
         let main = LMDBTree(UnsafeRawBufferPointer(rebasing: root[(LMDBPage.headerLength + 24 + LMDBTree.length)...]))
+        // The last page and the commit number follow the trees. LMDB picks a root by that number when it opens the
+        // file, and by the number's parity afterwards: both must be the same one.
+        let commitOffset = LMDBPage.headerLength + 24 + 2 * LMDBTree.length + LMDBPageCheck.wordLength
+        try require(root.loadUnaligned(fromByteOffset: commitOffset, as: UInt64.self) == commit)
+        // The free list's flags also hold those of the environment.
+        try require(Int32(free.flags) & (MDB_DUPSORT | MDB_INTEGERKEY) == MDB_INTEGERKEY)
         try check(main, .bytes)
         try check(free, .numbers)
         while let tree = trees.popLast() { try check(tree, .bytes) }
+        guard (storedPages..<pages).allSatisfy(isMet) else { throw .cutOff }
     }
 
     // MARK: Trees
@@ -93,11 +112,13 @@ final class LMDBPageCheck {
         try require(1...LMDBPageCheck.deepest ~= tree.depth && (order == .numbers || tree.flags == 0))
         self.order = order
         readsLeaves = tree.leafPages <= LMDBPageCheck.mostLeaves || order == .numbers
+        readsOverflow = min(tree.entries, tree.overflowPages) <= LMDBPageCheck.mostLeaves
         (last, branchPages, leafPages, overflowPages, entries) = (nil, 0, 0, 0, 0)
         try descend(to: tree.root, level: 0, of: tree.depth)
         try require(branchPages == tree.branchPages && leafPages == tree.leafPages)
         guard readsLeaves else { return }
-        try require(entries == tree.entries && overflowPages <= tree.overflowPages)
+        try require(entries == tree.entries)
+        try require(readsOverflow ? overflowPages == tree.overflowPages : overflowPages <= tree.overflowPages)
     }
 
     private func descend(to number: UInt64, level: Int, of depth: Int) throws(LMDBError) {
@@ -139,8 +160,7 @@ final class LMDBPageCheck {
         var place: UInt64?
         if let length = node.overflowLength {
             let first = node.value.loadUnaligned(as: UInt64.self)
-            // It may have more: a shorter value keeps the pages of the one that it replaced.
-            let count = UInt64((LMDBPage.headerLength - 1 + length) / pageLength + 1)
+            let count = try overflowCount(at: first, length: length)
             try require(first < pages && count <= pages - first)
             for page in first..<(first + count) { try meet(page) }
             overflowPages += count
@@ -152,10 +172,20 @@ final class LMDBPageCheck {
         trees.append(LMDBTree(node.value))
     }
 
+    /// LMDB frees the pages that the header names. They may be more than the value needs, because a shorter value keeps
+    /// the pages of the one that it replaced.
+    private func overflowCount(at first: UInt64, length: Int) throws(LMDBError) -> UInt64 {
+        let needed = UInt64((LMDBPage.headerLength - 1 + length) / pageLength + 1)
+        guard readsOverflow, first < storedPages else { return needed }
+        let page = try read(first, level: LMDBPageCheck.deepest)
+        try require(page.number == first && page.kind == .overflow && page.overflowPages >= needed)
+        return page.overflowPages
+    }
+
     /// Pages that a commit freed: their number, then the pages.
     private func checkFree(_ words: [UInt64]) throws(LMDBError) {
         guard let count = words.first, count < words.count else { throw .torn }
-        for page in words[1...].prefix(Int(count)) { try meet(page) }
+        for page in words[1...].prefix(Int(count)) { try meet(page, isFree: true) }
     }
 
     private func content(of node: LMDBPage.Node, at page: UInt64?) throws(LMDBError) -> [UInt64] {
@@ -185,11 +215,12 @@ final class LMDBPageCheck {
 
     private func offset(of page: UInt64) -> off_t { off_t(page) * off_t(pageLength) }
 
-    private func meet(_ number: UInt64) throws(LMDBError) {
-        try require(number < pages)
-        let (word, bit) = (Int(number / 64), UInt64(1) << (number % 64))
-        try require(met[word] & bit == 0)
-        met[word] |= bit
+    private func isMet(_ number: UInt64) -> Bool { met[Int(number / 64)] & (1 << (number % 64)) != 0 }
+
+    private func meet(_ number: UInt64, isFree: Bool = false) throws(LMDBError) {
+        try require(number < pages && !isMet(number))
+        guard isFree || number < storedPages else { throw .cutOff }
+        met[Int(number / 64)] |= 1 << (number % 64)
     }
 
     private func require(_ isSo: Bool) throws(LMDBError) {

@@ -54,7 +54,7 @@ struct LMDBWriter {
         let length = record.value?.count ?? 0
         var space = MDB_val(mv_size: RecordHeader.length + length, mv_data: nil)
         let code = LMDBLayout.withKey(partition, key.bytes) { key in
-            kv_guarded_cursor_put(LMDBGuard.key, cursor.handle, &key, &space, UInt32(MDB_RESERVE))
+            kv_guarded_cursor_put(LMDBGuard.writeKey, cursor.handle, &key, &space, UInt32(MDB_RESERVE))
         }
         try LMDBError.check(code)
         RecordHeader(record).write(to: UnsafeMutableRawBufferPointer(start: space.mv_data, count: space.mv_size))
@@ -66,9 +66,9 @@ struct LMDBWriter {
 
     private func setMetadata(_ key: [UInt8], _ value: [UInt8]?) throws(LMDBError) {
         let code = key.withValue { key in
-            guard let value else { return kv_guarded_del(LMDBGuard.key, transaction, database, &key) }
+            guard let value else { return kv_guarded_del(LMDBGuard.writeKey, transaction, database, &key) }
             return LMDBLayout.metadataValue(value, key: Array(key.bytes)).withValue {
-                kv_guarded_put(LMDBGuard.key, transaction, database, &key, &$0)
+                kv_guarded_put(LMDBGuard.writeKey, transaction, database, &key, &$0)
             }
         }
         if value == nil, code == MDB_NOTFOUND { return }

@@ -9,6 +9,7 @@ extension SQLiteBackend {
         try lookAtLog()
         let log = SQLiteFiles.size(of: "\(file)-wal")
         let reusable = try number(.freePages) * number(.pageSize)
+        try identities.requireUnchanged()
         return BackendStatistics(
             keys: try number(.count), bytesOnDisk: SQLiteFiles.size(of: file) + log,
             bytesFree: try SQLiteFiles.free(at: path), details: [("log_bytes", log)], bytesReusable: reusable,
@@ -18,7 +19,8 @@ extension SQLiteBackend {
     private func number(_ query: SQLiteSchema.Query) throws(StorageError) -> UInt64 {
         try self.query(query) { _ throws(SQLiteError) in
         } rows: { statement throws(StorageError) in
-            try row(of: statement) ? statement.unsigned(0) : 0
+            // These numbers have no checksum, and a corrupt one must not cause an overflow.
+            try row(of: statement) ? UInt64(min(max(statement.integer(0), 0), 1 << 44)) : 0
         }
     }
 

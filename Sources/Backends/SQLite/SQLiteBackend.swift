@@ -1,4 +1,5 @@
 #if SQLite
+import CFaults
 public import KVProtocols
 import Synchronization
 
@@ -35,6 +36,7 @@ public final class SQLiteBackend: StorageBackend {
     private let partitions: Int
     let path: String
     let file: String
+    let identities: SQLiteFileIdentities
     /// `nil` once closed.
     private let writer: Mutex<SQLiteWriter?>
     private let readers: [SQLiteReader]
@@ -56,21 +58,22 @@ public final class SQLiteBackend: StorageBackend {
             readerCount = Int(count)
         }
         try SQLiteFiles.create(file)
+        // Each process that uses the WAL index locks its byte 128 (UNIX_SHM_DMS in SQLite's os_unix.c).
+        kv_faults_protect_mapping("\(SQLiteSchema.fileName)-shm", 128)
+        let opened: SQLiteWriter
         do throws(SQLiteError) {
-            let connection = try SQLiteConnection(file, .writing)
-            writer = Mutex(try SQLiteWriter(connection))
-            readers = (0..<readerCount).map { _ in SQLiteReader() }
+            opened = try SQLiteWriter(SQLiteConnection(file, .writing))
         } catch {
             throw error.storageError("the database can't be opened", path: file)
         }
-        try writer.withLock { writer throws(StorageError) in
-            guard let writer else { return }
-            try SQLiteSchema.prepare(writer.connection, path: file)
-            try writer.rewriteLog(of: file)
-            try writer.requireWhole(file)
-            try writer.requireOrder(file)
-            try SQLiteFiles.sync(path)
-        }
+        try SQLiteSchema.prepare(opened.connection, path: file)
+        try opened.rewriteLog(of: file)
+        try opened.requireWhole(file)
+        try opened.requireOrder(file)
+        try SQLiteFiles.sync(path)
+        identities = try SQLiteFileIdentities(database: file)
+        writer = Mutex(opened)
+        readers = (0..<readerCount).map { _ in SQLiteReader() }
         for reader in readers {
             do throws(SQLiteError) {
                 try reader.open(file)
@@ -154,6 +157,7 @@ public final class SQLiteBackend: StorageBackend {
                 }
             }
             try checkpoint(writer)
+            try identities.requireUnchanged()
         }
     }
 
@@ -181,6 +185,8 @@ public final class SQLiteBackend: StorageBackend {
     }
 
     private func poison(_ what: String, _ error: SQLiteError) -> StorageError {
+        // No sync has failed, so intact records stay readable.
+        if error.isCorruption { return error.storageError(what, path: file) }
         isPoisoned.store(true, ordering: .relaxed)
         return StorageError(
             .poisoned, "\(what): whether the batch is on the disk is unknown; check the disk, then restart the node",

@@ -51,6 +51,15 @@ struct SQLiteError: Error {
     /// Whether another program's transaction is in the way, which is temporary.
     var isBusy: Bool { primaryCode == SQLITE_BUSY || primaryCode == SQLITE_LOCKED }
 
+    /// Whether only a corrupt file explains the error. The backend's statements are constant and respect the schema's
+    /// constraints, so they fail like this only if the stored schema or a row has changed.
+    var isCorruption: Bool {
+        let (notNull, primaryKey) = (SQLITE_CONSTRAINT | 5 << 8, SQLITE_CONSTRAINT | 6 << 8)
+        if primaryCode == SQLITE_CORRUPT || code == notNull || code == primaryKey { return true }
+        let schemaErrors = ["no such ", "table records has no", "table metadata has no", "unsupported file format"]
+        return primaryCode == SQLITE_ERROR && schemaErrors.contains { message.hasPrefix($0) }
+    }
+
     /// The error that the contract prescribes.
     func storageError(_ doing: String, path: String) -> StorageError {
         switch isDiskFull ? SQLITE_FULL : primaryCode {
@@ -63,7 +72,7 @@ struct SQLiteError: Error {
             return StorageError(
                 .readOnly, "\(doing): the database can't be written; check its owner, its mode and the mount",
                 cause: cause, path: path)
-        case SQLITE_CORRUPT:
+        case _ where isCorruption:
             return StorageError(
                 .damaged,
                 "\(doing): the database is damaged; restore the folder, or empty it to let the node copy its "

@@ -37,14 +37,25 @@ extension SQLiteWriter {
                 + "node copy its data from the other replicas", cause: found, path: file)
     }
 
+    /// The quick check reports an unreadable block as a finding, not as an error. It hides nothing: reads that
+    /// need it fail, and the other records can still be served.
+    static func isReadFailure(_ finding: String) -> Bool {
+        // SQLITE_IOERR_READ and SQLITE_IOERR_CORRUPTFS; overflow and free list pages come without a code.
+        ["error code=266", "error code=8458", "failed to get page"].contains { finding.firstRange(of: $0) != nil }
+    }
+
     /// What is wrong with the tree of records or the pages; `nil` when nothing is.
     private func disorder() throws(SQLiteError) -> String? {
         let pages = try connection.text("PRAGMA quick_check(1)") ?? ""
         // Other findings are about single records, which have checksums of their own.
-        if pages.hasPrefix("***") { return pages.split(separator: "\n").last.map(String.init) }
+        if pages.hasPrefix("***") {
+            let finding = String(pages.split(separator: "\n").last ?? "")
+            return SQLiteWriter.isReadFailure(finding) ? nil : finding
+        }
         // The quick check leaves out the order by which records are looked up. Without a rowid the table is the tree of
-        // its primary key, and is read as it lies there.
-        let rows = try connection.prepare("SELECT partition, key FROM records")
+        // its primary key, so that index is named. Otherwise SQLite may use an index that a user added.
+        let rows = try connection.prepare(
+            "SELECT partition, key FROM records INDEXED BY sqlite_autoindex_records_1 ORDER BY partition, key")
         defer { rows.finalize() }
         var (partition, key): (Int64, [UInt8]) = (-1, [])
         while try rows.step() {

@@ -1,0 +1,38 @@
+#if SQLite
+import KVProtocols
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
+/// Detects that the database or its WAL was deleted or replaced. SQLite continues to commit to such a file, but the
+/// commits are lost when the file is closed.
+struct SQLiteFileIdentities {
+    private var inodes: [(path: String, inode: ino_t)] = []
+
+    /// Both files must be open, so that their inode numbers are not reused.
+    init(database file: String) throws(StorageError) {
+        for path in [file, "\(file)-wal"] {
+            var status = stat()
+            guard stat(path, &status) == 0 else {
+                throw SQLiteFiles.failure(errno, "the database can't be opened", path: path)
+            }
+            inodes.append((path, status.st_ino))
+        }
+    }
+
+    /// - Throws: `.damaged`.
+    func requireUnchanged() throws(StorageError) {
+        for (path, inode) in inodes {
+            var status = stat()
+            guard stat(path, &status) == 0 ? status.st_ino != inode : errno == ENOENT else { continue }
+            throw StorageError(
+                .damaged,
+                "writes are not durable because a database file was deleted or replaced while in use; if there is no "
+                    + "other replica, save a snapshot before stopping the node", path: path)
+        }
+    }
+}
+#endif

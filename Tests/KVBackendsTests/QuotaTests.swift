@@ -1,0 +1,57 @@
+#if os(Linux)
+import Foundation
+import KVProtocols
+import Testing
+
+/// A btrfs file system with quotas enabled.
+private final class QuotaDisk {
+    static let isAvailable = geteuid() == 0 && (try? QuotaDisk()) != nil
+
+    private let image: TestFolder
+    let mount: TestFolder
+
+    init?() throws {
+        (image, mount) = (try TestFolder(), try TestFolder())
+        let file = "\(image.path)/btrfs"
+        guard run("truncate", "-s", "200M", file), run("mkfs.btrfs", "-q", file),
+            run("mount", "-o", "loop", file, mount.path), run("btrfs", "quota", "enable", mount.path),
+            run("btrfs", "quota", "rescan", "-w", mount.path)
+        else { return nil }
+    }
+
+    deinit { _ = run("umount", "-l", mount.path) }
+
+    func run(_ command: String...) -> Bool { output(of: "/usr/bin/env", command) != nil }
+
+    /// The sync write-protects mapped pages, so that the next write to one needs space.
+    func limit(_ size: String) -> Bool {
+        run("btrfs", "qgroup", "limit", size, mount.path) && run("sync", "-f", mount.path)
+    }
+}
+
+@Suite(.serialized, .enabled(if: QuotaDisk.isAvailable, "needs root and btrfs-progs")) struct QuotaTests {
+    @Test(arguments: Engine.builtIn.filter(\.isDurable))
+    func `over quota a backend reads, rejects writes, and recovers`(_ engine: Engine) throws {
+        let disk = try #require(try QuotaDisk())
+        let folder = try TestFolder(in: disk.mount.path)
+        var backend = try engine.open(folder)
+        let (old, new, large) = (try Key("old"), try Key("new"), [UInt8](repeating: 1, count: 1 << 20))
+        try backend.put(old, large)
+        try #require(disk.limit("64K"))
+        #expect(try backend.value(old) == large)
+        #expect(code { try backend.put(new, large) } == .full)
+        if let (file, byte) = ["lmdb": ("lock.mdb", 0), "sqlite": ("kv.sqlite3-shm", 128)][engine.factory.type] {
+            let lock =
+                "import fcntl; fcntl.lockf(open('\(folder.path)/\(file)'), fcntl.LOCK_SH | fcntl.LOCK_NB, 1, \(byte))"
+            #expect(!disk.run("python3", "-c", lock), "other processes must not use the outdated file")
+        }
+        try #require(disk.limit("none"))
+        try backend.put(new, [2])
+        try backend.close()
+        backend = try engine.open(folder)
+        #expect(try backend.value(old) == large)
+        #expect(try backend.value(new) == [2])
+        try backend.close()
+    }
+}
+#endif
