@@ -6,7 +6,7 @@ extension DataFolder {
     /// A file in `.kv` that exists while a folder's content is being set aside, and holds the name of the target
     /// folder.
     static let asideName = "set-aside"
-    private static let oldPrefix = ".kv-old-"
+    static let oldPrefix = ".kv-old-"
     private static let maximumOldFolders = 1_000
 
     /// The type of the backend whose data the folder holds; `nil` for an empty or missing folder.
@@ -134,7 +134,8 @@ extension DataFolder {
             try disk.rename("\(path)/\(entry)", to: "\(old)/\(entry)")
         }
         // The marker moves last: without it the remaining entries would have no known owner.
-        for entry in ["journal", markerName] where try disk.names(in: hidden).contains(entry) {
+        let entries = ["journal"] + CorruptionMarker.fileNames + [markerName]
+        for entry in entries where try disk.names(in: hidden).contains(entry) {
             for folder in [old, path] { try disk.syncFolder(folder) }
             try disk.rename("\(hidden)/\(entry)", to: "\(old)/.kv/\(entry)")
             for folder in ["\(old)/.kv", hidden] { try disk.syncFolder(folder) }

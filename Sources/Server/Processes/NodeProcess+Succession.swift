@@ -21,7 +21,9 @@ extension NodeProcess {
                     """,
                     metadata: ["kv.node": "\(configuration.name)", "reason": "\(end.reason)", "folder": "\(aside)"])
             } catch let damage as DamagedData {
-                try await replacement(try security).giveUp(damage)
+                try await CorruptionRecovery(replacement(security)).giveUp(damage)
+            } catch let rebuild as CorruptionRecovery.Rebuild {
+                try CorruptionRecovery(replacement(security)).quarantine.moveData(reason: rebuild.reason)
             }
         }
     }

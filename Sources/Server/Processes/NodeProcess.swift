@@ -29,7 +29,7 @@ package struct NodeProcess {
 
     /// Serves until the process is told to stop.
     /// - Throws: the reason why it can't start, for people: `StorageError`, `HTTPServerError`, `PeerNetworkError`;
-    ///   `NodeSucceeded` and `DamagedData` when the node has to begin anew: see `run`.
+    ///   `NodeSucceeded`, `DamagedData` and `CorruptionRecovery.Rebuild` when the node has to begin anew: see `run`.
     func serve(stopOnEndOfInput: Bool) async throws {
         let security = try security
         try await replacement(security).prepare()
@@ -37,9 +37,13 @@ package struct NodeProcess {
             try DataFolder(path: configuration.backend.path, backendType: configuration.backend.type)
         }
         FolderReport(folder).log(to: logger)
+        defer { folder.release() }
+        let recovery = CorruptionRecovery(replacement(security))
+        try await recovery.resume()
         let backend = try await opening {
-            try await EngineOpening.open(
-                configuration.backend, of: engines, in: folder, partitions: cluster.partitions, logger: logger)
+            try await recovery.monitor(
+                EngineOpening.open(
+                    configuration.backend, of: engines, in: folder, partitions: cluster.partitions, logger: logger))
         }
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         try await ServerProcess.withLoops(1) { coreLoop in
@@ -75,7 +79,7 @@ package struct NodeProcess {
     }
 
     private func run(
-        _ folder: DataFolder, _ backend: any StorageBackend, _ security: ServerSecurity, _ coreLoop: any EventLoop,
+        _ folder: DataFolder, _ backend: MonitoredBackend, _ security: ServerSecurity, _ coreLoop: any EventLoop,
         _ httpLoops: any EventLoopGroup, _ stopOnEndOfInput: Bool
     ) async throws {
         try await HTTPControllerLink.withClient(httpLoops, security.certificates?.client) { client in
@@ -88,25 +92,27 @@ package struct NodeProcess {
                     metadata: ["folder": "\(folder.path)"])
             }
             let http = makeServer(node, security, httpLoops)
-            try await ServerProcess.run(
-                core: { try await node.run() }, http: http, security: security, logger: logger,
-                stopOnEndOfInput: stopOnEndOfInput
-            ) {
+            let recovery = CorruptionRecovery(replacement(security))
+            let leave: @Sendable () async -> Void = {
                 http.windDown()
                 await node.leave()
             }
+            try await ServerProcess.run(
+                core: { try await recovery.supervise(backend, node: { try await node.run() }, leave: leave) },
+                http: http, security: security, logger: logger, stopOnEndOfInput: stopOnEndOfInput, leave: leave)
         }
     }
 
     private func makeNode(
-        _ folder: DataFolder, _ backend: any StorageBackend, _ security: ServerSecurity, _ client: HTTPClient,
+        _ folder: DataFolder, _ backend: MonitoredBackend, _ security: ServerSecurity, _ client: HTTPClient,
         _ loop: any EventLoop
     ) throws -> Node {
         try Node(
             settings: settings, folder: folder, backend: backend, storageSettings: storageSettings,
-            controller: HTTPControllerLink(
-                scheme: security.scheme, address: cluster.controller.advertise.description, client: client,
-                certificates: security.certificates),
+            controller: CorruptionReportingLink(
+                link: HTTPControllerLink(
+                    scheme: security.scheme, address: cluster.controller.advertise.description, client: client,
+                    certificates: security.certificates), backend: backend),
             loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(

@@ -7,6 +7,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import ServiceLifecycle
+import Synchronization
 import UnixSignals
 
 #if canImport(Glibc)
@@ -31,7 +32,12 @@ enum ServerProcess {
         defer { secondSignal.cancel() }
         var quiet = logger
         quiet.logLevel = max(logger.logLevel, .error)
-        var services: [any Service] = [CoreService(work: core), http, LeavingService(work: leave)]
+        let isStopping = Atomic(false)
+        let leaving = LeavingService {
+            isStopping.store(true, ordering: .relaxed)
+            await leave()
+        }
+        var services: [any Service] = [CoreService(work: core), http, leaving]
         if let access = security.access { services.append(CoreService { await access.follow(logger: logger) }) }
         if let certificates = security.certificates {
             services.append(CoreService { await certificates.follow(logger: logger) })
@@ -43,7 +49,11 @@ enum ServerProcess {
         if stopOnEndOfInput {
             try watchStandardInput { Task { await group.triggerGracefulShutdown() } }
         }
-        try await group.run()
+        do {
+            try await group.run()
+        } catch is CorruptionRecovery.Rebuild where isStopping.load(ordering: .relaxed) {
+            // The request to stop takes precedence. The finding is on disk, so the next start rebuilds.
+        }
     }
 
     /// The part behind HTTP, which runs until its task is cancelled.

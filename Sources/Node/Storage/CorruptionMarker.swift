@@ -1,0 +1,51 @@
+package import KVProtocols
+
+/// Records in a data directory that its backend is unusable, because the startup checks may not find the same fault.
+/// The files are in `.kv`, and move with the data when it is set aside.
+package struct CorruptionMarker: Sendable {
+    private static let reasonName = "corrupt"
+    private static let crashesName = "crashes"
+    static let fileNames = [reasonName, crashesName]
+
+    private let directory: String
+    private let disk = SystemDisk()
+
+    package init(dataDirectory: String) { directory = DataFolder.place(of: dataDirectory) }
+
+    private var hidden: String { "\(directory)/.kv" }
+    package var reasonPath: String { "\(hidden)/\(Self.reasonName)" }
+    /// A signal handler appends one byte to this file for each crash during a backend write.
+    package var crashesPath: String { "\(hidden)/\(Self.crashesName)" }
+
+    /// The first 4 KiB of the recorded reason; `nil` if there is none.
+    package func reason() throws(StorageError) -> String? { try text(reasonPath) }
+
+    package func crashes() throws(StorageError) -> Int { try text(crashesPath)?.utf8.count ?? 0 }
+
+    /// Durable on return.
+    package func record(_ reason: String) throws(StorageError) {
+        try DataFolder.writeText(reason, hidden, Self.reasonName, disk)
+    }
+
+    package func resetCrashes() throws(StorageError) {
+        if try crashes() > 0 { try disk.remove(crashesPath) }
+    }
+
+    /// The subdirectories that were set aside because of corruption.
+    package func quarantinedDirectories() throws(StorageError) -> [String] {
+        var found: [String] = []
+        for name in try disk.names(in: directory) where name.hasPrefix(DataFolder.oldPrefix) {
+            let path = "\(directory)/\(name)"
+            if try CorruptionMarker(dataDirectory: path).reason() != nil { found.append(path) }
+        }
+        return found
+    }
+
+    private func text(_ path: String) throws(StorageError) -> String? {
+        do {
+            return try DataFolder.readText(path, disk)
+        } catch  where ["ENOENT", "ENOTDIR"].contains(error.cause) {
+            return nil
+        }
+    }
+}

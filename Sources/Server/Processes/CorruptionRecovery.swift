@@ -1,0 +1,117 @@
+import KVConfiguration
+import KVProtocols
+import KVStorage
+import Logging
+
+/// Decides when a node with a corrupt backend gives up its data and rebuilds from its peers: only after the controller
+/// has confirmed that they are complete.
+struct CorruptionRecovery {
+    /// The node has stopped, and its data can be quarantined.
+    struct Rebuild: Error {
+        let reason: String
+    }
+
+    private static let pollInterval = Duration.milliseconds(100)
+
+    private let peers: BackendReplacement
+    private let marker: CorruptionMarker
+    private let logger: Logger
+    let quarantine: DataQuarantine
+
+    init(_ peers: BackendReplacement) {
+        var logger = peers.logger
+        logger[metadataKey: "kv.node"] = "\(peers.configuration.name)"
+        self.peers = peers
+        self.logger = logger
+        marker = CorruptionMarker(dataDirectory: peers.configuration.backend.path)
+        quarantine = DataQuarantine(path: peers.configuration.backend.path, logger: logger)
+    }
+
+    /// With a write quorum of 1, the peers may lack writes that only this node has acknowledged.
+    private var canRebuild: Bool { peers.cluster.nodes.count > 1 && peers.cluster.policy.write > 1 }
+
+    /// Long enough for nodes that were restarted together to be complete: half a minute by default.
+    private var timeout: Duration { peers.cluster.failAfter * 10 }
+
+    private func earlierFinding() throws(StorageError) -> String? {
+        guard canRebuild else { return nil }
+        if let reason = try marker.reason() { return reason }
+        return try marker.crashes() > 0 ? "it crashed during a write" : nil
+    }
+
+    /// Acts on an earlier process's finding before the backend is opened, which may no longer be possible. Waits only
+    /// briefly, because the peers may need this node.
+    /// - Throws: `Rebuild`, `StorageError`, `CancellationError`.
+    func resume() async throws {
+        guard let reason = try earlierFinding() else { return }
+        logFinding(reason)
+        if try await peers.othersAreComplete(within: peers.cluster.failAfter) { throw Rebuild(reason: reason) }
+    }
+
+    func monitor(_ backend: any StorageBackend) throws(StorageError) -> MonitoredBackend {
+        try MonitoredBackend(backend, marker: marker, finding: earlierFinding())
+    }
+
+    /// Quarantines data that the node can't start with.
+    /// - Throws: the corruption itself if the peers need the data, or it can't be moved; `CancellationError`.
+    func giveUp(_ damage: DamagedData) async throws {
+        logFinding(damage.error.description)
+        guard canRebuild, try await peers.othersAreComplete(within: timeout) else { throw damage.error }
+        do throws(StorageError) {
+            try quarantine.moveData(reason: damage.error.description)
+        } catch {
+            logger.error("failed to quarantine the corrupt data", metadata: ["error": "\(error)"])
+            throw damage.error
+        }
+    }
+
+    /// Runs `node` until the task is cancelled. If the backend turns out to be corrupt, the node serves what it can
+    /// until its peers are complete, and is stopped then.
+    /// - Parameter leave: hands the node's work to its peers before it is stopped.
+    /// - Throws: `Rebuild`, or the errors of `node`.
+    func supervise(
+        _ backend: MonitoredBackend, node: @escaping @Sendable () async throws -> Void,
+        leave: @escaping @Sendable () async -> Void
+    ) async throws {
+        let running = Task { try await node() }
+        let watching = Task { () throws -> String? in
+            guard let reason = try await awaitRebuild(of: backend) else { return nil }
+            await leave()
+            running.cancel()
+            return reason
+        }
+        let outcome = await withTaskCancellationHandler {
+            await running.result
+        } onCancel: {
+            running.cancel()
+        }
+        watching.cancel()
+        // Stopping usually fails too in this case, because the backend can't take the last flush.
+        if case .success(let reason?) = await watching.result, !Task.isCancelled { throw Rebuild(reason: reason) }
+        if canRebuild, let reason = backend.finding { quarantine.record(reason) }
+        try outcome.get()
+        // A clean stop has flushed the whole journal, including the writes that crashed.
+        try marker.resetCrashes()
+    }
+
+    /// Returns the finding once the peers are complete; `nil` if the node can't be rebuilt.
+    private func awaitRebuild(of backend: MonitoredBackend) async throws -> String? {
+        while true {
+            try await Task.sleep(for: Self.pollInterval)
+            guard let reason = backend.finding else { continue }
+            logFinding(reason)
+            guard canRebuild else { return nil }
+            quarantine.record(reason)
+            while try await !peers.othersAreComplete(within: timeout) {}
+            return reason
+        }
+    }
+
+    private func logFinding(_ reason: String) {
+        let consequence =
+            canRebuild
+            ? "the node rebuilds it once the other replicas are complete"
+            : "no other node is known to have it, so restore a backup"
+        logger.error("the node's data is corrupt: \(consequence)", metadata: ["error": "\(reason)"])
+    }
+}

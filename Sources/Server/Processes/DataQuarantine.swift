@@ -1,0 +1,51 @@
+import Foundation
+import KVProtocols
+import KVStorage
+import Logging
+
+/// Moves corrupt data out of the way, and limits how many such copies a data directory keeps: each is as large as the
+/// node's data, so repeated incidents would fill the disk.
+struct DataQuarantine {
+    static let maximumCopies = 3
+
+    let path: String
+    let logger: Logger
+
+    /// Remembers the finding across restarts. A failure is only logged, because the rebuild does not depend on it.
+    func record(_ reason: String) {
+        do {
+            try CorruptionMarker(dataDirectory: path).record(reason)
+        } catch {
+            logger.warning("failed to record the corruption on disk", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Call only after the controller has confirmed that the other replicas are complete.
+    func moveData(reason: String) throws(StorageError) {
+        // The whole directory may have been deleted.
+        guard FileManager.default.fileExists(atPath: "\(path)/.kv") else { return }
+        do {
+            try deleteOldestCopies()
+        } catch {
+            logger.warning("failed to delete old corrupt data", metadata: ["error": "\(error)"])
+        }
+        record(reason)
+        let aside = try DataFolder.setAside(path)
+        logger.warning(
+            "corrupt data quarantined, rebuilding from the other replicas; delete it when the cluster is healthy",
+            metadata: ["folder": "\(aside)"])
+    }
+
+    private func deleteOldestCopies() throws {
+        var copies: [(date: Date, path: String)] = []
+        for copy in try CorruptionMarker(dataDirectory: path).quarantinedDirectories() {
+            let marker = CorruptionMarker(dataDirectory: copy).reasonPath
+            let date = try FileManager.default.attributesOfItem(atPath: marker)[.modificationDate] as? Date
+            copies.append((date ?? .distantFuture, copy))
+        }
+        for copy in copies.sorted(by: { $0.date < $1.date }).dropLast(Self.maximumCopies - 1) {
+            try FileManager.default.removeItem(atPath: copy.path)
+            logger.notice("deleted corrupt data from an earlier incident", metadata: ["folder": "\(copy.path)"])
+        }
+    }
+}

@@ -1,0 +1,87 @@
+import CFaults
+import KVProtocols
+import KVStorage
+import Synchronization
+
+/// Detects that a node's backend is corrupt as a whole. A corrupt record is not such a finding: it makes point reads
+/// fail and is repaired from another replica, but it never makes a scan, a batch or the statistics fail.
+final class MonitoredBackend: StorageBackend {
+    /// After this many crashes during writes the backend is only read. Each restart replays the journal, so the same
+    /// write would crash the node forever.
+    static let maximumCrashes = 3
+
+    private let backend: any StorageBackend
+    private let crashesPath: String
+    private let rejectsWrites: Bool
+    private let firstFinding: Mutex<String?>
+
+    /// - Parameter finding: that of an earlier process.
+    init(_ backend: any StorageBackend, marker: CorruptionMarker, finding: String?) throws(StorageError) {
+        let crashes = try marker.crashes()
+        self.backend = backend
+        crashesPath = marker.crashesPath
+        rejectsWrites = crashes >= Self.maximumCrashes
+        firstFinding = Mutex(finding)
+    }
+
+    /// Why the backend is considered corrupt; `nil` if it is not.
+    var finding: String? { firstFinding.withLock { $0 } }
+
+    private func monitoring<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+        do throws(StorageError) {
+            return try body()
+        } catch {
+            if error.code == .damaged { firstFinding.withLock { $0 = $0 ?? error.description } }
+            throw error
+        }
+    }
+
+    func apply(_ batch: [StorageOperation]) throws(StorageError) {
+        try monitoring { () throws(StorageError) in
+            guard !rejectsWrites else {
+                throw StorageError(
+                    .damaged,
+                    "writes are rejected because the backend crashed \(Self.maximumCrashes) times while writing; restore "
+                        + "a backup, or delete this file and restart the node to try again", path: crashesPath)
+            }
+            let outcome: Result<Void, StorageError> = crashesPath.withCString { path in
+                kv_faults_count_crash_in(path)
+                defer { kv_faults_count_crash_in(nil) }
+                return Result { () throws(StorageError) in try backend.apply(batch) }
+            }
+            try outcome.get()
+        }
+    }
+
+    func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
+        try monitoring { () throws(StorageError) in
+            let page = try backend.scan(request)
+            // The caller continues after the last key, and would never finish.
+            if !page.isLast, let after = request.after, let last = page.entries.last, last.key <= after {
+                throw StorageError(
+                    .damaged, "the backend lists the keys of partition \(request.partition) out of order")
+            }
+            return page
+        }
+    }
+
+    func statistics() throws(StorageError) -> BackendStatistics {
+        try monitoring { () throws(StorageError) in try backend.statistics() }
+    }
+
+    var capabilities: BackendCapabilities { backend.capabilities }
+
+    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? { try backend.read(partition, key) }
+
+    func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> KVProtocols.Version? {
+        try backend.version(partition, key)
+    }
+
+    func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
+        try backend.metadata(scope, name)
+    }
+
+    func close() throws(StorageError) { try backend.close() }
+
+    func destroy() throws(StorageError) { try backend.destroy() }
+}

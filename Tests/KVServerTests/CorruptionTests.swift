@@ -1,0 +1,85 @@
+import Foundation
+import KVProtocols
+import KVStorage
+import Logging
+import Testing
+
+@testable import KVServer
+
+/// Its records and scans are corrupt, and its writes crash.
+private final class CorruptBackend: StorageBackend {
+    let capabilities = BackendCapabilities(atomicBatches: true, durable: true, orderedScan: true)
+
+    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+        throw StorageError(.damaged, "record")
+    }
+    func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
+        guard let after = request.after else { throw StorageError(.damaged, "page") }
+        return ScanPage(entries: [ScanPage.Entry(key: after, record: nil)], isLast: false)
+    }
+    func apply(_ batch: [StorageOperation]) throws(StorageError) { abort() }
+    func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? { nil }
+    func statistics() throws(StorageError) -> BackendStatistics { throw StorageError(.io, "transient") }
+    func close() throws(StorageError) {}
+    func destroy() throws(StorageError) {}
+}
+
+private func directory(_ name: String) -> String {
+    "\(FileManager.default.temporaryDirectory.path)/kv-corruption-\(name)"
+}
+
+private func monitored(in path: String) throws -> MonitoredBackend {
+    try MonitoredBackend(CorruptBackend(), marker: CorruptionMarker(dataDirectory: path), finding: nil)
+}
+
+@Suite struct CorruptionTests {
+    @Test func `a corrupt scan is a finding, a corrupt record or an IO error is not`() throws {
+        let (backend, key) = (try monitored(in: directory(UUID().uuidString)), try Key("key"))
+        #expect(throws: StorageError.self) { try backend.read(PartitionID(0), key) }
+        #expect(throws: StorageError.self) { try backend.statistics() }
+        #expect(backend.finding == nil)
+        for after in [nil, key] {
+            #expect(throws: StorageError.self) {
+                try backend.scan(ScanRequest(partition: PartitionID(0), after: after, limit: 1))
+            }
+        }
+        #expect(backend.finding == "damaged: page")
+    }
+
+    @Test func `crashes during writes are counted, and do not repeat forever`() async throws {
+        let path = directory("\(getpid())")
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try DataFolder(path: path, backendType: "file").release()
+        for count in 1...MonitoredBackend.maximumCrashes {
+            await #expect(processExitsWith: .failure) { try monitored(in: directory("\(getppid())")).apply([]) }
+            try #require(try CorruptionMarker(dataDirectory: path).crashes() == count)
+        }
+        let error = #expect(throws: StorageError.self) { try monitored(in: path).apply([]) }
+        #expect(error?.code == .damaged)
+    }
+
+    @Test func `repeated incidents keep the newest corrupt copies and all other old data`() throws {
+        let path = directory(UUID().uuidString)
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try DataFolder(path: path, backendType: "file").release()
+        let other = try DataFolder.setAside(path)
+        let marker = CorruptionMarker(dataDirectory: path)
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        var kept: [String] = []
+        for incident in 1...6 {
+            try DataFolder(path: path, backendType: "file").release()
+            try DataQuarantine(path: path, logger: logger).moveData(reason: "\(incident)")
+            #expect(try marker.reason() == nil)
+            kept = try marker.quarantinedDirectories().map { copy in
+                let marker = CorruptionMarker(dataDirectory: copy)
+                let reason = try marker.reason() ?? ""
+                // The file system's clock may not advance between two incidents.
+                let date = Date(timeIntervalSince1970: Double(reason) ?? 0)
+                try FileManager.default.setAttributes([.modificationDate: date], ofItemAtPath: marker.reasonPath)
+                return reason
+            }
+        }
+        #expect(kept.sorted() == ["4", "5", "6"])
+        #expect(try DataFolder.occupant(of: other) == "file")
+    }
+}
