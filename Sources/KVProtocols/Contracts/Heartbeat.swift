@@ -54,6 +54,10 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var traffic: Traffic?
     /// The node's holdings, in reply to a `fence`.
     public var holdings: Holdings?
+    /// `health.reasons` repeats the messages, for controllers that predate this field.
+    package var conditions: [NodeCondition]?
+    /// Absent until the node detects corruption.
+    package var corruption: CorruptionReport?
 
     public struct Health: Hashable, Sendable, Codable {
         /// `false` when the node's storage failed: it is then treated as failed.
@@ -148,7 +152,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
 
     private enum CodingKeys: String, CodingKey {
         case name, node, cluster, incarnation, boot, durable, address, zone, backend, health, keys, leading, version
-        case weight, level, policy, unreachable, unnamed, holdings, traffic, unflushed
+        case weight, level, policy, unreachable, unnamed, holdings, traffic, unflushed, conditions, corruption
         case clusterName = "cluster_name"
         case setAside = "set_aside"
         case certificateEnd = "certificate_end"
@@ -195,6 +199,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     public var fence: UInt64?
     /// Live members that resolve this node's name but can't reach its peer address.
     public var missedBy: [NodeID]?
+    /// Whether an operator has requested that this node transfer its leadership.
+    package var isYielding: Bool?
 
     public init(
         verdict: Verdict, reason: String = "", cluster: UInt64, node: NodeID, map: ClusterMap? = nil,

@@ -8,6 +8,8 @@ public struct Holdings: Hashable, Sendable, Codable {
         public var ballot: UInt64
         /// Whether the node stores anything of the partition, including tombstones.
         public var hasRecords: Bool
+        /// `true` when the replica is corrupt and may lack acknowledged writes; otherwise absent.
+        package var isQuarantined: Bool?
 
         public init(partition: PartitionID, membership: Membership, ballot: UInt64, hasRecords: Bool) {
             self.partition = partition
@@ -17,7 +19,7 @@ public struct Holdings: Hashable, Sendable, Codable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case partition, ballot, hasRecords
+            case partition, ballot, hasRecords, isQuarantined
             case membership = "configuration"
         }
     }

@@ -51,6 +51,8 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     package var message: String
     /// The name of the node concerned; absent when there is none.
     package var node: String?
+    /// The code of the node condition that raised an alarm; absent for other events.
+    package var code: String?
     /// The partition concerned; absent when there is none.
     package var partition: Int?
     /// The number of partitions concerned.
@@ -97,7 +99,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case id, time, kind, severity, message, node, partition, partitions, keys, bytes
+        case id, time, kind, severity, message, node, code, partition, partitions, keys, bytes
         case durationMs = "duration_ms"
     }
 }

@@ -38,6 +38,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var storable: Bool?
     /// Whether nothing is repaired before a person calls `kv recover`. Releases of level 5 don't send it.
     package var recoveryNeeded: Bool?
+    /// Absent when there are none.
+    package var conditions: [ConditionDocument]?
 
     package init(
         verdict: Verdict, reasons: [String], notes: [String], cluster: String, mapEpoch: UInt64, nodes: Nodes,
@@ -50,7 +52,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable
+        case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions
         case workersCount = "workers_count"
         case mapEpoch = "map_epoch"
         case recoveryNeeded = "recovery_needed"
@@ -109,6 +111,8 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     package var keys: UInt64
     package var bytesOnDisk: UInt64
     package var bytesFree: UInt64
+    /// Absent when there are none.
+    package var conditions: [ConditionDocument]?
 
     /// - Parameter isReady: whether the node can serve.
     package init(
@@ -123,7 +127,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case status, verdict, reasons, node, id, cluster, backend, partitions, peers, keys
+        case status, verdict, reasons, node, id, cluster, backend, partitions, peers, keys, conditions
         case mapEpoch = "map_epoch"
         case bytesOnDisk = "bytes_on_disk"
         case bytesFree = "bytes_free"
@@ -160,6 +164,8 @@ package struct GrantDocument: Codable, Hashable, Sendable {
 /// `GET /livez` and `GET /readyz`: `alive` and `ready`.
 package struct StatusDocument: Codable, Hashable, Sendable {
     package var status: String
+    /// Absent when there are none.
+    package var conditions: [ConditionDocument]?
 
     package init(status: String) { self.status = status }
 }

@@ -16,7 +16,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         package static let failed: State = "failed"
         package static let down: State = "down"
         package static let suspect: State = "suspect"
-        /// The node is up but limited: its disk is full or not writable. It keeps its replicas and gets no more.
+        /// The node is up but limited, for example by a full or hung disk. It keeps its replicas and gets no more.
         package static let degraded: State = "degraded"
         /// The node is configured, but has never sent a heartbeat.
         package static let waiting: State = "waiting"
@@ -58,6 +58,9 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var version = ""
     /// The numbers of the partitions that it holds; absent in `GET /nodes`.
     package var partitions: [Int]?
+    /// Counters since the node started; absent until it detects corruption.
+    package var quarantines: UInt64?
+    package var verificationMismatches: UInt64?
 
     /// A node of which nothing else is known.
     package init(name: String, state: State, reasons: [String], weight: Int) {
@@ -69,7 +72,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case name, id, state, reasons, address, zone, weight, backend, keys, replicas, leading, incarnation, boot
-        case version, partitions, unflushed
+        case version, partitions, unflushed, quarantines
+        case verificationMismatches = "verification_mismatches"
         case peerAddress = "peer_address"
         case bytesOnDisk = "bytes_on_disk"
         case lastHeartbeatMsAgo = "last_heartbeat_ms_ago"

@@ -39,6 +39,8 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
     package var nodes: Int
     /// The number of partitions that have other sizes, or are in the middle of a move.
     package var partitionsLeft: Int
+    /// What a pending policy change is waiting for; absent when no change is pending.
+    package var pending: String?
 
     package init(
         replicas: Int, writeQuorum: Int, readQuorum: Int, source: Source, nodes: Int, partitionsLeft: Int
@@ -48,7 +50,7 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case replicas, source, nodes
+        case replicas, source, nodes, pending
         case writeQuorum = "write_quorum"
         case readQuorum = "read_quorum"
         case partitionsLeft = "partitions_left"

@@ -24,6 +24,8 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         package var synced: Bool
         /// Members known to lag behind.
         package var lagging: [String]
+        /// Nodes whose replica is corrupt; they are also in `lagging`. Absent when there are none.
+        package var quarantined: [String]?
         package var state: State
         /// Absent while no keys are compared or copied.
         package var progress: Progress?
@@ -42,7 +44,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case partition, epoch, members, previous, leader, synced, lagging, state, progress
+            case partition, epoch, members, previous, leader, synced, lagging, quarantined, state, progress
             case writeQuorum = "write_quorum"
             case readQuorum = "read_quorum"
         }

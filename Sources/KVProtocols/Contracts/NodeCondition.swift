@@ -1,0 +1,46 @@
+/// A partial failure of a running node. Programs match on `code`; the wording of `message` may change.
+package struct NodeCondition: Hashable, Sendable, Codable {
+    /// Not an enum, so that a heartbeat with a code from a later release still decodes.
+    package struct Code: RawRepresentable, Hashable, Sendable, Codable {
+        package let rawValue: String
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        /// A sync does not return, so the node acknowledges no writes.
+        package static let diskStalled = Code(rawValue: "disk_stalled")
+        /// The backend does not return from a batch. Writes remain durable in the journal.
+        package static let flushStalled = Code(rawValue: "flush_stalled")
+        /// The node's core does not respond, typically because a backend read hangs.
+        package static let eventLoopBlocked = Code(rawValue: "event_loop_blocked")
+        package static let isolated = Code(rawValue: "isolated")
+        package static let replicaQuarantined = Code(rawValue: "replica_quarantined")
+
+        package static let known = [diskStalled, flushStalled, eventLoopBlocked, isolated, replicaQuarantined]
+    }
+
+    package var code: Code
+    package var message: String
+    /// How long a stall has lasted; `nil` for other conditions.
+    package var milliseconds: UInt64?
+
+    package init(_ code: Code, _ message: String, milliseconds: UInt64? = nil) {
+        (self.code, self.message, self.milliseconds) = (code, message, milliseconds)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case code, message
+        case milliseconds = "duration_ms"
+    }
+}
+
+/// The corruption that a node has detected. Counters restart with the process.
+package struct CorruptionReport: Hashable, Sendable, Codable {
+    /// The replicas that are quarantined now.
+    package var quarantined: Set<PartitionID>
+    package var quarantines: UInt64
+    /// Verified reads in which two replicas disagreed.
+    package var mismatches: UInt64
+
+    package init(quarantined: Set<PartitionID> = [], quarantines: UInt64 = 0, mismatches: UInt64 = 0) {
+        (self.quarantined, self.quarantines, self.mismatches) = (quarantined, quarantines, mismatches)
+    }
+}
