@@ -18,6 +18,9 @@ extension Controller {
     }
 
     private func answer(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) -> HeartbeatReply {
+        if noteBlockage(heartbeat, now: now) {
+            return HeartbeatReply(verdict: .welcome, cluster: state.cluster, node: heartbeat.node)
+        }
         compare(heartbeat, now: now)
         if let reply = question(to: heartbeat) ?? renewal(of: heartbeat) { return reply }
         if let need = recoveryNeed { return try bide(heartbeat, need, now: now) }
@@ -51,6 +54,7 @@ extension Controller {
             verdict: .welcome, cluster: state.cluster, node: heartbeat.node, map: newer,
             nextMilliseconds: isMoving ? Controller.movingHeartbeatMilliseconds : nil)
         reply.missedBy = missedBy(heartbeat.node)
+        if yieldingNodes(now: now).contains(heartbeat.node) { reply.isYielding = true }
         return reply
     }
 
@@ -194,7 +198,8 @@ extension Controller {
             let membership = map.partitions[partition]
             guard membership.contains(node) else { return false }
             let others = membership.everyone.filter { other in
-                other != node && isSound(other) && detector.status(of: other).map { $0.lastHeard > since } == true
+                other != node && isSound(other) && !isQuarantined(other, in: partition)
+                    && detector.status(of: other).map { $0.lastHeard > since } == true
             }
             return !membership.isReadQuorum(others, policy: map.unsizedPolicy)
         }

@@ -106,7 +106,9 @@ extension Controller {
         if let traffic = heartbeat.traffic {
             history[heartbeat.node, default: TrafficHistory()].add(traffic, boot: heartbeat.boot, now: now)
         }
+        blockages[heartbeat.node] = nil
         noteClock(heartbeat)
+        noteQuarantines(heartbeat, now: now)
         noteDegradation(heartbeat, now: now)
         for leading in heartbeat.leading { speed.heard(leading, now: now) }
         if let change = detector.heard(heartbeat.node, healthy: heartbeat.health.ok, now: now) { note(change) }
@@ -116,7 +118,7 @@ extension Controller {
     /// would fill disks that may be as full, and gets no more.
     func isDegraded(_ node: NodeID) -> Bool {
         guard let health = reports[node]?.health else { return false }
-        return health.ok && !health.reasons.isEmpty
+        return health.ok && !healthReasons(of: node).isEmpty
     }
 
     /// Notifies people, and again only after the condition has been over for a while: a disk at its limit alternates
@@ -127,8 +129,9 @@ extension Controller {
             if degraded.updateValue(now, forKey: node) == nil {
                 log(
                     .alarmRaised, .warning,
-                    "\(name) is degraded: \(heartbeat.health.reasons.joined(separator: "; ")). It keeps its replicas and "
-                        + "is given no more", node: name, ClusterEvent.Figures(partitions: holding(node)))
+                    "\(name) is degraded: \(healthReasons(of: node).joined(separator: "; ")). It keeps its replicas and "
+                        + "is given no more", node: name, code: conditions(of: node).first?.code,
+                    ClusterEvent.Figures(partitions: holding(node)))
             }
         } else if let last = degraded[node], !heartbeat.health.ok || now - last >= settings.failAfterMilliseconds {
             degraded[node] = nil
@@ -143,6 +146,8 @@ extension Controller {
         reports[node] = nil
         history[node] = nil
         clocks.forget(node)
+        quarantineTallies[node] = nil
+        blockages[node] = nil
         degraded[node] = nil
     }
 

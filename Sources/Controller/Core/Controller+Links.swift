@@ -34,13 +34,9 @@ extension Controller {
 
     /// Whether a live node has no working link to any other and leads nothing, so that it can serve no request.
     func isCutOff(_ node: NodeID) -> Bool {
-        let lost = lostLinks()
-        guard !lost.isEmpty else { return false }
+        guard !verdictMemory.missingLinks.isEmpty, reports[node]?.leading.isEmpty == true else { return false }
         let others = state.members.map(\.id).filter { $0 != node && detector.isLive($0) }
-        let isAlone = others.allSatisfy { other in
-            lost.contains { $0.from == node && $0.to == other || $0.from == other && $0.to == node }
-        }
-        return isAlone && !leaders().contains { $0?.node == node }
+        return !others.isEmpty && others.allSatisfy { isLinkLost(from: node, to: $0) || isLinkLost(from: $0, to: node) }
     }
 
     private func lostLinks() -> [VerdictMemory.Link] {

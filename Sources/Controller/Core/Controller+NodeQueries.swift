@@ -52,12 +52,14 @@ extension Controller {
         let status = detector.status(of: record.id)
         let replicas = clusterMap?.partitions.count { $0.contains(record.id) } ?? 0
         let silent = max(0, clock.monotonic() - (status?.lastHeard ?? startedAt))
-        var reasons = report?.health.reasons ?? []
+        var reasons = healthReasons(of: record.id)
         let state: NodeDocument.State
         switch status?.condition ?? .down {
         case .down, .lost:
             state = status?.isFailing == true || refusals[record.name] != nil ? .failed : .down
-            if state == .down { reasons = ["It has sent no heartbeat for \(silent / 1000) s."] }
+            if state == .down {
+                reasons = [blockage(of: record.id)?.message ?? "It has sent no heartbeat for \(silent / 1000) s."]
+            }
         case .suspect:
             state = .suspect
             reasons.append("It has sent no heartbeat for \(silent / 1000) s.")
@@ -84,6 +86,8 @@ extension Controller {
             (answer.backend, answer.version) = (report.backend, report.version)
             (answer.keys, answer.bytesOnDisk) = (report.keys, report.bytesOnDisk)
             answer.unflushed = report.unflushed
+            answer.quarantines = report.corruption?.quarantines
+            answer.verificationMismatches = report.corruption?.mismatches
             answer.lastHeartbeatMsAgo = silent
         }
         return answer

@@ -142,9 +142,11 @@ extension Controller {
         }
         return MovePlanner.Input(
             partitions: map.partitions, nodes: nodes, policy: map.policy,
-            leaders: leaders().map { leader in
+            leaders: leaders().enumerated().map { index, leader in
                 leader.map {
-                    MovePlanner.Leader(epoch: $0.epoch, isSynced: $0.isSynced, node: $0.node, lagging: $0.lagging)
+                    MovePlanner.Leader(
+                        epoch: $0.epoch, isSynced: $0.isSynced && !mustAwaitRebuild(index, map.partitions[index]),
+                        node: $0.node, lagging: $0.lagging)
                 }
             },
             isHalted: alarm.isRaised, quorum: map.level >= ClusterLevel.quorums ? map.policy.quorum : nil,

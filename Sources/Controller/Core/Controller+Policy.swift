@@ -1,4 +1,5 @@
 package import KVDocuments
+import KVPlacement
 public import KVProtocols
 import Logging
 
@@ -22,9 +23,43 @@ extension Controller {
     package func policy() throws(ControllerError) -> PolicyDocument {
         guard let map = clusterMap else { throw ControllerError(.notReady, "There is no cluster map yet.") }
         let left = map.partitions.count { !isInForce(wantedPolicy, in: $0) }
-        return PolicyDocument(
+        var document = PolicyDocument(
             replicas: wantedPolicy.replicas, writeQuorum: wantedPolicy.write, readQuorum: wantedPolicy.read,
             source: state.policy == nil ? .configuration : .command, nodes: takers, partitionsLeft: left)
+        document.pending = pendingChange(in: map)
+        return document
+    }
+
+    /// What the change to the map's policy is waiting for; `nil` when all partitions have its sizes.
+    private func pendingChange(in map: ClusterMap) -> String? {
+        let replicas = min(map.policy.replicas, takers)
+        let pending = map.partitions.enumerated().filter { _, partition in
+            // The previous set stays in force until the move ends.
+            let quorum = (partition.isJoint ? partition.previousQuorum : partition.quorum) ?? map.unsizedPolicy.quorum
+            return quorum != .recovery
+                && (quorum != map.policy.quorum || (partition.previous ?? partition.members).count != replicas)
+        }
+        guard !pending.isEmpty else { return nil }
+        let prefix = "The replication policy is pending for \(Controller.partitions(pending.count)): waiting for"
+        var missing: Set<NodeID> = []
+        for (index, partition) in pending {
+            let voters = partition.everyone.filter { canVote($0, in: index) }
+            let joint = partition.moving(to: partition.members, quorum: map.policy.quorum) ?? partition
+            if !joint.canWork(with: voters, policy: map.unsizedPolicy) {
+                missing.formUnion(partition.everyone.filter { !voters.contains($0) })
+            }
+        }
+        if !missing.isEmpty {
+            return
+                "\(prefix) \(missing.map(name).sorted().joined(separator: ", ")), because a change needs both the old "
+                + "and the new quorums. An empty replacement cannot vote; if the data is lost, run kv recover"
+        }
+        if alarm.isRaised { return "\(prefix) the failed nodes to return or the alarm to be acknowledged (kv alarm)" }
+        let healthy = state.members.count { !$0.isDraining && detector.isLive($0.id) && !isDegraded($0.id) }
+        if healthy < replicas, !pending.contains(where: \.element.isJoint) {
+            return "\(prefix) \(replicas) healthy nodes (currently \(healthy))"
+        }
+        return "\(prefix) replicas to synchronize (kv moves)"
     }
 
     /// Makes this the policy of the cluster, whatever its configuration file says. Partitions change to it one after
@@ -73,6 +108,7 @@ extension Controller {
         } else if let remark = wantedPolicy.remark(nodes: takers) {
             notes.append(remark)
         }
+        if let pending = pendingChange(in: map) { notes.append(pending) }
         if state.policy == nil, isFileWeaker(than: map.policy) {
             notes.append(
                 "The controller's file asks for \(Controller.words(settings.policy)). That is less than there is, so it has to be said: "

@@ -58,7 +58,7 @@ extension Controller {
             } else {
                 unled.areStarting || hasUnheardMembers ? .starting : .ok
             }
-        return HealthDocument(
+        var health = HealthDocument(
             verdict: verdict, reasons: reasons,
             notes: changeNotes() + upgradeNotes() + policyNotes() + nameNotes() + asideNotes() + certificateNotes(),
             cluster: state.name,
@@ -66,6 +66,8 @@ extension Controller {
             nodes: HealthDocument.Nodes(up: live, down: nodes.count - live, total: nodes.count),
             partitions: partitions, alarm: alarm.isRaised ? alarm.nodes.map(name) : nil,
             storable: storageFailure == nil, recoveryNeeded: !recoveryReasons.isEmpty)
+        health.conditions = conditionDocuments()
+        return health
     }
 
     private func partitionsWithoutQuorum() -> Int {
@@ -133,7 +135,11 @@ extension Controller {
         let wanted = min(map.policy.replicas, state.members.count { !$0.isDraining })
         var list = map.partitions.enumerated().map { index, membership in
             let leader = leaders[index]
-            let isWhole = membership.everyone.allSatisfy(detector.isLive) && membership.members.count >= wanted
+            let quarantined = membership.everyone.filter { isQuarantined($0, in: index) }
+            let lagging = (leader?.lagging ?? []).filter { !quarantined.contains($0) } + quarantined
+            let isWhole =
+                membership.everyone.allSatisfy(detector.isLive) && membership.members.count >= wanted
+                && quarantined.isEmpty
             let state: PartitionsDocument.State =
                 if leader == nil {
                     leaderlessState(index, membership)
@@ -152,8 +158,9 @@ extension Controller {
                 partition: index, epoch: membership.epoch, members: membership.members.map(name),
                 previous: membership.previous?.map(name), leader: leader.map { name(of: $0.node) },
                 synced: leader.map { $0.isSynced && $0.epoch == membership.epoch } ?? false,
-                lagging: (leader?.lagging ?? []).map(name), state: state,
+                lagging: lagging.map(name), state: state,
                 progress: leader.flatMap { progress(of: index, $0) })
+            if !quarantined.isEmpty { answer.quarantined = quarantined.map(name) }
             let (quorum, count) = (membership.quorum ?? map.unsizedPolicy.quorum, membership.members.count)
             let needed = (write: quorum.write(of: count), read: quorum.read(of: count))
             if needed != (count / 2 + 1, count / 2 + 1) {

@@ -172,7 +172,10 @@ extension Controller {
         guard let map = clusterMap, clock.monotonic() - startedAt >= settings.failAfterMilliseconds else { return [] }
         let outdated = recovery.outdated.filter { refusals[$0] != nil }.sorted()
         guard !outdated.isEmpty else { return [] }
-        let stuck = map.partitions.count { !$0.isReadQuorum($0.everyone.filter(isSound), policy: map.unsizedPolicy) }
+        let stuck = map.partitions.enumerated().count { partition, membership in
+            let intact = membership.everyone.filter { isSound($0) && !isQuarantined($0, in: partition) }
+            return !membership.isReadQuorum(intact, policy: map.unsizedPolicy)
+        }
         guard stuck > 0 else { return [] }
         return [
             "The data folders of \(outdated.joined(separator: ", ")) are older copies, and \(Controller.partitions(stuck)) can't be "

@@ -49,6 +49,9 @@ extension PartitionsDocument.Partition {
         if previous != nil { return "\(name) is being moved" }
         let others = members.filter { $0 != node }
         if others.count < quorum { return "\(name) has too few other members to serve without this one" }
+        if let corrupt = quarantined?.first(where: { $0 != node }) {
+            return "the replica of \(name) on \(corrupt) is quarantined"
+        }
         if let down = others.first(where: { !working.contains($0) }) {
             return "\(down), which holds \(name), is not up"
         }

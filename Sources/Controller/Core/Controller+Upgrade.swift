@@ -55,15 +55,15 @@ extension Controller {
                 "Nobody but \(name) holds \(Controller.partitions(alone)): their keys can't be used while it is stopped. Choose a "
                     + "moment in which that does no harm.")
         }
-        let needed = map.partitions.count { partition in
-            let others = partition.everyone.filter { $0 != node.id && detector.isLive($0) }
+        let needed = map.partitions.enumerated().count { index, partition in
+            let others = partition.everyone.filter { $0 != node.id && canVote($0, in: index) }
             return partition.contains(node.id) && !partition.canWork(with: others, policy: map.unsizedPolicy)
         }
         guard needed == 0 else {
             throw ControllerError(
                 .conflict,
-                "\(Controller.partitions(needed)) can't be used without \(name) at the moment: too few of the other members are up. "
-                    + "Start those first.")
+                "\(Controller.partitions(needed)) can't be used without \(name) at the moment: too few of the other members are up "
+                    + "and healthy. Start or repair those first.")
         }
         let now = clock.monotonic()
         let isReady = yieldingNodes(now: now).contains(node.id) && reports[node.id]?.leading.isEmpty == true

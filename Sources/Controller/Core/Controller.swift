@@ -33,6 +33,9 @@ public actor Controller {
     var hasToldOfClocks = false
     /// When limited members last reported their limits, since they were announced as degraded.
     var degraded: [NodeID: Int] = [:]
+    var quarantineTallies: [NodeID: QuarantineTally] = [:]
+    /// The last report of each member whose event loop is blocked.
+    var blockages: [NodeID: (condition: NodeCondition, at: Int)] = [:]
     /// Identities that were offered and not yet taken, by name.
     var offers: [String: Offer] = [:]
     /// Processes that claim a name whose owner has sent a heartbeat recently.
@@ -184,9 +187,10 @@ public actor Controller {
 
     func log(
         _ kind: ClusterEvent.Kind, _ severity: ClusterEvent.Severity, _ message: String, node: String? = nil,
-        _ figures: ClusterEvent.Figures = ClusterEvent.Figures()
+        code: NodeCondition.Code? = nil, _ figures: ClusterEvent.Figures = ClusterEvent.Figures()
     ) {
-        let event = eventLog.append(kind, severity, message, node: node, figures: figures, wall: clock.wall())
+        let event = eventLog.append(
+            kind, severity, message, node: node, code: code?.rawValue, figures: figures, wall: clock.wall())
         Controller.write(event, to: logger)
     }
 

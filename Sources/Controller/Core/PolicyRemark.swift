@@ -8,9 +8,18 @@ extension ReplicationPolicy {
         switch nodes {
         case 1: return "With one node there is one copy of each key: what the node loses is lost.\(rest)"
         case 2: return "With two nodes both must be up: while one is down, no key can be read or written.\(rest)"
+        case _ where quorum.needsEveryReplica(of: min(nodes, replicas)): return "\(Quorum.noFailureWarning)\(rest)"
         case ..<replicas:
             return "With \(nodes) nodes there are \(nodes) copies of each key instead of \(replicas).\(rest)"
         default: return nil
         }
     }
+}
+
+extension Quorum {
+    package static let noFailureWarning =
+        "No node may fail: the quorums need every replica. While a node is down, its partitions accept neither writes "
+        + "nor a policy change."
+
+    package func needsEveryReplica(of replicas: Int) -> Bool { both(of: replicas) >= replicas }
 }

@@ -48,16 +48,21 @@ public struct RecoveryPlan: Hashable, Sendable {
         }
         let targets = Assignment.repaired(
             bases.map { $0.first?.members ?? [] }, nodes: witnesses.map(\.node), replicas: newest.policy.replicas)
-        let sound = witnesses.filter { !$0.isPutBack }.map(\.node.id)
+        let current = witnesses.filter { !$0.isPutBack }.map(\.node.id)
+        let restored = answered.subtracting(current)
         var absent: Set<NodeID> = []
         for (index, base) in bases.enumerated() {
+            // A quarantined replica does not vote, so it can neither vouch for the data nor be required to respond.
+            let corrupt = zip(witnesses, told).filter { $1[PartitionID(UInt16(index))]?.isQuarantined == true }
+                .map(\.0.node.id)
+            let sound = current.filter { !corrupt.contains($0) }
             let isWhole = base.allSatisfy { membership in
                 membership.isReadQuorum(sound, policy: newest.unsizedPolicy)
                     && membership.isWriteQuorum(sound, policy: newest.unsizedPolicy)
             }
             let quorum = base.first?.quorum ?? newest.unsizedPolicy.quorum
             if isWhole {
-                partitions.append(Self.whole(base, epoch: epoch, quorum: quorum, sound: sound, answered: answered))
+                partitions.append(Self.whole(base, epoch: epoch, quorum: quorum, sound: sound, restored: restored))
                 continue
             }
             incomplete.append(index)
@@ -66,11 +71,12 @@ public struct RecoveryPlan: Hashable, Sendable {
                 let own = told[PartitionID(UInt16(index))]
                 return own?.hasRecords == true || own?.membership.contains(witness.node.id) == true
                     || base.contains { $0.contains(witness.node.id) }
-            }
+            }.map(\.0.node.id)
+            let intact = holders.filter { !corrupt.contains($0) }
             partitions.append(
                 Self.rest(
-                    epoch: epoch, members: targets[index].filter(answered.contains), holders: holders.map(\.0.node.id),
-                    quorum: quorum))
+                    epoch: epoch, members: targets[index].filter(answered.contains),
+                    holders: intact.isEmpty ? holders : intact, quorum: quorum))
         }
         self.absent = absent.sorted()
     }
@@ -88,14 +94,14 @@ public struct RecoveryPlan: Hashable, Sendable {
     /// The membership when all acknowledged writes are there: the members stay the same, and those with intact folders
     /// supply the data. A member whose folder was restored drops its copy and receives a new one.
     private static func whole(
-        _ base: [Membership], epoch: UInt64, quorum: Quorum, sound: [NodeID], answered: Set<NodeID>
+        _ base: [Membership], epoch: UInt64, quorum: Quorum, sound: [NodeID], restored: Set<NodeID>
     ) -> Membership {
         let everyone = base.flatMap(\.everyone)
         let members = base.first?.members ?? []
         let previous = sound.filter(everyone.contains)
         let nodes = members + previous.filter { !members.contains($0) }
         let joined = nodes.map { node in
-            let isPutBack = answered.contains(node) && !sound.contains(node)
+            let isPutBack = restored.contains(node)
             let known = base.compactMap { $0.joinEpoch(of: node) }.min() ?? 0
             return Membership.Joined(node: node, epoch: isPutBack ? epoch : known)
         }

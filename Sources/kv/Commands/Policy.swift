@@ -1,7 +1,9 @@
 import ArgumentParser
 import KVClient
 import Foundation
+import KVController
 import KVDocuments
+import KVProtocols
 import KVServer
 
 /// `kv policy`
@@ -37,8 +39,12 @@ struct Policy: AsyncParsableCommand {
             } else {
                 try await target.client.request(.get, "/policy")
             }
-        if output.output == .json { return answer.printJSON() }
         let policy = try target.client.decode(PolicyDocument.self, from: answer)
+        let quorum = Quorum(write: policy.writeQuorum, read: policy.readQuorum)
+        if quorum.needsEveryReplica(of: max(1, min(policy.replicas, policy.nodes))) {
+            Terminal.say("warning: \(Quorum.noFailureWarning)")
+        }
+        if output.output == .json { return answer.printJSON() }
         Terminal.print(
             "replicas \(policy.replicas), write quorum \(policy.writeQuorum), read quorum \(policy.readQuorum) "
                 + (policy.source == "command" ? "(set by kv policy)" : "(by the configuration)"))
@@ -46,5 +52,6 @@ struct Policy: AsyncParsableCommand {
             Terminal.print("there are \(policy.nodes) nodes to hold copies; more copies follow when nodes are added")
         }
         if policy.partitionsLeft > 0 { Terminal.print("\(policy.partitionsLeft) partitions have yet to change to it") }
+        if let pending = policy.pending { Terminal.print(Terminal.printable(pending)) }
     }
 }

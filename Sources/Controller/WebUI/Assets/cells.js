@@ -69,6 +69,7 @@ export function describe(partition, away) {
     const names = members.filter((name) => name !== leader && role(partition, name, away) === kind);
     if (names.length) parts.push(`${list(names)} ${names.length > 1 ? many : one}`);
   }
+  if (partition.quarantined) parts.push(`quarantined on ${list(partition.quarantined)}`);
   if (progress?.keys_left) parts.push(`about ${plural(progress.keys_left, "key")} to copy`);
   const label = state === "ok" || state === "leaderless" ? "" : ` (${words(state)})`;
   return `Partition ${partition.partition}${label}: ${parts.join(", ")}`;

@@ -55,8 +55,14 @@ const toldElsewhere = /too few live members|were lost at once|fewer live replica
 /** Reasons of the controller that the other sentences don't tell, such as a full disk or clocks that differ. */
 function otherReasons(away) {
   const isTold = (reason) => toldElsewhere.test(reason) || [...away].some((name) => reason.startsWith(`${name} is `));
+  const shown = (cluster.health.reasons ?? []).filter((reason) => !isTold(reason));
+  // The reasons contain only the first problem of each node.
+  const conditions = (cluster.health.conditions ?? []).filter(
+    ({ node, message }) => !shown.some((reason) => reason.startsWith(`${node} `) && reason.endsWith(message)),
+  );
   const reasons = [
-    ...(cluster.health.reasons ?? []).filter((reason) => !isTold(reason)),
+    ...shown,
+    ...conditions.map(({ node, message }) => `${node}: ${message}`),
     ...(cluster.health.notes ?? []),
   ];
   return reasons.map((reason) => `${reason.replace(/\.$/, "")}.`);
@@ -65,7 +71,8 @@ function otherReasons(away) {
 function copies(away) {
   const wanted = Math.max(...cluster.partitions.map((partition) => partition.members.length));
   const short = cluster.partitions.filter((partition) => partition.state === "under_replicated");
-  const present = (partition) => (partition.previous ?? partition.members).filter((name) => !away.has(name)).length;
+  const present = ({ previous, members, quarantined = [] }) =>
+    (previous ?? members).filter((name) => !away.has(name) && !quarantined.includes(name)).length;
   return { wanted, short: short.length, least: Math.min(wanted, ...short.map(present)) };
 }
 
@@ -111,6 +118,11 @@ export function sentence() {
       ? `${names} ${are} away, and too few of their replicas are left. `
       : "Too few of their replicas answer. ";
     return { tone: "bad", title, detail: why + rest.join(" ") };
+  }
+  const corrupt = partitions.filter((p) => p.members.every((name) => p.quarantined?.includes(name))).length;
+  if (corrupt) {
+    const title = `Some keys in ${number(corrupt)} of ${plural(partitions.length, "partition")} may be unreadable.`;
+    return { tone: "bad", title, detail: rest.join(" ") };
   }
   const title = "All keys can be read and written.";
   const since = away.size ? ` since ${names} ${are} away` : "";

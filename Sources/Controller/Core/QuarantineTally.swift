@@ -1,0 +1,18 @@
+/// Turns a node's quarantine counter into events. A rebuild can finish between two heartbeats, so the set of
+/// quarantined replicas alone would miss it.
+struct QuarantineTally {
+    /// The minimum time between events, so that a failing disk does not flood the event log.
+    private static let intervalMilliseconds = 5_000
+
+    private var boot: UInt64 = 0
+    private var announced: UInt64 = 0
+    private var quietUntil = Int.min
+
+    /// - Returns: the number of quarantines to announce now; `nil` when no event is due.
+    mutating func take(count: UInt64, boot: UInt64, now: Int) -> UInt64? {
+        if boot != self.boot { (self.boot, announced) = (boot, 0) }
+        guard count > announced, now >= quietUntil else { return nil }
+        defer { (announced, quietUntil) = (count, now + Self.intervalMilliseconds) }
+        return count - announced
+    }
+}
