@@ -59,6 +59,7 @@ struct CoreReport: Sendable {
     var operations: Int
     var counters: CoreCounters
     var traffic: Traffic
+    var storageHealth: StorageHealth
 }
 
 /// Counters since the start of the process.

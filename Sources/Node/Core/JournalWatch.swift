@@ -18,6 +18,9 @@ struct JournalWatch {
     private var lookedAt: UInt64 = 0
     private var isStalled = false
 
+    /// How long the current stall has lasted; 0 when there is none.
+    var stalledMilliseconds: UInt64 { isStalled ? lookedAt - since : 0 }
+
     /// To be called several times a second, with the journal's positions and a monotonic clock in milliseconds.
     mutating func look(appended: UInt64, durable: UInt64, now: UInt64) -> Finding? {
         defer { lookedAt = now }

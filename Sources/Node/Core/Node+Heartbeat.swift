@@ -60,7 +60,8 @@ extension Node {
     }
 
     private func beat(isFirstFailure: Bool) async -> Beat {
-        guard let report = await core.report() else { return .stopped }
+        let report = await watchdog.report(of: core, logger: logger) { await self.reportBlockage($0) }
+        guard let report else { return .stopped }
         do {
             var heartbeat = heartbeat(from: report)
             let owed = bond.owed
@@ -78,6 +79,15 @@ extension Node {
         }
     }
 
+    /// Discards the reply, because only the core could act on it.
+    private func reportBlockage(_ report: CoreReport) async {
+        do {
+            _ = try await controller.heartbeat(heartbeat(from: report))
+        } catch {
+            logger.debug("failed to report the blocked event loop", metadata: ["error": "\(error)"])
+        }
+    }
+
     private func heartbeat(from report: CoreReport) -> Heartbeat {
         let identity = report.identity
         var heartbeat = Heartbeat(
@@ -91,6 +101,9 @@ extension Node {
             wallMilliseconds: Clocks.wallMilliseconds(), policy: settings.policy)
         heartbeat.clusterName = settings.clusterName
         noteLinks(in: &heartbeat)
+        let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
+        heartbeat.conditions = conditions.isEmpty ? nil : conditions
+        heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
         if report.isLeaving { heartbeat.isStopping = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
         heartbeat.mapChecksum = report.map.map(bond.checksum)
@@ -104,6 +117,8 @@ extension Node {
 
     func health(_ report: CoreReport) -> Heartbeat.Health {
         var health = Heartbeat.Health(failure: report.failure, degradation: report.degradation)
+        health.reasons += report.storageHealth.conditions.map(\.message)
+        if report.storageHealth.blockedMilliseconds != nil { health.ok = false }
         if report.damaged > 0 {
             health.reasons.append(
                 (report.damaged == 1 ? "1 damaged record waits" : "\(report.damaged) damaged records wait")
@@ -117,6 +132,8 @@ extension Node {
         let rest = Beat.answered(next: reply.nextMilliseconds)
         guard await heeds(reply, report) else { return rest }
         network.update(missedBy: reply.missedBy ?? [])
+        // An operator's request to transfer leadership takes precedence over the backoff.
+        if reply.isYielding == true { core.put(.perform { $0?.backoff.reset() }) }
         if let fence = reply.fence { return await obey(fence: fence) }
         tellOfFence(reply, report)
         switch reply.verdict {

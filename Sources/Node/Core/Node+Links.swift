@@ -17,11 +17,12 @@ extension Node {
         if lasting.count > Self.maximumTold {
             reasons.append("\(lasting.count - Self.maximumTold) more links are missing")
         }
-        if isCutOff(report) { reasons.insert("this node can talk to no other node, and leads nothing", at: 0) }
+        if isCutOff(report) { reasons.insert(Self.isolation.message, at: 0) }
         return reasons
     }
 
     private static let maximumTold = 8
+    static let isolation = NodeCondition(.isolated, "this node can talk to no other node, and leads nothing")
 
     /// Whether clients should use other nodes: this node reaches no peer, and leads nothing without them.
     ///

@@ -4,7 +4,11 @@ import KVStorage
 
 extension Node {
     public func status() async -> NodeStatus {
-        guard let report = await core.report() else { return stoppedStatus }
+        if let report = watchdog.blockedReport { return status(from: report) }
+        return await core.report().map(status(from:)) ?? stoppedStatus
+    }
+
+    private func status(from report: CoreReport) -> NodeStatus {
         var reasons = health(report).reasons
         reasons += complaints(report)
         if report.isLeaving { reasons.append("the node was told to stop: others take over what it leads") }
@@ -18,11 +22,12 @@ extension Node {
             reasons.append("the scrub could not read \(pass.unreadable) partitions to their end")
         }
         let backend = report.statistics?.backend
-        return NodeStatus(
+        let isIsolated = isCutOff(report)
+        var status = NodeStatus(
             name: settings.name, id: report.identity.flatMap { $0.node == NodeID(0) ? nil : $0.node },
             clusterName: settings.clusterName, mapEpoch: report.map?.epoch ?? 0, backend: settings.backend,
             isReady: report.failure == nil && report.map != nil && !isAbandoned(report) && !report.isLeaving
-                && !isCutOff(report),
+                && !isIsolated && report.storageHealth.isReady,
             reasons: reasons,
             replicas: report.replicas, leading: report.leading.count, leaderless: report.leaderless,
             connectedPeers: report.connected.count, peers: max(0, peers), keys: backend?.keys ?? 0,
@@ -31,6 +36,9 @@ extension Node {
             backendFigures: (backend?.details ?? []).map {
                 NodeStatus.Counter(name: $0.name, help: "Figure of the \(settings.backend) backend.", value: $0.value)
             }, gauges: gauges(report))
+        status.conditions = report.storageHealth.conditions + (isIsolated ? [Self.isolation] : [])
+        status.stallMilliseconds = report.storageHealth.longestStallMilliseconds
+        return status
     }
 
     /// Whether neither the controller nor the peers accept this node, so that it can serve nothing.
@@ -53,6 +61,9 @@ extension Node {
                 name: "damaged_waiting", help: "Damaged records that wait for a whole one from a replica.",
                 value: UInt64(report.damaged)),
             NodeStatus.Counter(
+                name: "quarantined_partitions", help: "Corrupt replicas on this node that have not been rebuilt.",
+                value: UInt64(report.storageHealth.corruption.quarantined.count)),
+            NodeStatus.Counter(
                 name: "scrub_partitions_done", help: "Partitions that the scrub's pass under way has behind it.",
                 value: UInt64(scrub.partitionsDone)),
         ]
@@ -65,6 +76,7 @@ extension Node {
         let core = report.counters
         let scrub = report.statistics?.scrub ?? ScrubFigures()
         let network = network.counters
+        let corruption = report.storageHealth.corruption
         return [
             counter("reads", "Reads begun on this node.", core.reads),
             counter("writes", "Writes begun on this node.", core.writes),
@@ -79,6 +91,8 @@ extension Node {
                 "misplaced_messages", "Peer messages about keys of another partition: a fault, or another seed.",
                 core.misplacedMessages),
             counter("damaged_records", "Records that failed verification and were replaced.", report.replacedDamaged),
+            counter("quarantines", "Times a replica on this node was quarantined as corrupt.", corruption.quarantines),
+            counter("verification_mismatches", "Verified reads in which replicas disagreed.", corruption.mismatches),
             counter("scrub_records", "Records that the scrub has read and verified.", scrub.records),
             counter("scrub_bytes", "Bytes of keys and values that the scrub has read.", scrub.bytes),
             counter("scrub_damaged", "Records found damaged by the scrub or a listing.", core.scrubDamaged),

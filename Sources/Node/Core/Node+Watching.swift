@@ -19,6 +19,7 @@ extension Node {
             throw StorageError(.closed, "this node belongs to no cluster yet, or is stopping")
         }
         var watching = Watching(request, cluster: cluster, partitions: settings.partitions)
+        var unfollowed = UnfollowedPartitions()
         try await withThrowingTaskGroup(of: Heard.self) { tasks in
             defer { tasks.cancelAll() }
             tasks.addTask { try await Self.rest(Self.pauseMilliseconds, then: .pause) }
@@ -27,11 +28,15 @@ extension Node {
                 var news = WatchNews(cursor: watching.cursor)
                 switch heard {
                 case .pause:
+                    if watchdog.blockedReport != nil { return }
+                    if await lacksLink(toReplicaOf: unfollowed.overdue(now: Clocks.monotonicMilliseconds())) { return }
                     tasks.addTask { try await Self.rest(Self.pauseMilliseconds, then: .pause) }
                 case .retry(let partitions):
-                    await ask(about: partitions, watching, &tasks)
+                    unfollowed.failed(partitions, now: Clocks.monotonicMilliseconds())
+                    await ask(about: partitions, isRetry: true, watching, &tasks)
                 case .answer(let node, let asked, .changes(let entries, let reached, let lost, let unable)?):
                     watching.take(reached, lost: lost, unable: unable)
+                    unfollowed.followed(asked, except: unable)
                     news.changes = entries
                     if unable.isEmpty {
                         ask(node, about: asked, watching, &tasks)
@@ -53,6 +58,16 @@ extension Node {
         }
     }
 
+    /// Whether one of these partitions may have a leader that other nodes can reach and this node cannot.
+    private func lacksLink(toReplicaOf partitions: [Int]) async -> Bool {
+        guard !partitions.isEmpty, let report = await core.report(), let map = report.map else { return false }
+        return partitions.contains { partition in
+            map.partitions[partition].everyone.contains {
+                $0 != report.identity?.node && !report.connected.contains($0)
+            }
+        }
+    }
+
     /// The result of one of a listener's tasks.
     private enum Heard: Sendable {
         case pause
@@ -67,11 +82,12 @@ extension Node {
 
     /// Asks the leaders of these partitions for changes.
     private func ask(
-        about partitions: [Int], _ watching: Watching, _ tasks: inout ThrowingTaskGroup<Heard, any Error>
+        about partitions: [Int], isRetry: Bool = false, _ watching: Watching,
+        _ tasks: inout ThrowingTaskGroup<Heard, any Error>
     ) async {
         let (led, leaderless) = await groupByLeader(partitions.map { PartitionID(UInt16($0)) })
         for (node, partitions) in led {
-            ask(node, about: partitions.map { Int($0.rawValue) }, watching, &tasks)
+            ask(node, about: partitions.map { Int($0.rawValue) }, isRetry: isRetry, watching, &tasks)
         }
         if !leaderless.isEmpty {
             let rest = leaderless.map { Int($0.rawValue) }
@@ -80,16 +96,17 @@ extension Node {
     }
 
     private func ask(
-        _ node: NodeID, about partitions: [Int], _ watching: Watching,
+        _ node: NodeID, about partitions: [Int], isRetry: Bool = false, _ watching: Watching,
         _ tasks: inout ThrowingTaskGroup<Heard, any Error>
     ) {
         guard !partitions.isEmpty else { return }
         let watched = partitions.map {
             WatchedPartition(partition: PartitionID(UInt16($0)), version: watching.cursor.versions[$0])
         }
+        // A retry gets an early response even without changes, which confirms that the partition is followed again.
         let question = PeerRequest.watch(
             watched, prefix: watching.request.prefix, values: watching.request.values,
-            waitMilliseconds: UInt32(Self.waitMilliseconds))
+            waitMilliseconds: isRetry ? UInt32(Self.retryMilliseconds) : UInt32(Self.waitMilliseconds))
         tasks.addTask { [core] in
             let deadline = Clocks.monotonicMilliseconds() + Self.waitMilliseconds + Self.graceMilliseconds
             return .answer(node, partitions, await core.ask(node, question, deadline: deadline))

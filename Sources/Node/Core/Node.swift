@@ -19,6 +19,7 @@ public final class Node: Sendable {
     let farewell: FarewellLink
     let logger: Logger
     let rest = HeartbeatPause()
+    let watchdog = CoreWatchdog()
     let bond: ControllerBond
     let disk: DiskSize
     /// The level in the newest map.
@@ -71,7 +72,7 @@ public final class Node: Sendable {
         core.start { [rest] in
             NodeCore(
                 settings: settings, storage: storage, identity: identity, map: map, fence: fence, links: network,
-                logger: logger,
+                logger: logger, diskProbe: DiskProbe(directory: "\(folder.path)/.kv", logger: logger),
                 onMoveProgress: { rest.hurry() })
         }
     }

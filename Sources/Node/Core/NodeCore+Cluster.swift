@@ -154,11 +154,20 @@ extension NodeCore {
         addProgress(to: &leading, statistics: statistics, partitions: members)
         return CoreReport(
             identity: identity, map: map, fence: fence.epoch, durable: storage.durable, failure: storage.failure,
-            degradation: storage.degradation, refusal: refusal, statistics: statistics,
+            degradation: storage.degradationBesidesHang, refusal: refusal, statistics: statistics,
             overlayBytes: storage.overlayBytes, damaged: damaged, replacedDamaged: replacedDamaged,
             lastScrub: lastScrub, replicas: members, leaderless: leaderless, leading: leading,
             leaders: leaders, connected: connected.sorted(), isLeaving: isLeaving,
-            operations: operations.all.count, counters: counters, traffic: traffic)
+            operations: operations.all.count, counters: counters, traffic: traffic, storageHealth: storageHealth)
+    }
+
+    private var storageHealth: StorageHealth {
+        StorageHealth(
+            syncMilliseconds: max(journalWatch.stalledMilliseconds, diskProbe?.pendingMilliseconds ?? 0),
+            flushMilliseconds: storage.flushStallMilliseconds, isBufferFull: storage.isOverLimit,
+            corruption: CorruptionReport(
+                quarantined: quarantined, quarantines: quarantines, mismatches: verificationMismatches),
+            isRebuilding: quarantined.contains { leader(of: $0).map(connected.contains) == true })
     }
 
     /// Adds the progress of each partition whose keys are being compared and copied.

@@ -9,10 +9,18 @@ extension NodeCore {
         switch event {
         case .connected(let node):
             connected.insert(node)
+            if case let delay = backoff.connected(node, now: now), delay > 0 {
+                logger.warning(
+                    "peer is flapping: leadership transfer to it is delayed",
+                    metadata: ["kv.peer": "\(map?.node(node)?.name ?? node.description)", "delay_ms": "\(delay)"])
+            }
             stepAll(.peerBack(node))
             peerCame(node)
         case .disconnected(let node):
             connected.remove(node)
+            backoff.disconnected(node, isClean: departure.leavers.contains(node), now: now)
+            // A node that loses all its peers is probably the faulty one.
+            if connected.isEmpty { backoff.reset() }
             stepAll(.peerLost(node))
             abandonForwarded(to: node)
             peerWent(node)
@@ -28,6 +36,7 @@ extension NodeCore {
         case .machine(let partition, let header, let message):
             counters.machineMessages += 1
             if case .accept = message { servedAt = now }
+            if case .wishToLead = message, !backoff.allowsTransfer(to: node, now: now) { return }
             // A node that the controller refused has no vote.
             guard refusal == nil else { return }
             if !belongs(message, to: partition) {

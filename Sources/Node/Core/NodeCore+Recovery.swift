@@ -33,11 +33,12 @@ extension NodeCore {
             let partition = PartitionID(UInt16(index))
             let state = storage.state(of: partition)
             let hasRecords = storage.digest(of: partition) != PartitionDigest()
-            guard state != .empty || hasRecords else { continue }
-            partitions.append(
-                Holdings.Partition(
-                    partition: partition, membership: state.membership, ballot: state.promised.counter,
-                    hasRecords: hasRecords))
+            guard state != .empty || hasRecords || quarantined.contains(partition) else { continue }
+            var held = Holdings.Partition(
+                partition: partition, membership: state.membership, ballot: state.promised.counter,
+                hasRecords: hasRecords)
+            if quarantined.contains(partition) { held.isQuarantined = true }
+            partitions.append(held)
         }
         return Holdings(fence: fence.epoch, map: map, partitions: partitions)
     }

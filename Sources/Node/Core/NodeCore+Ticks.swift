@@ -36,13 +36,14 @@ extension NodeCore {
         }
     }
 
-    /// Logs stalls of the journal. Full and failed disks are reported elsewhere.
+    /// Tracks and logs stalls of the journal. Full and failed disks are reported elsewhere.
     private func watchJournal() {
         if !isDegradationLogged, let hang = storage.hang {
             logger.warning("storage is degraded", metadata: ["error": "\(hang)"])
             isDegradationLogged = true
         }
-        guard storage.failure == nil, storage.degradation == nil else { return }
+        diskProbe?.tick(durable: storage.durable, now: now)
+        guard storage.failure == nil, !storage.isJournalRejected else { return journalWatch = JournalWatch() }
         switch journalWatch.look(appended: storage.appended, durable: storage.durable, now: now) {
         case nil:
             break

@@ -91,10 +91,19 @@ final class NodeCore {
     var lacksFigures = false
     var isDiskFull = false
     var fullPeers = FullPeers()
+    var backoff = LeadershipBackoff()
+    let diskProbe: DiskProbe?
+    /// Corrupt replicas, which neither vote nor lead until they are rebuilt from peers. A sole replica stays
+    /// quarantined and serves only the keys that it can verify.
+    var quarantined: Set<PartitionID> = []
+    /// How often a replica was quarantined since the process started.
+    var quarantines: UInt64 = 0
+    var verificationMismatches: UInt64 = 0
 
     init(
         settings: NodeSettings, storage: NodeStorage, identity: NodeIdentity, map: ClusterMap?,
-        fence: UInt64 = 0, links: any PeerLinks, logger: Logger, onMoveProgress: @escaping @Sendable () -> Void = {}
+        fence: UInt64 = 0, links: any PeerLinks, logger: Logger, diskProbe: DiskProbe? = nil,
+        onMoveProgress: @escaping @Sendable () -> Void = {}
     ) {
         self.settings = settings
         self.storage = storage
@@ -103,6 +112,7 @@ final class NodeCore {
         self.fence.epoch = fence
         self.links = links
         self.logger = logger
+        self.diskProbe = diskProbe
         self.onMoveProgress = onMoveProgress
         replicas = [Replica?](repeating: nil, count: settings.partitions)
         leaderHints = [NodeID?](repeating: nil, count: settings.partitions)

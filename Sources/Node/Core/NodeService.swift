@@ -30,7 +30,8 @@ public protocol NodeService: Sendable {
     /// Reports every change that is chosen from now on, or after `request.after`, until the surrounding task is
     /// cancelled or `tell` throws. The changes of a key are reported in order. `tell` is called at least twice a
     /// second, without changes if there are none, and each call waits for the previous one to return.
-    /// `WatchNews.isReset` says when some changes can't be reported.
+    /// `WatchNews.isReset` says when some changes can't be reported. Returns when missing peer links have kept this
+    /// node from following a partition for a few seconds; the listener should then resume at another node.
     /// - Throws: what `tell` throws; `StorageError` when this node belongs to no cluster yet.
     func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws
 
@@ -214,6 +215,10 @@ public struct NodeStatus: Hashable, Sendable {
     public var backendFigures: [Counter]
     /// Figures that rise and fall, with names of `a-z0-9_` without a prefix.
     public var gauges: [Counter]
+    /// The problems in `reasons` that have a stable code.
+    package var conditions: [NodeCondition] = []
+    /// The duration of the longest disk stall in progress.
+    package var stallMilliseconds: UInt64 = 0
 
     public struct Counter: Hashable, Sendable {
         public var name: String

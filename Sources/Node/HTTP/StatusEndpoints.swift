@@ -13,23 +13,33 @@ struct StatusEndpoints {
     func ready(_ request: RequestContext) async throws -> Response {
         let status = await service.status()
         guard status.isReady else {
-            throw Problem.serviceUnavailable("not_ready", status.reasons.joined(separator: "; "))
+            throw Problem.serviceUnavailable("not_ready", "\(status.name): " + status.reasons.joined(separator: "; "))
         }
-        return try JSON.response(StatusDocument(status: "ready"))
+        var document = StatusDocument(status: "ready")
+        document.conditions = Self.conditions(of: status)
+        return try JSON.response(document)
     }
 
     /// Answers with 503 when the node can't serve.
     func health(_ request: RequestContext) async throws -> Response {
         let status = await service.status()
-        return try JSON.response(
-            NodeHealthDocument(
-                isReady: status.isReady, reasons: status.reasons, node: status.name, id: status.id?.rawValue,
-                cluster: status.clusterName, mapEpoch: status.mapEpoch, backend: status.backend,
-                partitions: .init(
-                    replicas: status.replicas, leading: status.leading, leaderless: status.leaderless),
-                peers: .init(connected: status.connectedPeers, total: status.peers), keys: status.keys,
-                bytesOnDisk: status.bytesOnDisk, bytesFree: status.bytesFree),
-            status: status.isReady ? .ok : .serviceUnavailable)
+        var document = NodeHealthDocument(
+            isReady: status.isReady, reasons: status.reasons, node: status.name, id: status.id?.rawValue,
+            cluster: status.clusterName, mapEpoch: status.mapEpoch, backend: status.backend,
+            partitions: .init(
+                replicas: status.replicas, leading: status.leading, leaderless: status.leaderless),
+            peers: .init(connected: status.connectedPeers, total: status.peers), keys: status.keys,
+            bytesOnDisk: status.bytesOnDisk, bytesFree: status.bytesFree)
+        document.conditions = Self.conditions(of: status)
+        return try JSON.response(document, status: status.isReady ? .ok : .serviceUnavailable)
+    }
+
+    private static func conditions(of status: NodeStatus) -> [ConditionDocument]? {
+        guard !status.conditions.isEmpty else { return nil }
+        return status.conditions.map {
+            ConditionDocument(
+                code: $0.code.rawValue, node: status.name, message: $0.message, durationMs: $0.milliseconds)
+        }
     }
 
     func metrics(_ request: RequestContext) async throws -> Response {
@@ -41,6 +51,14 @@ struct StatusEndpoints {
         text.sample("kv_node_info", "node=\"\(name)\",backend=\"\(backend)\",version=\"\(KVVersion.current)\"", 1)
         text.gauge("kv_ready", "1 when the node can serve.", status.isReady ? 1 : 0)
         text.gauge("kv_problems", "Problems that the node names in its health.", status.reasons.count)
+        text.family("kv_node_condition", "1 while the node has this condition.", "gauge")
+        for code in NodeCondition.Code.known {
+            let isActive = status.conditions.contains { $0.code == code }
+            text.sample("kv_node_condition", "node=\"\(name)\",code=\"\(code.rawValue)\"", isActive ? 1 : 0)
+        }
+        text.gauge(
+            "kv_disk_stall_seconds", "Duration of the longest disk stall in progress.",
+            Double(status.stallMilliseconds) / 1_000)
         text.gauge("kv_map_epoch", "Epoch of the cluster map in force.", status.mapEpoch)
         text.gauge("kv_replicas", "Partitions of which the node is a member.", status.replicas)
         text.gauge("kv_leading", "Partitions that the node leads.", status.leading)

@@ -17,13 +17,19 @@ struct WatchEndpoint {
     let service: any NodeService
     let streams: EventStreams
 
-    func respond(_ request: RequestContext) throws -> Response {
+    func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
         let query = try QueryParameters(request.query, known: ["prefix", "values"])
         let watch = WatchRequest(
             prefix: query.bytes("prefix") ?? [], values: try query.boolean("values") ?? true,
             after: try WatchEndpoint.cursor(request.headers[.lastEventID]))
         try request.grant.check(watch.prefix)
+        let conditions = await service.status().conditions
+        if let condition = conditions.first(where: { $0.code == .isolated || $0.code == .eventLoopBlocked }) {
+            // The controller tries the next node when it receives this code.
+            throw Problem.serviceUnavailable(
+                "not_ready", "\(service.name) cannot serve watches: \(condition.message). Use another node")
+        }
         return try streams.stream(for: request.streamClient) { [service, streams] writer in
             var script = WatchScript(values: watch.values)
             do {

@@ -25,6 +25,20 @@ extension NodeStorage {
     /// Whether peers' values should wait, because the rest of the reserved disk space is for deletes.
     public var takesDeletesOnly: Bool { folder.ballast.isHalved }
 
+    /// Whether the journal is waiting for a full or read-only disk to accept writes again.
+    public var isJournalRejected: Bool { journalDegradation != nil }
+
+    /// How long the backend has been working on a batch that exceeded its timeout; `nil` when there is no such batch.
+    public var flushStallMilliseconds: UInt64? {
+        guard let time = flusher.batchTakes, time > longestBatch else { return nil }
+        return UInt64(time / .milliseconds(1))
+    }
+
+    /// `degradation`, unless it only repeats `flushStallMilliseconds`.
+    public var degradationBesidesHang: StorageError? {
+        hangDegradation == nil ? degradation : journalDegradation ?? flushDegradation
+    }
+
     func isOver(_ limit: Int) -> Bool {
         view.overlayBytes > limit || view.journalBytes / 4 > limit
     }

@@ -1,0 +1,75 @@
+import Dispatch
+import Logging
+import Synchronization
+
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
+/// Detects a hung disk on a node that receives no writes, by syncing every few seconds while the journal is idle.
+///
+/// It bypasses the journal, because journal entries need free space and trigger backend flushes.
+final class DiskProbe: Sendable {
+    private struct State {
+        var durable: UInt64 = 0
+        var tickedAt: UInt64 = 0
+        /// Milliseconds since the last sync started or the journal made progress.
+        var elapsed: UInt64 = 0
+        var isSyncing = false
+        var hasFailed = false
+    }
+
+    static let intervalMilliseconds: UInt64 = 3_000
+    /// A longer gap between ticks means that the process was paused, which is not the disk's fault.
+    private static let longestGap: UInt64 = 500
+
+    /// The sync may block forever, so it must not run on an event loop or Swift's cooperative pool.
+    private let queue = DispatchQueue(label: "kv.disk-probe")
+    private let state = Mutex(State())
+    private let logger: Logger
+    private let sync: @Sendable () -> Int32
+
+    /// - Parameter sync: blocks until the disk has responded, and returns 0 or an `errno` value.
+    init(logger: Logger, sync: @escaping @Sendable () -> Int32) {
+        (self.logger, self.sync) = (logger, sync)
+    }
+
+    convenience init(directory: String, logger: Logger) {
+        self.init(logger: logger) {
+            let descriptor = open(directory, O_RDONLY | O_CLOEXEC)
+            guard descriptor >= 0 else { return errno }
+            defer { close(descriptor) }
+            // Without a new timestamp, the file system would have nothing to send to the device.
+            return futimens(descriptor, nil) == 0 && fsync(descriptor) == 0 ? 0 : errno
+        }
+    }
+
+    /// How long the current sync has been running; 0 when there is none.
+    var pendingMilliseconds: UInt64 { state.withLock { $0.isSyncing ? $0.elapsed : 0 } }
+
+    /// Starts a sync if one is due; at most one runs at a time. Call it several times a second.
+    func tick(durable: UInt64, now: UInt64) {
+        let isDue = state.withLock { state in
+            state.elapsed = durable == state.durable ? state.elapsed + min(now - state.tickedAt, Self.longestGap) : 0
+            (state.durable, state.tickedAt) = (durable, now)
+            guard !state.isSyncing, state.elapsed >= Self.intervalMilliseconds else { return false }
+            (state.isSyncing, state.elapsed) = (true, 0)
+            return true
+        }
+        if isDue { queue.async { self.probe() } }
+    }
+
+    /// An error is only logged: the journal decides whether the disk has failed, at its next write.
+    private func probe() {
+        let error = sync()
+        let hadFailed = state.withLock { state in
+            defer { (state.isSyncing, state.hasFailed) = (false, error != 0) }
+            return state.hasFailed
+        }
+        if error != 0, !hadFailed {
+            logger.warning("disk probe failed", metadata: ["error": "\(String(cString: strerror(error)))"])
+        }
+    }
+}

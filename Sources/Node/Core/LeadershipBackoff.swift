@@ -1,0 +1,39 @@
+import KVProtocols
+
+/// Delays returning leadership to peers that disconnect repeatedly, because each failover can fail client writes.
+///
+/// The current leader keeps this history, so it also covers a peer that is in a crash loop. Elections are not delayed.
+struct LeadershipBackoff {
+    private struct Peer {
+        /// How long the peer must stay connected before it regains leadership.
+        var delay: UInt64 = 0
+        var connectedAt: UInt64?
+    }
+
+    /// The delay after the second failure. It doubles with each further failure.
+    private static let initialMilliseconds: UInt64 = 10_000
+    private static let maximumMilliseconds: UInt64 = 60_000
+    /// Failures are forgotten once the peer has stayed connected for this long beyond its delay.
+    private static let stableMilliseconds: UInt64 = 60_000
+
+    private var peers: [NodeID: Peer] = [:]
+
+    /// - Parameter isClean: whether the peer announced its shutdown.
+    mutating func disconnected(_ node: NodeID, isClean: Bool, now: UInt64) {
+        peers = peers.filter { _, peer in now < (peer.connectedAt ?? now) + peer.delay + Self.stableMilliseconds }
+        let delay = peers[node].map { min(max(2 * $0.delay, Self.initialMilliseconds), Self.maximumMilliseconds) }
+        peers[node] = isClean ? nil : Peer(delay: delay ?? 0)
+    }
+
+    /// - Returns: the peer's delay in milliseconds.
+    mutating func connected(_ node: NodeID, now: UInt64) -> UInt64 {
+        peers[node]?.connectedAt = now
+        return peers[node]?.delay ?? 0
+    }
+
+    func allowsTransfer(to node: NodeID, now: UInt64) -> Bool {
+        peers[node].map { now >= ($0.connectedAt ?? now) + $0.delay } ?? true
+    }
+
+    mutating func reset() { peers.removeAll() }
+}

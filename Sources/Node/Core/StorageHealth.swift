@@ -1,0 +1,59 @@
+import KVProtocols
+
+/// Storage failures that produce no error, stalls and corruption, and their effect on the node's readiness.
+struct StorageHealth: Sendable {
+    /// A busy disk can take seconds for a sync. After this many milliseconds, it is reported as hung.
+    static let stallMilliseconds: UInt64 = 5_000
+    private static let maximumListed = 8
+
+    /// How long the journal or the disk probe has been waiting for a sync.
+    var syncMilliseconds: UInt64 = 0
+    /// How long the backend has been working on a batch that exceeded its timeout.
+    var flushMilliseconds: UInt64?
+    /// How long the core has been unresponsive: see `CoreWatchdog`.
+    var blockedMilliseconds: UInt64?
+    var isBufferFull = false
+    var corruption = CorruptionReport()
+    /// Whether another node leads a partition that is quarantined here.
+    var isRebuilding = false
+
+    var longestStallMilliseconds: UInt64 { max(syncMilliseconds, flushMilliseconds ?? 0, blockedMilliseconds ?? 0) }
+
+    /// A quarantined replica without a leader elsewhere leaves the node ready: no other node could serve that
+    /// partition, and removing this one from a load balancer could make the intact keys unavailable too.
+    var isReady: Bool {
+        blockedMilliseconds == nil && syncMilliseconds < Self.stallMilliseconds && !isRebuilding
+            && (flushMilliseconds == nil || !isBufferFull)
+    }
+
+    /// The most severe condition comes first.
+    var conditions: [NodeCondition] {
+        var conditions: [NodeCondition] = []
+        if let time = blockedMilliseconds {
+            let message = "event loop blocked for \(time / 1_000) s, probably in a backend read: check the disk"
+            conditions.append(NodeCondition(.eventLoopBlocked, message, milliseconds: time))
+        }
+        if syncMilliseconds >= Self.stallMilliseconds {
+            let message = "disk sync hung for \(syncMilliseconds / 1_000) s, so it cannot store writes: check the disk"
+            conditions.append(NodeCondition(.diskStalled, message, milliseconds: syncMilliseconds))
+        }
+        if let time = flushMilliseconds {
+            let message =
+                "backend flush hung for \(time / 1_000) s: check the disk, and whether another program holds a lock on "
+                + "the backend's files"
+            conditions.append(NodeCondition(.flushStalled, message, milliseconds: time))
+        }
+        if !corruption.quarantined.isEmpty { conditions.append(NodeCondition(.replicaQuarantined, quarantineMessage)) }
+        return conditions
+    }
+
+    private var quarantineMessage: String {
+        let count = corruption.quarantined.count
+        var list = corruption.quarantined.sorted().prefix(Self.maximumListed).map(\.description).joined(separator: ", ")
+        if count > Self.maximumListed { list += " and \(count - Self.maximumListed) more" }
+        return "corrupt \(count == 1 ? "replica of partition" : "replicas of partitions") \(list) quarantined"
+            + (isRebuilding
+                ? " until rebuilt from peers: check the disk"
+                : ", with no leader to rebuild from: if this persists, start the other replicas or restore a backup")
+    }
+}

@@ -1,0 +1,141 @@
+import Dispatch
+import KVController
+import KVDocuments
+import KVProtocols
+import KVReplication
+import KVTransport
+import Logging
+import Testing
+
+@testable import KVNode
+
+@Suite(.serialized, .timeLimit(.minutes(3))) struct GrayFailureTests {
+    private func start(_ cluster: TestCluster) async throws -> [TestCluster.Member] {
+        let members = try cluster.startAll()
+        try await eventually("the cluster is healthy") { await cluster.controller.health().verdict == .ok }
+        return members
+    }
+
+    @Test func hungSyncMakesANodeUnready() {
+        #expect(StorageHealth(syncMilliseconds: 4_999).conditions.isEmpty)
+        var watch = JournalWatch()
+        _ = watch.look(appended: 1, durable: 1, now: 1_000)
+        for now in stride(from: 1_050 as UInt64, through: 8_000, by: 50) {
+            _ = watch.look(appended: 2, durable: 1, now: now)
+        }
+        let health = StorageHealth(syncMilliseconds: watch.stalledMilliseconds)
+        #expect(!health.isReady)
+        #expect(health.conditions.map(\.code) == [.diskStalled])
+        #expect(health.conditions.first?.milliseconds == 7_000)
+        _ = watch.look(appended: 2, durable: 2, now: 8_050)
+        #expect(watch.stalledMilliseconds == 0)
+    }
+
+    @Test(arguments: [false, true]) func hungFlushMakesANodeUnreadyOnceItsBufferIsFull(isFull: Bool) {
+        let health = StorageHealth(flushMilliseconds: 6_000, isBufferFull: isFull)
+        #expect(health.conditions.map(\.code) == [.flushStalled])
+        #expect(health.isReady != isFull)
+    }
+
+    @Test(arguments: [false, true]) func quarantineMakesANodeUnreadyOnlyIfAPeerServes(isRebuilding: Bool) {
+        let all = Set((0..<4_096 as Range<UInt16>).map { PartitionID($0) })
+        let health = StorageHealth(corruption: CorruptionReport(quarantined: all), isRebuilding: isRebuilding)
+        #expect(health.conditions.map(\.code) == [.replicaQuarantined])
+        #expect(health.conditions.first?.message.contains("0, 1, 2, 3, 4, 5, 6, 7 and 4088 more") == true)
+        #expect(health.isReady != isRebuilding)
+    }
+
+    @Test func probeTimesTheSyncOfAnIdleDisk() async throws {
+        let disk = DispatchSemaphore(value: 0)
+        let probe = DiskProbe(logger: Logger(label: "probe")) {
+            disk.wait()
+            return 0
+        }
+        for now in stride(from: 0 as UInt64, through: 10_000, by: 100) { probe.tick(durable: now, now: now) }
+        #expect(probe.pendingMilliseconds == 0)
+        for now in stride(from: 10_000 as UInt64, through: 20_000, by: 100) { probe.tick(durable: 10_000, now: now) }
+        #expect(probe.pendingMilliseconds == 7_000)
+        probe.tick(durable: 10_000, now: 90_000)
+        #expect(probe.pendingMilliseconds == 7_500, "a paused process is not a hung disk")
+        disk.signal()
+        try await eventually("the probe returns") { probe.pendingMilliseconds == 0 }
+    }
+
+    @Test func quarantineReachesStatusAndController() async throws {
+        let cluster = try TestCluster(nodes: 1, failAfter: 60_000)
+        let members = try await start(cluster)
+        _ = await members[0].node.core.perform { core in
+            core.quarantined = [PartitionID(3)]
+            (core.quarantines, core.verificationMismatches) = (2, 5)
+        }
+        let status = await members[0].node.status()
+        #expect(status.isReady)
+        #expect(status.gauges.first { $0.name == "quarantined_partitions" }?.value == 1)
+        #expect(status.counters.first { $0.name == "quarantines" }?.value == 2)
+        #expect(status.counters.first { $0.name == "verification_mismatches" }?.value == 5)
+        try await eventually("the controller reports it") {
+            await cluster.controller.health().conditions?.map(\.code) == ["replica_quarantined"]
+        }
+        #expect(try await cluster.controller.node("worker1").verificationMismatches == 5)
+        try await cluster.end(members)
+    }
+
+    @Test func blockedCoreIsReported() async throws {
+        let cluster = try TestCluster(nodes: 1)
+        let members = try await start(cluster)
+        let (node, read) = (members[0].node, DispatchSemaphore(value: 0))
+        node.core.put(.perform { _ in read.wait() })
+        do {
+            defer { read.signal() }
+            try await eventually("the controller reports it") {
+                await cluster.controller.health().conditions?.map(\.code) == ["event_loop_blocked"]
+            }
+            let status = await node.status()
+            #expect(!status.isReady && status.conditions.map(\.code) == [.eventLoopBlocked])
+        }
+        try await eventually("the node recovers") { await cluster.controller.health().conditions == nil }
+        #expect(await node.status().isReady)
+        try await cluster.end(members)
+    }
+
+    /// The test fails by its time limit if the watch stays open.
+    @Test(arguments: [[0, 1], [0]]) func watchEndsWhenALeaderIsUnreachable(peers: [Int]) async throws {
+        let cluster = try TestCluster(nodes: 3, cuts: peers.map { TestCluster.Cut(from: $0, to: 2) })
+        let members = try cluster.startAll()
+        try await eventually("the first node leads") { await members[0].node.status().leading > 0 }
+        try await eventually("the third node has a map") { await members[2].node.status().mapEpoch > 0 }
+        try await members[2].node.watch(WatchRequest(prefix: [], values: true, after: nil)) { _ in }
+        let codes = await members[2].node.status().conditions.map(\.code)
+        #expect(codes == (peers.count == 2 ? [.isolated] : []))
+        try await cluster.end(members)
+    }
+
+    @Test(arguments: [false, true]) func leadershipRequestOfAFlappingPeerIsDropped(isClean: Bool) async throws {
+        let cluster = try TestCluster(nodes: 1, failAfter: 60_000)
+        let members = try await start(cluster)
+        let isDelivered = await members[0].node.core.perform { core -> Bool in
+            let peer = NodeID(9)
+            core.handle(PeerEvent.connected(NodeID(8)))
+            for _ in 0..<2 {
+                if isClean { core.heard(.leaving, from: peer) }
+                core.handle(PeerEvent.disconnected(peer))
+                core.handle(PeerEvent.connected(peer))
+            }
+            core.replicas[0]?.isTouched = false
+            let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
+            core.handle(PeerEvent.received(from: peer, [.machine(PartitionID(0), header, .wishToLead)]))
+            return core.replicas[0]?.isTouched == true
+        }
+        #expect(isDelivered == isClean)
+        try await cluster.end(members)
+    }
+
+    @Test func partitionIsOverdueUntilItsLeaderResponds() {
+        var unfollowed = UnfollowedPartitions()
+        unfollowed.failed([1, 2], now: 1_000)
+        unfollowed.failed([1, 2, 3], now: 2_000)
+        unfollowed.followed([1, 2], except: [PartitionID(2)])
+        #expect(unfollowed.overdue(now: 3_999).isEmpty)
+        #expect(unfollowed.overdue(now: 4_000) == [2])
+    }
+}

@@ -1,0 +1,37 @@
+import KVProtocols
+import Testing
+
+@testable import KVNode
+
+@Suite struct LeadershipBackoffTests {
+    private let peer = NodeID(2)
+    private var backoff = LeadershipBackoff()
+    private var now: UInt64 = 1_000
+
+    /// Returns the delay after an outage of three seconds.
+    private mutating func flap(after uptime: UInt64 = 5_000, isClean: Bool = false) -> UInt64 {
+        now += uptime
+        backoff.disconnected(peer, isClean: isClean, now: now)
+        now += 3_000
+        return backoff.connected(peer, now: now)
+    }
+
+    @Test mutating func delayDoublesUpToTheLimit() {
+        let delays = (0..<6).map { _ in flap() }
+        #expect(delays == [0, 10_000, 20_000, 40_000, 60_000, 60_000])
+        #expect(!backoff.allowsTransfer(to: peer, now: now + 59_999))
+        #expect(backoff.allowsTransfer(to: peer, now: now + 60_000))
+        #expect(backoff.allowsTransfer(to: NodeID(3), now: now))
+    }
+
+    @Test mutating func cleanRestartsAreNotDelayed() {
+        let delays = [flap(), flap(), flap(isClean: true), flap(isClean: true), flap()]
+        #expect(delays == [0, 10_000, 0, 0, 0])
+        #expect(backoff.allowsTransfer(to: peer, now: now))
+    }
+
+    @Test mutating func failuresOfAStablePeerAreForgotten() {
+        let delays = [flap(), flap(), flap(after: 69_999), flap(after: 80_000)]
+        #expect(delays == [0, 10_000, 20_000, 0])
+    }
+}
