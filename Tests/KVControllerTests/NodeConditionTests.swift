@@ -99,16 +99,14 @@ extension FakeCluster {
         #expect(cluster.nodes[0].id == NodeID(4))
     }
 
-    @Test func moveKeepsTheOldReplicaUntilTheRebuild() async throws {
-        var cluster = try await started(4)
-        let partitions = try await cluster.map().partitions
-        let index = try #require(partitions.firstIndex { $0.contains(NodeID(1)) && $0.contains(NodeID(2)) })
-        try await cluster.controller.drain("worker1")
-        try await cluster.quarantine(index, on: "worker2")
-        try await cluster.run(30_000)
-        #expect(try await cluster.controller.node("worker1").partitions == [index])
-        try await cluster.report("worker2", for: 2_000) { _ in }
-        #expect(try await cluster.controller.node("worker1").replicas == 0)
+    @Test func quarantinedReplicaJoinsAgainEmpty() async throws {
+        var cluster = try await started(3)
+        try await cluster.quarantine(5, on: "worker2")
+        try await cluster.run(3_000)
+        try await cluster.report("worker2", for: 10_000) { _ in }
+        let membership = try await cluster.map().partitions[5]
+        #expect(membership.members.count == 3 && !membership.isJoint)
+        #expect(membership.joined.filter { $0.epoch > 1 }.map(\.node) == [NodeID(2)])
     }
 
     @Test func recoveryKeepsARestoredCopyWhenAnotherIsQuarantined() async throws {
@@ -119,7 +117,7 @@ extension FakeCluster {
         witnesses[2].holdings.partitions[5].isQuarantined = true
         let plan = RecoveryPlan(epoch: 100, maps: [try await cluster.map()], witnesses: witnesses)
         #expect(plan.incomplete == [5])
-        #expect(plan.partitions[5].previous == [NodeID(1), NodeID(2)])
+        #expect(plan.partitions[5].previous == [NodeID(1), NodeID(2), NodeID(3)])
         #expect(plan.partitions[5].joinEpoch(of: NodeID(1)) == 0)
     }
 

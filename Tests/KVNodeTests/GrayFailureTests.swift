@@ -65,18 +65,17 @@ import Testing
         let cluster = try TestCluster(nodes: 1, failAfter: 60_000)
         let members = try await start(cluster)
         _ = await members[0].node.core.perform { core in
-            core.quarantined = [PartitionID(3)]
-            (core.quarantines, core.verificationMismatches) = (2, 5)
+            core.step(PartitionID(3), .corrupt)
         }
         let status = await members[0].node.status()
         #expect(status.isReady)
         #expect(status.gauges.first { $0.name == "quarantined_partitions" }?.value == 1)
-        #expect(status.counters.first { $0.name == "quarantines" }?.value == 2)
-        #expect(status.counters.first { $0.name == "verification_mismatches" }?.value == 5)
+        #expect(status.counters.first { $0.name == "quarantines" }?.value == 1)
+        #expect(status.counters.first { $0.name == "verification_mismatches" }?.value == 0)
         try await eventually("the controller reports it") {
             await cluster.controller.health().conditions?.map(\.code) == ["replica_quarantined"]
         }
-        #expect(try await cluster.controller.node("worker1").verificationMismatches == 5)
+        #expect(try await cluster.controller.node("worker1").quarantines == 1)
         try await cluster.end(members)
     }
 

@@ -15,6 +15,21 @@ extension Script {
         return script
     }
 
+    /// Moves the node out of the partition and back in, as the controller does.
+    func rebuild(_ node: UInt32) {
+        guard var membership = leader.flatMap({ machines[$0]?.state.membership }) else { return }
+        let others = membership.members.filter { $0 != NodeID(node) }
+        for target in [others, others + [NodeID(node)]] {
+            membership = membership.moving(to: target)!
+            configure(membership, on: nodes.map(\.rawValue))
+            run(milliseconds: 8_000)
+            #expect(leader.flatMap { machines[$0]?.isSynced } == true)
+            membership = membership.finishingMove()
+        }
+        configure(membership, on: nodes.map(\.rawValue))
+        run(milliseconds: 3_000)
+    }
+
     func isQuarantined(_ node: UInt32) -> Bool { machines[NodeID(node)]?.isQuarantined == true }
 
     func text(_ key: Key, on node: UInt32) -> String? { record(key, on: node).flatMap { Outcome.value($0).text } }
@@ -43,6 +58,21 @@ extension Script {
         script.crash(NodeID(1))
         script.start(NodeID(1))
         #expect(script.isQuarantined(1))
+    }
+
+    @Test func `two replicas that are corrupt in different keys are rebuilt from the third`() {
+        let script = Script.verifying()
+        for key in [x, y] { script.ask(.put(key, "kept")) }
+        script.stores[NodeID(1)]?.damage(x, wholly: true)
+        script.stores[NodeID(2)]?.damage(y, wholly: true)
+        for node in script.nodes { script.step(node, .beginAudit(isUrgent: true)) }
+        script.run(milliseconds: 5_000)
+        #expect([1, 2, 3].filter(script.isQuarantined) == [1, 2])
+        script.rebuild(1)
+        script.rebuild(2)
+        for node in [1, 2, 3] as [UInt32] {
+            #expect([x, y].map { script.text($0, on: node) } == ["kept", "kept"] && !script.isQuarantined(node))
+        }
     }
 
     @Test func `a lagging replica does not confirm that a hidden key is absent`() {

@@ -251,12 +251,13 @@ import Testing
         let written = (0..<4).map { Self.key($0) }
         Self.die(script, writing: written)
         script.stores[NodeID(3)]?.damage(Self.key(1), wholly: wholly)
-        script.stores[NodeID(2)]?.damage(Self.key(25), wholly: wholly)
+        script.stores[NodeID(2)]?.damage(Self.key(25), wholly: false)
         script.run(milliseconds: 600)
         Self.revive(script, 1)
         script.run(milliseconds: 4_000)
         for number in 0..<4 { #expect(script.ask(.get(Self.key(number)))?.text == "new") }
         #expect(script.ask(.get(Self.key(25)))?.text == "old")
+        if wholly { script.rebuild(3) }
         script.run(milliseconds: 15_000)
         Self.expectEqual(script, (0..<24).map(Self.key))
     }

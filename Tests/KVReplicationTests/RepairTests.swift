@@ -174,6 +174,7 @@ import Testing
             let key = RecentTests.key(number)
             if let held = script.record(key, on: 3) { script.stores[NodeID(3)]?.purge(key, replacing: held.version) }
         }
+        script.start(NodeID(3))
         script.handOver(to: 2)
         #expect(script.leader == NodeID(2), "one of the two that agree")
         script.run(milliseconds: 6_000)

@@ -77,7 +77,8 @@ import Testing
         let free = script.ask(.get(z), at: NodeID(1))
         script.settle()
         #expect(script.answers[free]?.text == "1")
-        #expect(([transaction] + others).allSatisfy { script.answers[$0] == nil })
+        #expect(script.answers[others[0]]?.text == "1", "the transaction only compares this key")
+        #expect(([transaction] + others.dropFirst()).allSatisfy { script.answers[$0] == nil })
         script.loses = { _ in false }
         script.run(milliseconds: 1_000)
         #expect(script.answers[transaction]?.holds == true)

@@ -45,14 +45,15 @@ extension Controller {
         detector.isLive(node) && !isQuarantined(node, in: partition) && !isUnresponsive(node)
     }
 
-    /// Whether finishing the move would delete an intact replica while one of the remaining replicas is corrupt.
-    func mustAwaitRebuild(_ partition: Int, _ membership: Membership) -> Bool {
-        guard let previous = membership.previous,
-            membership.members.contains(where: { isQuarantined($0, in: partition) })
-        else { return false }
-        return previous.contains {
-            !membership.members.contains($0) && detector.isLive($0) && !isQuarantined($0, in: partition)
+    /// The nodes whose replica is quarantined, by partition.
+    func quarantinedReplicas() -> [Int: Set<NodeID>] {
+        var replicas: [Int: Set<NodeID>] = [:]
+        for (node, report) in reports {
+            for partition in report.corruption?.quarantined ?? [] {
+                replicas[Int(partition.rawValue), default: []].insert(node)
+            }
         }
+        return replicas
     }
 
     func noteQuarantines(_ heartbeat: Heartbeat, now: Int) {

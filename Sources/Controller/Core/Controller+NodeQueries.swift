@@ -86,6 +86,7 @@ extension Controller {
             (answer.backend, answer.version) = (report.backend, report.version)
             (answer.keys, answer.bytesOnDisk) = (report.keys, report.bytesOnDisk)
             answer.unflushed = report.unflushed
+            answer.level = report.level
             answer.quarantines = report.corruption?.quarantines
             answer.verificationMismatches = report.corruption?.mismatches
             answer.lastHeartbeatMsAgo = silent

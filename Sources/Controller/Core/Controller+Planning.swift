@@ -140,17 +140,17 @@ extension Controller {
                 isSettled: detector.isSettled(record.id, now: now), isDraining: record.isDraining,
                 weight: record.weight ?? PlacementNode.standardWeight)
         }
-        return MovePlanner.Input(
+        var input = MovePlanner.Input(
             partitions: map.partitions, nodes: nodes, policy: map.policy,
-            leaders: leaders().enumerated().map { index, leader in
+            leaders: leaders().map { leader in
                 leader.map {
-                    MovePlanner.Leader(
-                        epoch: $0.epoch, isSynced: $0.isSynced && !mustAwaitRebuild(index, map.partitions[index]),
-                        node: $0.node, lagging: $0.lagging)
+                    MovePlanner.Leader(epoch: $0.epoch, isSynced: $0.isSynced, node: $0.node, lagging: $0.lagging)
                 }
             },
             isHalted: alarm.isRaised, quorum: map.level >= ClusterLevel.quorums ? map.policy.quorum : nil,
             yielding: yieldingNodes(now: now))
+        input.quarantined = quarantinedReplicas()
+        return input
     }
 
     func planMoves(now: Int) {

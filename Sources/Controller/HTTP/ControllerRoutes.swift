@@ -93,6 +93,11 @@ enum ControllerFigures {
         text.sample("kv_partitions", "state=\"moving\"", health.partitions.moving)
         text.sample("kv_partitions", "state=\"under_replicated\"", health.partitions.underReplicated)
         text.sample("kv_partitions", "state=\"leaderless\"", health.partitions.leaderless)
+        text.family("kv_node_condition", "1 while the node has this condition.", "gauge")
+        for condition in health.conditions ?? [] {
+            let (node, code) = (PrometheusText.escaped(condition.node), PrometheusText.escaped(condition.code))
+            text.sample("kv_node_condition", "node=\"\(node)\",code=\"\(code)\"", 1)
+        }
         metrics.write(to: &text)
         return text.response
     }

@@ -72,11 +72,10 @@ public struct RecoveryPlan: Hashable, Sendable {
                 return own?.hasRecords == true || own?.membership.contains(witness.node.id) == true
                     || base.contains { $0.contains(witness.node.id) }
             }.map(\.0.node.id)
-            let intact = holders.filter { !corrupt.contains($0) }
             partitions.append(
                 Self.rest(
                     epoch: epoch, members: targets[index].filter(answered.contains),
-                    holders: intact.isEmpty ? holders : intact, quorum: quorum))
+                    holders: holders, quorum: quorum))
         }
         self.absent = absent.sorted()
     }

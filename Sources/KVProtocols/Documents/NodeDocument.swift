@@ -47,6 +47,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var bytesOnDisk: UInt64 = 0
     /// Changed keys that its engine doesn't have yet, and doesn't count: they are in the journal.
     package var unflushed: UInt64?
+    /// The highest cluster level that the node supports; absent for level 5.
+    package var level: Int?
     package var replicas = 0
     /// The number of partitions that it leads.
     package var leading = 0
@@ -72,7 +74,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case name, id, state, reasons, address, zone, weight, backend, keys, replicas, leading, incarnation, boot
-        case version, partitions, unflushed, quarantines
+        case version, partitions, unflushed, level, quarantines
         case verificationMismatches = "verification_mismatches"
         case peerAddress = "peer_address"
         case bytesOnDisk = "bytes_on_disk"

@@ -168,7 +168,8 @@ extension NodeCore {
             syncMilliseconds: max(journalWatch.stalledMilliseconds, diskProbe?.pendingMilliseconds ?? 0),
             flushMilliseconds: storage.flushStallMilliseconds, isBufferFull: storage.isOverLimit,
             corruption: CorruptionReport(
-                quarantined: quarantined, quarantines: quarantines, mismatches: verificationMismatches),
+                quarantined: quarantined, quarantines: quarantines,
+                mismatches: replicas.reduce(0) { $0 + ($1?.machine.mismatches ?? 0) }),
             isRebuilding: quarantined.contains { leader(of: $0).map(connected.contains) == true })
     }
 

@@ -99,7 +99,6 @@ final class NodeCore {
     var quarantined: Set<PartitionID> = []
     /// How often a replica was quarantined since the process started.
     var quarantines: UInt64 = 0
-    var verificationMismatches: UInt64 = 0
 
     init(
         settings: NodeSettings, storage: NodeStorage, identity: NodeIdentity, map: ClusterMap?,

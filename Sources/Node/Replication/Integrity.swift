@@ -132,7 +132,7 @@ struct Integrity: Sendable {
     mutating func step(store: some ReplicaStore) {
         if salvage?.isFinished == false {
             salvage?.step(keys: pageKeys, store: store)
-        } else if ranges.needsSplitting {
+        } else if ranges.needsSplitting, isAwaited || !isAuditing {
             if case .corrupt? = ranges.splitNext(store: store) { condemn(store: store) }
         } else if isAuditing {
             switch ranges.advance(after: auditedUpTo, keys: pageKeys / 2, store: store) {

@@ -150,7 +150,7 @@ extension Leadership {
         guard !parked.isEmpty, let parked = parked.removeValue(forKey: key) else { return }
         // Transactions and single-key writes block each other, so they take turns in groups. In order of arrival, each
         // change between the two kinds would cost a sync.
-        let isIdle = newestInFlight[key] == nil
+        let isIdle = newestInFlight[key] == nil && !isLocked(key)
         var second: [Waiting] = []
         for waiting in parked {
             let isTransaction = if case .transaction = waiting.operation { true } else { false }

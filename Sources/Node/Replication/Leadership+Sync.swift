@@ -131,7 +131,8 @@ extension Leadership {
     /// for the next pages.
     private mutating func comparePages(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         let window = replica.settings.syncWindow
-        guard let unsettled = sync?.unsettled.count, unsettled < window, let pages = sync?.takePages(replica.electorate)
+        guard let unsettled = sync?.unsettled.count, unsettled < window,
+            let pages = sync?.takePages(replica.electorate, leader: mine, peers: peers)
         else { return }
         var horizon = pages.horizon
         for listed in pages.listed {

@@ -138,7 +138,7 @@ extension PartitionMachine {
         guard membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
         replica.recent = RecentChanges(capacity: replica.settings.recentChanges)
         // An operator has accepted a loss, so whatever is left in a corrupt replica is the best data there is.
-        guard isQuarantined else { return }
+        guard isQuarantined, membership.previous?.contains(replica.me) == true else { return }
         store.acceptLoss()
         replica.endQuarantine(store: &store)
     }

@@ -7,6 +7,8 @@ struct PeerProgress: Sendable {
     var preparedAt: UInt64 = 0
     /// The buckets in which the member may lack something.
     var lackingBuckets: UInt64 = 0
+    /// The buckets in which the member's digest differed from the leader's when both promised.
+    private(set) var differingBuckets = UInt64.max
     /// The member held nothing when it promised and has not been repaired yet: all it has came from this leader.
     var isNew = false
     /// No repair of the member starts before this time, because its records are corrupt.
@@ -19,6 +21,7 @@ struct PeerProgress: Sendable {
     mutating func promised(_ digest: PartitionDigest, differing: UInt64) {
         hasPromised = true
         lackingBuckets |= differing
+        differingBuckets = differing
         isNew = differing != 0 && digest == PartitionDigest()
     }
 }

@@ -45,7 +45,7 @@ struct RangeSums: Sendable {
         let index = index(containing: key)
         spans[index].sum &+= delta
         spans[index].count += added
-        if spans[index].count >= scanLimit { needsSplitting = true }
+        if spans[index].count >= scanLimit, spans[index].state == .trusted { needsSplitting = true }
     }
 
     /// The exclusive lower bound of the key's range.

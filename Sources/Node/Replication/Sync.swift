@@ -55,9 +55,17 @@ struct Sync: Sendable {
     /// Removes the pages and returns what they have in common: each key up to where all of them reach, with the version
     /// that each participant holds; `nil` until every participant has sent a page or abstained, and the
     /// pages are enough to contain every chosen record.
-    mutating func takePages(_ electorate: Electorate) -> (listed: [Listed], horizon: Key?)? {
+    mutating func takePages(_ electorate: Electorate, leader: Electorate.Set, peers: [PeerProgress]) -> (
+        listed: [Listed], horizon: Key?
+    )? {
         let answered = pages.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
-        guard answered | abstaining == participants, electorate.meetsEveryWrite(answered) else { return nil }
+        guard answered | abstaining == participants, answered & leader != 0 else { return nil }
+        for bucket in 0..<UInt64(PartitionDigest.bucketCount) where abstaining != 0 && walking & 1 << bucket != 0 {
+            // The leader's page also stands for the members that were given the same records.
+            let alike = peers.indices.filter { peers[$0].differingBuckets & 1 << bucket == 0 }
+            let covered = alike.reduce(answered) { $0 | Electorate.bit(at: $1) }
+            guard electorate.meetsEveryWrite(covered) else { return nil }
+        }
         abstaining = 0
         let horizon = pages.values.compactMap(\.next).min()
         var all: [(key: Key, index: Int, version: Version)] = []

@@ -31,8 +31,12 @@ struct HTTPControllerLink: ControllerLink {
     let certificates: ClusterCertificates?
 
     /// Calls `body` with a client for one frequently used address, and shuts the client down afterwards, even after an
-    /// error.
-    static func withClient(
+    /// error. The client has its own event loop, so that it can report a blocked core.
+    static func withClient(_ encryption: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void) async throws {
+        try await ServerProcess.withLoops(1) { try await withClient($0, encryption, body) }
+    }
+
+    private static func withClient(
         _ group: any EventLoopGroup, _ encryption: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void
     ) async throws {
         var configuration = HTTPClient.Configuration(

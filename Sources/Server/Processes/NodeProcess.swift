@@ -82,7 +82,7 @@ package struct NodeProcess {
         _ folder: DataFolder, _ backend: MonitoredBackend, _ security: ServerSecurity, _ coreLoop: any EventLoop,
         _ httpLoops: any EventLoopGroup, _ stopOnEndOfInput: Bool
     ) async throws {
-        try await HTTPControllerLink.withClient(httpLoops, security.certificates?.client) { client in
+        try await HTTPControllerLink.withClient(security.certificates?.client) { client in
             let node = try await opening {
                 try makeNode(folder, backend, security, client, coreLoop)
             }

@@ -60,7 +60,8 @@ struct Upgrade: AsyncParsableCommand {
             try await until { try await client.document(node, as: NodeDocument.self).leading == 0 }
             try await refreshHints(client)
             let upgrade = try await client.document("/upgrade", as: UpgradeDocument.self)
-            if upgrade.waitingFor.contains(name) {
+            // Only nodes of level 5 need the controller to turn their clients away.
+            if upgrade.waitingFor.contains(name), try await client.document(node, as: NodeDocument.self).level == nil {
                 try await until {
                     // The request is repeated, as the node's last heartbeat may have claimed leadership that others had
                     // already taken over.
