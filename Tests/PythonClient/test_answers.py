@@ -270,6 +270,10 @@ class HostileTests(unittest.TestCase):
 
 
 class ArgumentTests(unittest.TestCase):
+    def test_token_without_tls_warns(self):
+        with self.assertWarnsRegex(UserWarning, "without TLS"):
+            kvstore.Client("http://127.example.invalid:1", token="a").close()
+
     """What callers give is looked at before anything is sent."""
 
     def test_arguments(self):
@@ -292,7 +296,6 @@ class ArgumentTests(unittest.TestCase):
                 lambda: mock.client(token="a\r\nb"),
                 lambda: mock.client(0),
                 lambda: kvstore.Client([]),
-                lambda: kvstore.Client("http://127.example.invalid:1", token="a"),
                 lambda: kvstore.Client("127.0.0.1"),
                 lambda: kvstore.Client("http://127.0.0.1:8000/kv"),
                 lambda: kvstore.Client("127.0.0.1:70000"),

@@ -26,6 +26,7 @@ import socket
 import ssl
 import threading
 import time
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple, TypeVar
@@ -293,7 +294,7 @@ class Client:
                 names is not bounded by it. A listing has it for each page, a batch for each 1000 operations.
 
         Raises:
-            Invalid: an address, the token or the timeout is malformed, or the token would cross a network without TLS.
+            Invalid: an address, the token or the timeout is malformed.
             OSError: `ca` can't be read.
         """
         if not 0 < timeout <= LONGEST_TIMEOUT:
@@ -307,7 +308,7 @@ class Client:
             raise Invalid("at least one address is needed")
         for address in given:
             if token is not None and not address.is_private:
-                raise Invalid(f"the token would be sent to {address} without TLS; use https://")
+                warnings.warn(f"the token is sent to {address} without TLS; use https://", stacklevel=2)
         tls = ssl.create_default_context(cafile=ca) if any(address.is_encrypted for address in given) else None
         self._timeout = timeout
         self._fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})

@@ -1,6 +1,11 @@
 import KVDocuments
 
 extension Controller {
+    /// Records why the controller can't reload its token file, for the cluster's health; `nil` when it can.
+    public func note(tokenError error: String?) {
+        tokenProblem = error.map { "The controller cannot reload its tokens, so revoked tokens stay valid: \($0)" }
+    }
+
     /// Records whether the disk under the controller's folder is full. The state is still stored then, in reserved
     /// space, and people are notified while it lasts.
     public func note(diskIsFull isFull: Bool) {

@@ -21,6 +21,7 @@ extension Controller {
         reasons += recoveryReasons
         if let storageFailure { reasons.append("The controller can't store its state: \(storageFailure)") }
         if let diskProblem { reasons.append(diskProblem) }
+        if let tokenProblem { reasons.append(tokenProblem) }
         if unavailable > 0 {
             reasons.append(
                 "\(unavailable) partitions have too few live members to serve: start the nodes that are down. If they are gone for "

@@ -6,7 +6,7 @@ import KVProtocols
 extension Controller {
     /// Why the node can't start again with an empty folder; `nil` when it can. O(partitions).
     package func obstacle(toSparing name: String) -> String? {
-        snapshot().obstacle(toSparing: name) { partition in
+        snapshot().obstacle(toSparing: name, isRefused: refusals[name] != nil) { partition in
             clusterMap.map { $0.partitions[partition].quorum ?? $0.unsizedPolicy.quorum } ?? .recovery
         }
     }
@@ -15,8 +15,10 @@ extension Controller {
 extension StateDocument {
     /// Why the node can't give up its data; `nil` when it can. A controller that lost its state, restored an old one,
     /// or can't store a new one does not know for certain.
-    /// - Parameter quorum: returns the quorum sizes of a partition.
-    func obstacle(toSparing name: String, quorum: (Int) -> Quorum) -> String? {
+    /// - Parameters:
+    ///   - quorum: returns the quorum sizes of a partition.
+    ///   - isRefused: tells a refused node from one whose storage has failed; both have the state `failed`.
+    func obstacle(toSparing name: String, isRefused: Bool = true, quorum: (Int) -> Quorum) -> String? {
         guard [.ok, .degraded].contains(health.verdict) else {
             return "the cluster is \(health.verdict)" + (health.reasons.first.map { ": \($0)" } ?? "")
         }
@@ -26,7 +28,7 @@ extension StateDocument {
                 "\(lost.joined(separator: ", ")) were lost at once, and nobody replaces them before they are back or "
                 + "the alarm is acknowledged"
         }
-        let strangers: Set<NodeDocument.State> = [.waiting, .failed]
+        let strangers: Set<NodeDocument.State> = isRefused ? [.waiting, .failed] : [.waiting]
         guard let node = nodes.first(where: { $0.name == name }), !strangers.contains(node.state) else {
             return "the controller has no member \(name), or refuses it"
         }

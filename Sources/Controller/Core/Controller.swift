@@ -51,6 +51,7 @@ public actor Controller {
     var storageFailure: String?
     /// The problem of the disk under its folder, although everything is stored.
     var diskProblem: String?
+    var tokenProblem: String?
 
     var firstContact: Int?
     var speed = MoveSpeed()

@@ -4,6 +4,7 @@ import KVController
 import KVControllerHTTP
 import KVHTTP
 package import KVProtocols
+import KVSecurity
 import KVStorage
 package import Logging
 import NIOCore
@@ -53,7 +54,7 @@ package struct ControllerProcess {
         try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in
             try await ServerProcess.run(
                 core: {
-                    async let watching: Void = ControllerProcess.watch(folder.ballast, for: controller)
+                    async let watching: Void = ControllerProcess.watch(folder.ballast, security.access, for: controller)
                     await controller.run()
                     await watching
                 }, http: makeServer(controller, security, loops), security: security,
@@ -66,9 +67,10 @@ package struct ControllerProcess {
     }
 
     /// Runs until cancelled.
-    private static func watch(_ ballast: Ballast, for controller: Controller) async {
+    private static func watch(_ ballast: Ballast, _ access: AccessControl?, for controller: Controller) async {
         while !Task.isCancelled {
             await controller.note(diskIsFull: ballast.isShort)
+            await controller.note(tokenError: access?.reloadError)
             do { try await Task.sleep(for: .seconds(1)) } catch { return }
         }
     }

@@ -29,6 +29,7 @@ struct HTTPControllerLink: ControllerLink {
     let address: String
     let client: HTTPClient
     let certificates: ClusterCertificates?
+    let access: AccessControl?
 
     /// Calls `body` with a client for one frequently used address, and shuts the client down afterwards, even after an
     /// error. The client has its own event loop, so that it can report a blocked core.
@@ -63,6 +64,9 @@ struct HTTPControllerLink: ControllerLink {
         request.headers.add(name: "content-type", value: "application/json")
         var heartbeat = heartbeat
         heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.end.timeIntervalSince1970)) }
+        if let error = access?.reloadError {
+            heartbeat.health.reasons.append("cannot reload its tokens, so revoked tokens stay valid: \(error)")
+        }
         request.body = .bytes(ByteBuffer(bytes: try JSONEncoder().encode(heartbeat)))
         let status: HTTPResponseStatus
         let body: ByteBuffer

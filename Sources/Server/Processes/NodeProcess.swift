@@ -112,7 +112,7 @@ package struct NodeProcess {
             controller: CorruptionReportingLink(
                 link: HTTPControllerLink(
                     scheme: security.scheme, address: cluster.controller.advertise.description, client: client,
-                    certificates: security.certificates), backend: backend),
+                    certificates: security.certificates, access: security.access), backend: backend),
             loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
