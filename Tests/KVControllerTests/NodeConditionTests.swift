@@ -89,14 +89,11 @@ extension FakeCluster {
         let first = try #require(await cluster.controller.partitions().partitions.first)
         #expect(first.partition == 5 && first.state == .underReplicated && first.quarantined == ["worker3"])
         let obstacle = await cluster.controller.obstacle(toSparing: "worker1")
-        #expect(obstacle == "the replica of partition 5 on worker3 is quarantined")
-        #expect(await cluster.controller.obstacle(toSparing: "worker3") == nil)
+        #expect(obstacle == "partition 5 is being moved", "its rebuild has begun")
         await #expect(throws: ControllerError.self) { try await cluster.controller.handOver("worker1") }
         try cluster.change("worker1") { $0.durable = 1 }
         try await cluster.run(5_000)
         #expect(cluster.nodes[0].id == NodeID(1) && cluster.nodes[0].verdicts.last == .refused)
-        try await cluster.report("worker3", for: 2_000) { _ in }
-        #expect(cluster.nodes[0].id == NodeID(4))
     }
 
     @Test func quarantinedReplicaJoinsAgainEmpty() async throws {

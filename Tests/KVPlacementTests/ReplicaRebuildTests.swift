@@ -32,7 +32,7 @@ import Testing
     @Test func `a corrupt replica stays while the others can't replace it`() {
         #expect(next(whole, corrupt: [1], down: [3]) == nil)
         #expect(next(whole, corrupt: [1, 2, 3]) == nil)
-        #expect(next(Membership(initial: [NodeID(1)]), corrupt: [1], nodes: 1) == nil)
+        #expect(next(Membership(initial: [NodeID(1)]), corrupt: [1]) == nil)
     }
 
     @Test func `a move drops a corrupt replica in place of an intact one`() throws {

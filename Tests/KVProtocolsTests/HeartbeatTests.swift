@@ -32,6 +32,8 @@ import Testing
         (traffic.refused, traffic.unknown, traffic.disk) = (13, 14, .init(size: 16, free: 15))
         heartbeat.traffic = traffic
         heartbeat.holdings = Holdings(fence: 17, map: nil, partitions: [])
+        heartbeat.conditions = [NodeCondition(.diskStalled, "hung", milliseconds: 19)]
+        heartbeat.corruption = CorruptionReport(quarantined: [PartitionID(20)], quarantines: 21, mismatches: 22)
         try arrives(heartbeat)
     }
 
@@ -40,6 +42,7 @@ import Testing
         var reply = HeartbeatReply(
             verdict: .welcome, reason: "because", cluster: 1, node: NodeID(2), map: map, nextMilliseconds: 3)
         (reply.controller, reply.mapEpoch, reply.fence, reply.missedBy) = (4, 5, 6, [NodeID(7)])
+        reply.isYielding = true
         try arrives(reply)
     }
 }

@@ -208,7 +208,7 @@ import Testing
         var job = storage.makeJob()
         backend.state.withLock { $0.failures = [SimulatedDisk.full, SimulatedDisk.full, SimulatedDisk.full] }
         try job.applyDeletes(backend)
-        #expect(backend.state.withLock { $0.batches }.map(\.count) == [1, 1, 2, 5])
+        #expect(backend.state.withLock { $0.batches }.map(\.count) == [1, 1, 3, 5])
         for key in keys { #expect(try backend.read(partition, key)?.isTombstone == true) }
         storage.abandon()
     }

@@ -148,7 +148,7 @@ import Testing
         }
     }
 
-    @Test func `records that are gone from the disk don't count in the new folder's digest`() throws {
+    @Test func `a conversion keeps the digest that shows a lost record`() throws {
         let world = try ConversionWorld()
         let before = try world.content(world.old.path, "old", world.oldEngine)
         let gone = try key("key/3")
@@ -159,10 +159,6 @@ import Testing
         #expect(summary.inconsistentPartitions == 1)
         let after = try world.content(world.new.path, "new", world.newEngine)
         #expect(after.states == before.states)
-        for index in 0..<ConversionWorld.partitions {
-            let there = after.records.filter { Int($0.key.partition(of: ConversionWorld.partitions).rawValue) == index }
-            #expect(after.digests[index] == digest(of: there))
-            #expect((after.digests[index] == before.digests[index]) == (index != Int(partition.rawValue)))
-        }
+        #expect(after.digests == before.digests)
     }
 }

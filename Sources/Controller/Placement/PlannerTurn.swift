@@ -44,6 +44,8 @@ struct PlannerTurn {
     /// Whether the limits allow this move to begin. A move that copies nothing doesn't count.
     private func hasRoom(_ partition: Int, for next: Membership) -> Bool {
         guard next.isJoint else { return true }
+        // Without an intact replica the move could not finish, and would make the remaining keys unavailable.
+        if input.quarantined[partition]?.isSuperset(of: partitions[partition].members) == true { return false }
         let newcomers = PlannerTurn.newcomers(of: next)
         guard inFlight < limit, newcomers.allSatisfy({ receiving[$0, default: 0] < limitPerNode }) else { return false }
         guard !newcomers.isEmpty, let leader = input.leaders[partition]?.node else { return true }

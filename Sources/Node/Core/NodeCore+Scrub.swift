@@ -75,7 +75,9 @@ extension NodeCore {
     }
 
     func foundUnreadable(_ partition: PartitionID, _ error: StorageError) {
-        logger.error("failed to scan a partition", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+        logger.error(
+            "failed to scan a partition: if this persists, replace the disk and start the node with an empty data directory",
+            metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
     }
 
     func finishedScrub(_ pass: ScrubPass) {

@@ -107,6 +107,11 @@ public struct PartitionMachine: Sendable {
 
     private mutating func tick(in turn: inout Turn<some ReplicaStore>) {
         replica.integrity.dropCache()
+        if isQuarantined, !isMember, !replica.state.membership.isJoint, replica.state != .empty {
+            // Records of a partition that this node has left have reappeared. No rebuild would remove them.
+            replica.wipe(store: &turn.store)
+            turn.output.statusChanged = true
+        }
         adoptAnnounced(in: &turn)
         tickElection(in: &turn)
         guard let confirmedAt = leadership?.confirmedAt else { return }

@@ -74,7 +74,7 @@ struct ConversionCopy {
                 written.append(.metadata(scope, StorageCheckpoint.digestName, bytes))
             }
         }
-        for name in nodeNames {
+        for name in nodeNames + [StorageManifest.name] {
             if let bytes = try old.metadata(.node, name) { written.append(.metadata(.node, name, bytes)) }
         }
         if !written.isEmpty { try new.apply(written) }

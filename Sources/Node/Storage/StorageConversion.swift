@@ -80,15 +80,14 @@ public struct StorageConversion {
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], report: @escaping (Progress) -> Void
     ) throws(StorageError) -> Summary {
         if try isHandedOver() { return Summary(records: 0, bytes: 0, wasResumed: true) }
-        let changedPartitions = try source.drainJournal(partitions, disk)
+        try source.drainJournal(partitions, disk)
         let folder = try DataFolder(path: source.path, backendType: source.type, disk: disk, newIdentity: nil)
         defer { folder.release() }
         let old = try source.open(partitions)
         let result = Result { () throws(StorageError) in try convert(old, folder, nodeNames, report) }
         try old.close()
-        var (summary, lock) = try result.get()
+        let (summary, lock) = try result.get()
         defer { lock.release() }
-        summary.inconsistentPartitions += changedPartitions
         try handOver(folder.identity)
         return summary
     }
@@ -185,9 +184,7 @@ public struct StorageConversion {
 
 extension StorageConversion.Place {
     /// Moves everything from the journal into the engine, and stops like a node.
-    /// - Returns: the number of partitions whose records did not match their digest; now they do.
-    @discardableResult
-    func drainJournal(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) -> Int {
+    func drainJournal(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
         // A half-moved folder may have lost its marker already. It is refused below, with a message that says what to
         // do.
         let isHalfSetAside = try DataFolder.isBeingSetAside(path, disk)
@@ -216,6 +213,5 @@ extension StorageConversion.Place {
             throw error
         }
         try storage.stop()
-        return storage.changedPartitions.count
     }
 }
