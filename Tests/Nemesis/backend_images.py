@@ -11,7 +11,7 @@ import tempfile
 import typing
 
 ATTRIBUTE = "user.kv.record"
-IGNORED = (".kv", ".backend-temporary", "lock.mdb", "kv.sqlite3-shm")
+IGNORED = (".kv", ".backend-type", ".backend-temporary", "lock.mdb", "kv.sqlite3-shm")
 
 
 class File(typing.NamedTuple):
