@@ -162,7 +162,7 @@ struct RandomMessages {
             }
         }
         var result = Transaction(tests: tests, then: branches[0], otherwise: branches[1])
-        if level >= Transaction.limitsLevel, tests.count % 2 == 1 { result.readLimit = 8_192 }
+        if level >= ClusterLevel.transactionLimits, tests.count % 2 == 1 { result.readLimit = 8_192 }
         return result
     }
 
@@ -232,7 +232,7 @@ struct RandomMessages {
         case 9: return .outcome(.refused(.noQuorum(reachable: integer(), required: integer())))
         case 10:
             return .outcome(
-                .refused(level >= Transaction.limitsLevel && number(below: 2) == 0 ? .tooLarge : .overloaded))
+                .refused(level >= ClusterLevel.transactionLimits && number(below: 2) == 0 ? .tooLarge : .overloaded))
         case 11: return .outcome(.refused(.timeout))
         case 12: return .outcome(.refused(.failed))
         case 13: return .outcome(.refused(.full))

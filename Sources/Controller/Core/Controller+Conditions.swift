@@ -45,11 +45,14 @@ extension Controller {
         detector.isLive(node) && !isQuarantined(node, in: partition) && !isUnresponsive(node)
     }
 
-    /// The nodes whose replica is quarantined, by partition.
-    func quarantinedReplicas() -> [Int: Set<NodeID>] {
+    /// The nodes whose quarantined replica is to be rebuilt, by partition.
+    func quarantinedReplicas(in map: ClusterMap) -> [Int: Set<NodeID>] {
         var replicas: [Int: Set<NodeID>] = [:]
         for (node, report) in reports {
-            for partition in report.corruption?.quarantined ?? [] {
+            // A node that is about to discard its whole backend waits until no partition moves.
+            let isDiscarding = report.conditions?.contains { $0.code == .backendCorrupt } == true
+            for partition in report.corruption?.quarantined ?? [] where Int(partition.rawValue) < map.partitions.count {
+                guard !isDiscarding || map.partitions[Int(partition.rawValue)].isJoint else { continue }
                 replicas[Int(partition.rawValue), default: []].insert(node)
             }
         }

@@ -149,7 +149,7 @@ extension Controller {
             },
             isHalted: alarm.isRaised, quorum: map.level >= ClusterLevel.quorums ? map.policy.quorum : nil,
             yielding: yieldingNodes(now: now))
-        input.quarantined = quarantinedReplicas()
+        input.quarantined = quarantinedReplicas(in: map)
         return input
     }
 

@@ -21,6 +21,8 @@ public enum ClusterLevel {
     public static let verification = 8
     /// The first level at which an increment can set the expiry of the key that it creates.
     public static let expiringIncrements = 8
+    /// The first level at which transactions carry a read limit, and full replicas accept those that only delete.
+    public static let transactionLimits = 8
     /// The highest level that this program knows.
     public static let newest = 8
 }

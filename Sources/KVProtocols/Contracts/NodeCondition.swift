@@ -13,8 +13,12 @@ package struct NodeCondition: Hashable, Sendable, Codable {
         package static let eventLoopBlocked = Code(rawValue: "event_loop_blocked")
         package static let isolated = Code(rawValue: "isolated")
         package static let replicaQuarantined = Code(rawValue: "replica_quarantined")
+        /// The node discards its whole backend as soon as its peers are complete.
+        package static let backendCorrupt = Code(rawValue: "backend_corrupt")
 
-        package static let known = [diskStalled, flushStalled, eventLoopBlocked, isolated, replicaQuarantined]
+        package static let known = [
+            diskStalled, flushStalled, eventLoopBlocked, isolated, replicaQuarantined, backendCorrupt,
+        ]
     }
 
     package var code: Code

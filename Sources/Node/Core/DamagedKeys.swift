@@ -10,6 +10,8 @@ struct DamagedKeys {
     static let limit = 4_096
 
     private(set) var keys: Set<Key> = []
+    /// The keys that were in `keys` before, up to the same limit.
+    private(set) var replaced: Set<Key> = []
 
     /// Returns `false` when the key is present already, or the limit is reached.
     mutating func insert(_ key: Key) -> Bool {
@@ -18,10 +20,12 @@ struct DamagedKeys {
 
     /// Returns whether the key was present.
     mutating func remove(_ key: Key) -> Bool {
-        !keys.isEmpty && keys.remove(key) != nil
+        guard !keys.isEmpty, keys.remove(key) != nil else { return false }
+        if replaced.count < DamagedKeys.limit { replaced.insert(key) }
+        return true
     }
 
-    mutating func removeAll() { keys.removeAll() }
+    mutating func removeAll() { self = DamagedKeys() }
 
     func contains(_ key: Key) -> Bool { !keys.isEmpty && keys.contains(key) }
 }

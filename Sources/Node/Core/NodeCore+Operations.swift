@@ -116,7 +116,7 @@ extension NodeCore {
         case .peer(let node, _), .detour(let node, _):
             if case .refused(.tooLarge) = outcome, case .transaction(let transaction) = operation.operation {
                 // A peer that sends a limit can parse this refusal, even if the new level has not reached this node.
-                let isUnderstood = transaction.readLimit != nil || (map?.level ?? 0) >= Transaction.limitsLevel
+                let isUnderstood = transaction.readLimit != nil || (map?.level ?? 0) >= ClusterLevel.transactionLimits
                 return isUnderstood ? outcome : .refused(.overloaded)
             }
             return outcome.isLargeRead && links.isCongested(node) ? .refused(.overloaded) : outcome

@@ -54,7 +54,7 @@ extension NodeCore {
     /// Whether replicas with a full disk store this write. Older releases drop every transaction then, which would
     /// leave it without an outcome and its keys locked.
     func fullPeersAccept(_ operation: Operation) -> Bool {
-        if case .transaction = operation, (map?.level ?? 0) < Transaction.limitsLevel { return false }
+        if case .transaction = operation, (map?.level ?? 0) < ClusterLevel.transactionLimits { return false }
         return operation.freesSpace
     }
 

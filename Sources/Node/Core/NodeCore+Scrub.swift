@@ -25,8 +25,10 @@ extension NodeCore {
         }
         // Peers would drop every message about a key of another partition.
         let isForeign = key.partition(of: replicas.count) != partition
+        // A backend may skip a repair, as SQLite does when the page in its cache already has those bytes.
+        let hasRecurred = replica.turn.store.damaged.replaced.contains(key)
         let hasPeers = replica.machine.state.membership.everyone.count > 1
-        step(partition, isForeign && hasPeers ? .corrupt : .damaged(key))
+        step(partition, (isForeign || hasRecurred) && hasPeers ? .corrupt : .damaged(key))
     }
 
     /// When the overlay holds a newer record, or the key is gone, the damage no longer matters.

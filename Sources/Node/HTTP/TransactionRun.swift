@@ -1,6 +1,7 @@
 internal import KVHTTP
 internal import KVNode
-internal import KVReplication
+internal import KVProtocols
+import KVReplication
 
 /// Submits a transaction so that its response fits the server's response budget.
 ///
@@ -20,7 +21,9 @@ struct TransactionRun: Sendable {
         let operation = Operation.transaction(transaction)
         let isWrite = operation.isWrite
         if isWrite, !(transaction.then.allSatisfy(\.isWrite) && transaction.otherwise.allSatisfy(\.isWrite)) {
-            if service.level >= Transaction.limitsLevel { return attempt(Self.readLimits[...], timeout: timeout) }
+            if service.level >= ClusterLevel.transactionLimits {
+                return attempt(Self.readLimits[...], timeout: timeout)
+            }
             // Older nodes cannot parse a limit, so the response is only counted once it has arrived.
             if lease.budget.isExhausted { return completion(.refused(.overloaded)) }
         }

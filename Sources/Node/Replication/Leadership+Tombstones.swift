@@ -42,7 +42,7 @@ extension Leadership {
             return
         }
         guard search.isFinding || turn.now >= search.pageAt + replica.settings.electionTimeout else { return }
-        let limit = replica.settings.rangeKeys * (search.isFinding || hasMissedTombstones ? 8 : 1)
+        let limit = replica.settings.rangeKeys * (search.isFinding || hasMissedTombstones || replica.isCalm ? 8 : 1)
         let page = turn.store.tombstones(after: search.after, limit: limit)
         for entry in page?.entries ?? [] { collectLater(entry.key, entry.version, of: replica, now: turn.now) }
         search.after = page?.next
@@ -55,7 +55,7 @@ extension Leadership {
     /// a sync, so small batches wait for more.
     mutating func collectTombstones(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         let interval = replica.settings.electionTimeout
-        let batch = turn.now >= tombstonesAskedAt + interval ? 1 : Self.tombstoneBatch / 8
+        let batch = turn.now >= tombstonesAskedAt + interval ? 1 : Self.tombstoneBatch / 2
         // The next purge epoch would fence the messages of a purge that still wait for the disk.
         guard tombstones.hasDue(batch, now: turn.now), mayCollect(of: replica), turn.store.isStateDurable else {
             return

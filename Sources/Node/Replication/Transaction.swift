@@ -26,8 +26,6 @@ public struct Transaction: Hashable, Sendable {
         }
     }
 
-    /// The first cluster level at which all nodes know read limits, and store transactions of deletes on a full disk.
-    public static let limitsLevel = 8
     /// The limit for the values that a transaction's gets return, in bytes. A single value may exceed it.
     public static let maximumReadBytes = 4 << 20
 
@@ -38,7 +36,7 @@ public struct Transaction: Hashable, Sendable {
     /// All keys that it names, each once, ascending.
     public let keys: [Key]
     /// A stricter limit than `maximumReadBytes`, which also applies to a single value. The sender sets it to the memory
-    /// that it has reserved for the response. Must be `nil` below `limitsLevel`.
+    /// that it has reserved for the response. Must be `nil` below `ClusterLevel.transactionLimits`.
     public var readLimit: UInt32?
 
     public init(tests: [Test], then: [Operation], otherwise: [Operation]) {

@@ -9,8 +9,12 @@ struct CorruptionReportingLink: ControllerLink {
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         var heartbeat = heartbeat
-        if let finding = backend.finding, !heartbeat.health.reasons.contains(where: { $0.hasSuffix(finding) }) {
-            heartbeat.health.reasons.append("the backend is corrupt: \(finding)")
+        if let report = heartbeat.corruption { backend.note(report) }
+        if let finding = backend.finding {
+            let reported = heartbeat.health.reasons.first { $0.hasSuffix(finding) }
+            let message = reported ?? "the backend is corrupt: \(finding)"
+            if reported == nil { heartbeat.health.reasons.append(message) }
+            heartbeat.conditions = (heartbeat.conditions ?? []) + [NodeCondition(.backendCorrupt, message)]
         }
         return try await link.heartbeat(heartbeat)
     }

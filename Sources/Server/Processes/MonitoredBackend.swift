@@ -14,6 +14,7 @@ final class MonitoredBackend: StorageBackend {
     private let crashesPath: String
     private let rejectsWrites: Bool
     private let firstFinding: Mutex<String?>
+    private let quarantines = Mutex(QuarantineHistory())
 
     /// - Parameter finding: that of an earlier process.
     init(_ backend: any StorageBackend, marker: CorruptionMarker, finding: String?) throws(StorageError) {
@@ -26,6 +27,11 @@ final class MonitoredBackend: StorageBackend {
 
     /// Why the backend is considered corrupt; `nil` if it is not.
     var finding: String? { firstFinding.withLock { $0 } }
+
+    func note(_ report: CorruptionReport) {
+        guard let partition = quarantines.withLock({ $0.recurring(in: report) }) else { return }
+        firstFinding.withLock { $0 = $0 ?? "partition \(partition) was quarantined \(QuarantineHistory.limit) times" }
+    }
 
     private func monitoring<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         do throws(StorageError) {
