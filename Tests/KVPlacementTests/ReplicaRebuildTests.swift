@@ -27,6 +27,7 @@ import Testing
         let joining = try #require(next(leaving, corrupt: [1]))
         #expect(joining.members.map(\.rawValue) == [2, 3, 1] && joining.previous == leaving.members)
         #expect(joining.joinEpoch(of: NodeID(1)) == joining.epoch)
+        #expect(next(leaving, corrupt: [], down: [1]) == joining, "also after a restart of the controller")
     }
 
     @Test func `a corrupt replica stays while the others can't replace it`() {

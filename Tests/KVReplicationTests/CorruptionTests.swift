@@ -87,6 +87,15 @@ extension Script {
         #expect(script.answers[read] == .refused(.electing))
     }
 
+    @Test(arguments: [.get(x), .put(x, "2", .absent)] as [Operation])
+    func `a verified version does not replace the confirmation of leadership`(operation: Operation) {
+        let script = Script.verifying()
+        script.ask(.put(x, "1"))
+        #expect(script.ask(.get(x))?.text == "1")
+        script.isolate(1)
+        #expect(script.ask(operation) == nil)
+    }
+
     @Test func `a confirmed version is void after the next write`() {
         let script = Script.verifying()
         script.ask(.put(x, "1"))
@@ -155,8 +164,11 @@ extension Script {
         script.run(milliseconds: 3_000)
         #expect(script.record(x, on: 3) == nil)
         script.stores[NodeID(1)]?.falsify(x, as: old)
+        script.ask(.put(y, "v"))
         script.isolate(3)
-        for key in keys { script.ask(.put(key, "v")) }
+        let candidates = (0...).lazy.map { Key(unchecked: Array("n\($0)".utf8)) }
+        script.ask(.put(candidates.first { PartitionDigest.bucket(of: $0) == PartitionDigest.bucket(of: x) }!, "v"))
+        script.run(milliseconds: 20)
         script.loses = { _ in false }
         script.run(milliseconds: 5_000)
         #expect(script.record(x, on: 3)?.value == nil)

@@ -164,16 +164,17 @@ import Testing
     /// One member's page ends before a key that the other's page shows: that it is not in the first says nothing.
     @Test func aPageSaysNothingOfWhatLiesBehindItsEnd() {
         var settings = MachineSettings()
+        settings.rangeKeys = 1
         settings.recentChanges = 0
         let script = Script(settings: settings)
         script.elect()
         func key(_ name: String) -> Key { Key(unchecked: Array(name.utf8)) }
         script.ask(.put(key("m"), "old"))
-        for number in 0..<8 { script.ask(.put(key("z\(number)"), "same")) }
+        for number in 0..<20 { script.ask(.put(key("z\(number)"), "same")) }
         script.isolate(1)
         script.handOver(to: 2)
         #expect(script.leader == NodeID(1) && script.machines[NodeID(2)]?.isLeading == true)
-        for name in ["a0", "a1", "a2", "a3", "a4", "a5", "m"] {
+        for name in (0..<20).map({ "a\($0)" }) + ["m"] {
             let write = script.ask(.put(key(name), "new"), at: NodeID(2))
             script.settle()
             #expect(script.answers[write]?.version != nil)
@@ -199,7 +200,8 @@ import Testing
         script.isolate(2)
         #expect(script.ask(.put(x, "new"))?.version != nil)
         script.crash(NodeID(3))
-        script.stores[NodeID(1)]?.damage(x, wholly: true)
+        script.stores[NodeID(1)]?.damage(x, wholly: false)
+        script.stores[NodeID(1)]?.scrub()
         script.loses = { _ in false }
         script.handOver(to: 2)
         script.step(NodeID(2), .peerLost(NodeID(3)))

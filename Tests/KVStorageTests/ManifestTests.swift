@@ -17,13 +17,37 @@ import Testing
             purgeEpoch: 0)
     }
 
-    private func filled(_ backend: FakeBackend) throws -> StorageFixture {
+    private func filled(_ backend: FakeBackend, level: Int = ClusterLevel.verification) throws -> StorageFixture {
         let fixture = try StorageFixture(place, backend: backend)
-        try fixture.storage.raise(to: ClusterLevel.verification)
+        try fixture.storage.raise(to: level)
         fixture.storage.save(partition, state(promising: 1))
         for number in 0..<5 { try fixture.storage.write(partition, try key("k\(number)"), 5, "v") }
         fixture.flush()
         return fixture
+    }
+
+    private func flushPartly(_ storage: NodeStorage, _ backend: FakeBackend) {
+        let made = storage.makeJob()
+        var job = FlushJob(
+            generation: made.generation, digests: made.digests, checkpoint: made.checkpoint,
+            limits: FlushJob.Limits(operations: 4))
+        job.manifest = made.manifest
+        backend.state.withLock { $0.operationsLeft = 7 }
+        #expect(throws: StorageError.self) { try job.run(backend) }
+    }
+
+    @Test(arguments: [true, false], [ClusterLevel.transactions, ClusterLevel.verification])
+    func `a crash during a flush is not corruption, with or without a manifest`(atomic: Bool, level: Int) throws {
+        let backend = FakeBackend(atomic: atomic)
+        let fixture = try filled(backend, level: level)
+        for number in 0..<9 { try fixture.storage.write(partition, try key("n\(number)"), 6, "v") }
+        fixture.sync()
+        let expected = fixture.storage.digest(of: partition)
+        flushPartly(fixture.storage, backend)
+        fixture.crash()
+        let again = try StorageFixture(place, backend: backend.reopened())
+        #expect(again.storage.digest(of: partition) == expected && again.storage.changedPartitions.isEmpty)
+        try again.storage.stop()
     }
 
     @Test(arguments: [true, false], [true, false])
@@ -33,15 +57,7 @@ import Testing
         for number in 0..<9 { try fixture.storage.write(partition, try key("n\(number)"), 6, "v") }
         fixture.sync()
         let expected = fixture.storage.digest(of: partition).total
-        if duringFlush {
-            let made = fixture.storage.makeJob()
-            var job = FlushJob(
-                generation: made.generation, digests: made.digests, checkpoint: made.checkpoint,
-                limits: FlushJob.Limits(operations: 4))
-            job.manifest = made.manifest
-            backend.state.withLock { $0.operationsLeft = 7 }
-            #expect(throws: StorageError.self) { try job.run(backend) }
-        }
+        if duringFlush { flushPartly(fixture.storage, backend) }
         fixture.crash()
         let lost = try key("k2")
         var reopened = backend.reopened()

@@ -49,6 +49,8 @@ extension World {
     /// `nil` when there is a leader whom all know and who has nothing left to do.
     private func whatIsStuck() -> String? {
         guard !published.isJoint else { return "the move of \(Words.text(published)) is not over" }
+        let wanted = min(profile.policy.replicas, profile.nodes.count - controller.draining.count)
+        if options.weather == .controller, published.members.count < wanted { return "replicas are missing" }
         let leaders = profile.nodes.filter { nodes[index($0)].isLeading }
         guard leaders.count == 1, let leader = leaders.first, let machine = nodes[index(leader)].process?.machine else {
             return "leaders: \(leaders)"

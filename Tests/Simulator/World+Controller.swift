@@ -78,7 +78,7 @@ extension World {
             guard report.isSynced, published.isJoint, published.epoch == epoch else { return }
             guard rebuild.mayFinish(under: .init(epoch: epoch, isSynced: true, node: node, lagging: report.lagging))
             else { return }
-            return publish(rebuild.finishing(replicas: profile.policy.replicas) { _ in true })
+            return publish(rebuild.finishing(replicas: profile.policy.replicas, mayRejoin: rebuild.corrupt.contains))
         }
         guard controller.isUp else { return }
         controller.heard(from: node, report, now: now)

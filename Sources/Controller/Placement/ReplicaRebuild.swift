@@ -35,7 +35,9 @@ public struct ReplicaRebuild: Sendable {
     /// Whether a synced move may drop its corrupt replicas. A leader reports itself as lagging while it is quarantined
     /// or has not finished its own audit.
     public func mayFinish(under leader: MovePlanner.Leader) -> Bool {
-        guard leaving.contains(where: corrupt.contains), let node = leader.node else { return true }
+        guard membership.isShrinking || leaving.contains(where: corrupt.contains), let node = leader.node else {
+            return true
+        }
         return !leader.lagging.contains(node)
     }
 
@@ -43,7 +45,8 @@ public struct ReplicaRebuild: Sendable {
     /// ever acknowledged by the smaller set alone.
     public func finishing(replicas: Int, mayRejoin: (NodeID) -> Bool) -> Membership {
         let final = membership.finishingMove()
-        let evicted = leaving.filter { corrupt.contains($0) && mayRejoin($0) }
+        // A restarted controller may not have heard of the quarantine yet, so it goes by the number of members.
+        let evicted = membership.isShrinking ? leaving.filter(mayRejoin) : []
         return final.moving(to: final.members + evicted.prefix(max(0, replicas - final.members.count))) ?? final
     }
 
