@@ -197,7 +197,7 @@ import Testing
         }
         let bucket: UInt64 = 1 << UInt64(PartitionDigest.bucket(of: key))
         #expect(store.digest.differing(from: before) == bucket)
-        let page = store.walked(try #require(store.versions(after: nil, limit: 100).value), after: nil)
+        let page = store.walked(try #require(store.versions(after: nil, through: nil, limit: 100).value), after: nil)
         #expect(page.entries.filter { $0.version == .zero }.map(\.key) == [key])
         store.put(key, Fixture.record(key, sequence), replacing: .damaged)
         #expect(store.record(of: key).value == Fixture.record(key, sequence))
@@ -207,6 +207,16 @@ import Testing
         expected.update(
             key, from: Fixture.record(key, 5).version, to: Fixture.record(key, sequence).version, seed: 7)
         #expect(store.digest == expected)
+        try fixture.end()
+    }
+
+    @Test func `the scan of a range does not run through unflushed purges behind it`() throws {
+        let fixture = try Fixture()
+        var store = PartitionStore(partition: fixture.partition, storage: fixture.storage)
+        let keys = fixture.keys.sorted()
+        for key in keys.dropLast() { store.purge(key, replacing: Fixture.record(key, 5).version) }
+        #expect(store.versions(after: nil, through: keys[3], limit: 1).value == WalkPage(entries: [], next: keys[15]))
+        #expect(store.versions(after: nil, through: nil, limit: 1).value?.entries.map(\.key) == [keys[19]])
         try fixture.end()
     }
 

@@ -169,9 +169,11 @@ extension Script {
         let candidates = (0...).lazy.map { Key(unchecked: Array("n\($0)".utf8)) }
         script.ask(.put(candidates.first { PartitionDigest.bucket(of: $0) == PartitionDigest.bucket(of: x) }!, "v"))
         script.run(milliseconds: 20)
-        script.loses = { _ in false }
+        script.loses = { parcel in
+            if case .copyAll(_, let records) = parcel.outgoing.message { #expect(!records.map(\.key).contains(x)) }
+            return false
+        }
         script.run(milliseconds: 5_000)
-        #expect(script.record(x, on: 3)?.value == nil)
         #expect(script.ask(.get(x)) == .absent)
     }
 

@@ -145,7 +145,9 @@ public struct SimulatedStore: ReplicaStore {
         return entries.sorted { ($0.version ?? .zero) < ($1.version ?? .zero) }.suffix(limit)
     }
 
-    public func versions(after: Key?, limit: Int) -> Found<WalkPage> {
+    public var hasTimeForScans: Bool { true }
+
+    public func versions(after: Key?, through: Key?, limit: Int) -> Found<WalkPage> {
         let slots = visible.slots.filter { slot in after.map { $0 < slot.key } ?? true }.sorted { $0.key < $1.key }
         let entries = slots.prefix(limit).map { WalkPage.Entry(key: $0.key, version: $0.value.version) }
         return .found(WalkPage(entries: entries, next: entries.count < slots.count ? entries.last?.key : nil))

@@ -11,7 +11,7 @@ extension NodeCore {
         guard index < replicas.count else { return nil }
         if let replica = replicas[index] { return replica }
         guard identity.node != NodeID(0) else { return nil }
-        let store = PartitionStore(partition: partition, storage: storage)
+        let store = PartitionStore(partition: partition, storage: storage, budget: scanBudget)
         let seed = identity.incarnation &+ UInt64(index) &* 0x9E37_79B9_7F4A_7C15 &+ identity.boot
         let machine = PartitionMachine(
             node: identity.node, policy: map?.unsizedPolicy ?? settings.policy, settings: settings.machine, seed: seed,

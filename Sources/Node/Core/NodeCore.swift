@@ -86,6 +86,7 @@ final class NodeCore {
     var departure = Departure()
     var lastScrub: ScrubPass?
     var audits = AuditScheduler()
+    let scanBudget = ScanBudget()
     var expiries = ExpiryQueue()
     var detours = Detours()
     var isDegradationLogged = false

@@ -6,6 +6,7 @@ import KVStorage
 struct PartitionStore: ReplicaStore {
     let partition: PartitionID
     let storage: NodeStorage
+    private let budget: ScanBudget
     /// The journal position of the state that was saved last.
     private var savedAt: UInt64 = 0
     /// Damaged records that the scrub or a listing found and that have not been replaced yet.
@@ -18,7 +19,8 @@ struct PartitionStore: ReplicaStore {
     /// The last failure of a call that can't throw, until the core has logged it.
     var failure: StorageError?
 
-    init(partition: PartitionID, storage: NodeStorage) {
+    init(partition: PartitionID, storage: NodeStorage, budget: ScanBudget = ScanBudget()) {
+        self.budget = budget
         self.partition = partition
         self.storage = storage
         do {
@@ -124,20 +126,27 @@ struct PartitionStore: ReplicaStore {
         return versions.suffix(limit).map { RecentVersions.Entry(key: $0.key, version: $0.version) }
     }
 
-    func versions(after: Key?, limit: Int) -> Found<WalkPage> {
-        var entries: [WalkPage.Entry] = []
-        while entries.count < limit {
-            let request = ScanRequest(
-                partition: partition, after: entries.last?.key ?? after, limit: limit - entries.count, values: false)
+    var hasTimeForScans: Bool { budget.hasTime }
+
+    func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage> {
+        let began = ContinuousClock.now
+        defer { budget.charge(since: began) }
+        var page = WalkPage(entries: [], next: after)
+        while true {
             do {
-                let page = try storage.scan(request)
-                entries += page.entries.map { WalkPage.Entry(key: $0.key, version: $0.record?.version ?? .zero) }
-                if page.isLast { return .found(WalkPage(entries: entries, next: nil)) }
+                let (entries, reach) = try storage.scanStep(
+                    ScanRequest(
+                        partition: partition, after: page.next, limit: max(16, limit - page.entries.count),
+                        values: false))
+                page.entries += entries.map { WalkPage.Entry(key: $0.key, version: $0.record?.version ?? .zero) }
+                page.next = reach
+                guard let reach, page.entries.count < limit, last.map({ reach < $0 }) ?? true else {
+                    return .found(page)
+                }
             } catch {
                 return error.code == .damaged ? .damaged : .unreadable
             }
         }
-        return .found(WalkPage(entries: entries, next: entries.last?.key))
     }
 
     func walked(_ page: WalkPage, after: Key?) -> WalkPage {
@@ -152,9 +161,11 @@ struct PartitionStore: ReplicaStore {
     func tombstones(after: Key?, limit: Int) -> WalkPage? {
         guard storage.scansInOrder else { return nil }
         let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
-        let page: ScanPage
+        let began = ContinuousClock.now
+        defer { budget.charge(since: began) }
+        let page: (entries: [ScanPage.Entry], reach: Key?)
         do {
-            page = try storage.scan(request)
+            page = try storage.scanStep(request)
         } catch {
             return nil  // the storage keeps the reason; the tombstones stay
         }
@@ -162,6 +173,6 @@ struct PartitionStore: ReplicaStore {
             guard let record = entry.record, record.isTombstone, !damaged.contains(entry.key) else { return nil }
             return WalkPage.Entry(key: entry.key, version: record.version)
         }
-        return WalkPage(entries: entries, next: page.isLast ? nil : page.entries.last?.key)
+        return WalkPage(entries: entries, next: page.reach)
     }
 }

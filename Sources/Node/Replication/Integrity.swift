@@ -111,7 +111,8 @@ struct Integrity: Sendable {
         return suspects & PartitionDigest.bit(of: key) == 0 ? .intact(()) : .corrupt
     }
 
-    private func isCached(_ key: Key) -> Bool {
+    /// Whether the key can be attested without a scan.
+    func isCached(_ key: Key) -> Bool {
         guard let cached else { return false }
         return cached.after.map { $0 < key } ?? true && cached.page.next.map { key <= $0 } ?? true
     }

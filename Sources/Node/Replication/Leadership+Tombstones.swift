@@ -34,7 +34,9 @@ extension Leadership {
     /// leadership, and again when there was no room for some: this leader's own deletes are candidates without a
     /// search. It is slow until it finds tombstones.
     mutating func tickTombstoneSearch(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard mayCollect(of: replica), repair == nil, tombstones.hasRoomForSearch else { return }
+        guard mayCollect(of: replica), repair == nil, tombstones.hasRoomForSearch, turn.store.hasTimeForScans else {
+            return
+        }
         guard var search else {
             guard hasMissedTombstones else { return }
             hasMissedTombstones = false
@@ -57,7 +59,9 @@ extension Leadership {
         let interval = replica.settings.electionTimeout
         let batch = turn.now >= tombstonesAskedAt + interval ? 1 : Self.tombstoneBatch / 2
         // The next purge epoch would fence the messages of a purge that still wait for the disk.
-        guard tombstones.hasDue(batch, now: turn.now), mayCollect(of: replica), turn.store.isStateDurable else {
+        guard tombstones.hasDue(batch, now: turn.now), mayCollect(of: replica), turn.store.isStateDurable,
+            turn.store.hasTimeForScans
+        else {
             return
         }
         tombstonesAskedAt = turn.now
@@ -65,7 +69,7 @@ extension Leadership {
         var ready: [(Key, Version)] = []
         for var candidate in tombstones.takeDue(limit: Self.tombstoneBatch, now: turn.now) {
             let (key, version) = (candidate.key, candidate.version)
-            guard newestInFlight[key] == nil, turn.store.holds(key, version) else { continue }
+            guard newestInFlight[key] == nil, turn.store.version(of: key) == .found(version) else { continue }
             if candidate.holders & mine == 0, replica.mayPurge(key, version, store: turn.store) {
                 candidate.holders |= mine
             }

@@ -80,7 +80,7 @@ struct RangeSums: Sendable {
         guard spans[index].state != .corrupt else { return .corrupt(upTo: spans[index].last) }
         let expected = followsProvisional(index) ? scanLimit : max(keys, spans[index].count + 1, 1)
         let limit = min(scanLimit, expected)
-        switch store.versions(after: lowerBound(of: index), limit: limit) {
+        switch store.versions(after: lowerBound(of: index), through: spans[index].last, limit: limit) {
         case .found(let page) where covers(page, index): return compare(page, from: index, seed: store.digestSeed)
         case .found where limit < scanLimit: return scan(index, keys: scanLimit, store: store)
         case .found(let page): return splitOff(page.entries, from: index, seed: store.digestSeed)

@@ -42,9 +42,12 @@ public protocol ReplicaStore {
     /// latest last. The list may be incomplete where it would be costly: what is missing costs a walk.
     func lastChanges(limit: Int) -> [RecentVersions.Entry]
 
-    /// The next `limit` keys after `after` with their versions, unverified; `.zero` is an unreadable version. `next`
-    /// is the last key, or `nil` when no more follow.
-    func versions(after: Key?, limit: Int) -> Found<WalkPage>
+    /// Whether scans that no request waits for may run now.
+    var hasTimeForScans: Bool { get }
+
+    /// The keys after `after` with their versions, unverified; `.zero` is an unreadable version. The page reaches
+    /// `last` or has at least `limit` entries.
+    func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage>
 
     /// Completes a verified page of a walk: records that are known to fail their checksum get the version `.zero`.
     func walked(_ page: WalkPage, after: Key?) -> WalkPage

@@ -23,7 +23,7 @@ struct Salvage: Sendable {
     }
 
     mutating func step(keys: Int, store: some ReplicaStore) {
-        let found = store.versions(after: scannedUpTo, limit: keys)
+        let found = store.versions(after: scannedUpTo, through: nil, limit: keys)
         if case .unreadable = found { return }
         for entry in found.value?.entries ?? [] {
             // In a corrupt tree, a lookup can miss a record that a scan finds.

@@ -36,6 +36,12 @@ extension NodeStorage {
         try view.scan(request)
     }
 
+    /// Like `scan`, but reads one page of the backend at most, so the result is empty if unflushed purges cover it.
+    /// `reach` is the key up to which the result is complete; `nil` at the end of the partition.
+    public func scanStep(_ request: ScanRequest) throws(StorageError) -> (entries: [ScanPage.Entry], reach: Key?) {
+        try view.scanStep(request)
+    }
+
     /// A value of the node's own metadata, including staged changes.
     public func node(_ name: String) throws(StorageError) -> [UInt8]? {
         try view.node(name)

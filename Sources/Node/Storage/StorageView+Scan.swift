@@ -4,34 +4,37 @@ extension StorageView {
     /// One page of the merged view. It costs as much as the backend's page, and O(m log m) once per flush for the m
     /// unflushed keys of the partition.
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
+        var request = request
+        while true {
+            let (entries, reach) = try scanStep(request)
+            if !entries.isEmpty || reach == nil { return ScanPage(entries: entries, isLast: reach == nil) }
+            // Everything so far was purged, but the caller needs an entry from which to continue.
+            request.after = reach
+        }
+    }
+
+    /// See `NodeStorage.scanStep`.
+    func scanStep(_ request: ScanRequest) throws(StorageError) -> (entries: [ScanPage.Entry], reach: Key?) {
         let index = Int(request.partition.rawValue)
         let isWiped = active.partitions[index].isWiped || flushing.partitions[index].isWiped
         var request = request
         request.limit = max(request.limit, 1)
-        while true {
-            let staged = overlaidEntries(request)
-            let stored = isWiped ? ScanPage(entries: [], isLast: true) : try backend.scan(request)
-            guard stored.isLast || !stored.entries.isEmpty else {
-                throw StorageError(.io, "the backend returned an empty page that is not the last one")
-            }
-            if let after = request.after, let last = stored.entries.last, last.key <= after, !stored.isLast {
-                throw StorageError(.damaged, "the backend returned keys out of order")
-            }
-            if staged.isEmpty { return stored }
-            // Beyond the end of the shorter source, the other may lack keys.
-            let ends = [
-                stored.isLast ? nil : stored.entries.last?.key, staged.count < request.limit ? nil : staged.last?.key,
-            ]
-            let end = ends.compactMap { $0 }.min()
-            let entries = Self.merge(staged, over: stored.entries, values: request.values)
-                .prefix { entry in end.map { entry.key <= $0 } ?? true }
-            if !entries.isEmpty || end == nil {
-                return ScanPage(
-                    entries: Array(entries.prefix(request.limit)), isLast: end == nil && entries.count <= request.limit)
-            }
-            // Everything so far was purged, but the caller needs an entry from which to continue.
-            request.after = end
+        let staged = overlaidEntries(request)
+        let stored = isWiped ? ScanPage(entries: [], isLast: true) : try backend.scan(request)
+        guard stored.isLast || !stored.entries.isEmpty else {
+            throw StorageError(.io, "the backend returned an empty page that is not the last one")
         }
+        let storedReach = stored.isLast ? nil : stored.entries.last?.key
+        if let after = request.after, let storedReach, storedReach <= after {
+            throw StorageError(.damaged, "the backend returned keys out of order")
+        }
+        if staged.isEmpty { return (stored.entries, storedReach) }
+        // Beyond the end of the shorter source, the other may lack keys.
+        let reach = [storedReach, staged.count < request.limit ? nil : staged.last?.key].compactMap { $0 }.min()
+        let entries = Self.merge(staged, over: stored.entries, values: request.values)
+            .prefix { entry in reach.map { entry.key <= $0 } ?? true }
+        let page = Array(entries.prefix(request.limit))
+        return (page, entries.count > page.count ? page.last?.key : reach)
     }
 
     private static func merge(
