@@ -13,7 +13,7 @@ import Testing
 
         func append(_ event: StorageEvent) {
             switch event {
-            case .scrubbed, .inconsistent: return  // nobody stores digests here
+            case .scrubbed, .inconsistent, .unverified: return  // nobody stores digests here
             default: break
             }
             events.withLock { $0.append(event) }
