@@ -12,12 +12,13 @@ import Testing
 
     /// Returns the data directory of the stopped worker1.
     private func fillAndStop(_ cluster: Cluster) async throws -> String {
+        let directory = "\(cluster.folder)/data/worker1"
         for key in ["lost", "kept"] {
             #expect(try await cluster.node("worker1").put(key, "value").status == 200)
-            try await eventually("all replicas have it") { try await cluster.agrees(key) }
+            try await eventually("it is flushed") { FileManager.default.fileExists(atPath: "\(directory)/\(key)") }
         }
         #expect(await cluster.stop("worker1") == 0)
-        return "\(cluster.folder)/data/worker1"
+        return directory
     }
 
     @Test(arguments: [2, 3]) func `a replica is rebuilt from its peers`(nodes: Int) async throws {
