@@ -15,18 +15,18 @@ BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 define RUN_TESTS
 .ci/check-python
 Tests/Simulation/Model/run
-Tests/Mutants/run --list | tail -n 3
+Tests/Simulation/Mutants/run --list | tail -n 3
 .ci/repeat-failures swift test --skip-build --no-parallel --skip KVClusterTests
 .ci/repeat-failures swift test --skip-build --filter KVClusterTests
-KV_EXECUTABLE=.build/debug/kv Tests/API/run
-Tests/Docs/settings
-KV_EXECUTABLE=.build/debug/kv Tests/Docs/run --self-test
-KV_EXECUTABLE=.build/debug/kv Tests/Docs/run
-KV_EXECUTABLE=.build/debug/kv Tests/PythonClient/run --seconds 20
+KV_EXECUTABLE=.build/debug/kv Tests/System/API/run
+Tests/System/Docs/settings
+KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run --self-test
+KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/PythonClient/run --seconds 20
 Tests/Bench/smoke --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
-Tests/Nemesis/run --self-test
-KV_EXECUTABLE=.build/debug/kv Tests/Nemesis/run --seed 11 --seconds 60 --backend lmdb --links proxy
+Tests/System/Nemesis/run --self-test
+KV_EXECUTABLE=.build/debug/kv Tests/System/Nemesis/run --seed 11 --seconds 60 --backend lmdb --links proxy
 endef
 
 SEEDS ?= 0...4999
@@ -106,7 +106,7 @@ test: test-dependencies ## Build and run every test
 
 .PHONY: proof
 proof: fault-dependencies ## The long tests, some 40 minutes for all ten parts: make proof [PART=0]
-	Tests/Proof/run $(PART)
+	Tests/System/Proof/run $(PART)
 
 .PHONY: check
 check: test-dependencies lint ## All that must hold before a commit: format, rooms, no warnings, tests
@@ -139,25 +139,25 @@ model: ## Play the model of replication: see Tests/Simulation/Model/README.md
 
 .PHONY: mutants
 mutants: ## Put deliberate bugs into protocol and storage, one by one, and look whether the tests notice
-	Tests/Mutants/run --self-test
-	Tests/Mutants/run
+	Tests/Simulation/Mutants/run --self-test
+	Tests/Simulation/Mutants/run
 
 .PHONY: nemesis
 nemesis: fault-dependencies ## Faults against a real cluster, a few minutes over all backends (as root links are cut too)
-	Tests/Nemesis/run --self-test
-	Tests/Nemesis/run --backend all --seconds 45
+	Tests/System/Nemesis/run --self-test
+	Tests/System/Nemesis/run --backend all --seconds 45
 
 .PHONY: soak
 soak: fault-dependencies ## The same for hours, a new seed each time; stops at the first violation: make soak [ROUNDS=60]
-	for round in $$(seq $(ROUNDS)); do Tests/Nemesis/run --backend all --seconds 90; done
+	for round in $$(seq $(ROUNDS)); do Tests/System/Nemesis/run --backend all --seconds 90; done
 
 .PHONY: corruption
 corruption: fault-dependencies ## Corrupt one running node's files under load, on each backend: make corruption [INJECTIONS=200]
-	for backend in file sqlite lmdb; do Tests/Nemesis/corruption --backend $$backend --injections $(INJECTIONS); done
+	for backend in file sqlite lmdb; do Tests/System/Nemesis/corruption --backend $$backend --injections $(INJECTIONS); done
 
 .PHONY: availability
 availability: fault-dependencies ## How long keys are unusable when nodes are killed, beside etcd
-	Tests/Nemesis/availability
+	Tests/System/Nemesis/availability
 
 # The last release, whose programs must work beside this one's. Built once and kept.
 # For the release before it: make upgrade-test RELEASED=f6fa3a7
@@ -175,7 +175,7 @@ $(RELEASED_KV):
 
 .PHONY: upgrade-test
 upgrade-test: fault-dependencies $(RELEASED_KV) ## Exchange the last release's processes under load, and back, and for good
-	Tests/Nemesis/upgrade --old $(RELEASED_KV)
+	Tests/System/Nemesis/upgrade --old $(RELEASED_KV)
 
 .PHONY: format
 format: python-dependencies ## Format all Swift and Python files

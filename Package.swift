@@ -20,10 +20,12 @@ func room(
 }
 
 func tests(
-    _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = [], resources: [Resource] = []
+    _ name: String, _ dependencies: [Target.Dependency], kind: String = "Unit", exclude: [String] = [],
+    resources: [Resource] = []
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, path: "Tests/\(name)", exclude: exclude, resources: resources,
+        name: name, dependencies: dependencies + ["KVTestSupport"], path: "Tests/\(kind)/\(name)", exclude: exclude,
+        resources: resources,
         swiftSettings: strict)
 }
 
@@ -189,24 +191,26 @@ let package = Package(
             path: "Sources/kv", exclude: ["CArguments", "Snapshot"], swiftSettings: strict),
 
         // Tests
+        .target(name: "KVTestSupport", path: "Tests/Support/KVTestSupport", swiftSettings: strict),
         .target(
             name: "KVSimulator", dependencies: ["KVProtocols", "KVReplication", "KVPlacement"],
-            path: "Tests/Simulator", swiftSettings: strict),
+            path: "Tests/Simulation/Simulator", swiftSettings: strict),
         .executableTarget(
-            name: "kv-sim", dependencies: ["KVSimulator", "KVReplication"], path: "Tests/SimulatorCommand",
+            name: "kv-sim", dependencies: ["KVSimulator", "KVReplication"], path: "Tests/Simulation/SimulatorCommand",
             swiftSettings: strict),
         .target(
-            name: "KVBrokenEngine", dependencies: ["KVProtocols"], path: "Tests/BrokenEngine", swiftSettings: strict),
+            name: "KVBrokenEngine", dependencies: ["KVProtocols"], path: "Tests/Support/BrokenEngine",
+            swiftSettings: strict),
         .target(
             name: "KVSwiftPlugin",
             dependencies: [
                 "KVBackendExport", "KVProtocols", "CPlugin",
                 .target(name: "KVSQLiteBackend", condition: .when(traits: ["SQLite"])),
-            ], path: "Tests/SwiftPlugin", swiftSettings: strict),
+            ], path: "Tests/Support/SwiftPlugin", swiftSettings: strict),
         .executableTarget(
             name: "kv-conformance-worker",
             dependencies: ["KVConformance", "KVBackends", "KVBrokenEngine", "KVProtocols"],
-            path: "Tests/ConformanceWorker", swiftSettings: strict),
+            path: "Tests/Support/ConformanceWorker", swiftSettings: strict),
         tests("KVProtocolsTests", ["KVProtocols"]),
         tests("KVConfigurationTests", ["KVConfiguration", "KVProtocols"]),
         tests(
@@ -273,7 +277,7 @@ let package = Package(
             [
                 "KVClient", "KVDocuments", "KVProtocols", asyncHTTPClient, nioCore, nioHTTP1, nioPosix, nioSSL,
             ]),
-        tests("KVClusterTests", ["kv", "KVServer", "KVClient", "KVDocuments", "KVProtocols"]),
+        tests("KVClusterTests", ["kv", "KVServer", "KVClient", "KVDocuments", "KVProtocols"], kind: "System"),
     ],
     swiftLanguageModes: [.v6]
 )

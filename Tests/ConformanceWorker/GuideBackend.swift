@@ -1,1 +1,0 @@
-../KVBackendsTests/GuideBackend.swift

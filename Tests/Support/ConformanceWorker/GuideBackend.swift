@@ -1,0 +1,1 @@
+../../Unit/KVBackendsTests/GuideBackend.swift

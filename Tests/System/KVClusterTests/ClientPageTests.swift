@@ -1,0 +1,87 @@
+import Foundation
+import KVTestSupport
+import KVClient
+import Testing
+
+/// Sources/Clients/Swift/README.md is true: its examples are what is compiled here, and they run.
+@Suite struct ClientPageTests {
+    @Test func `the examples run, and are those of the page`() async throws {
+        try await Cluster.with { cluster in
+            let ports = cluster.nodes.prefix(3).map { cluster.node($0).port }
+            let store = try StoreClient(ports.map { "127.0.0.1:\($0)" })
+            try await Self.keys(store)
+            #expect(try await store.get("greeting") == nil)
+            try await Self.condition(store)
+            #expect(try await store.get("jobs/7")?.value == Array("taken".utf8))
+            try await Self.many(store)
+            #expect(try await store.get("jobs/9")?.value == Array("ready".utf8))
+            for _ in 0..<2 { try await Self.transaction(store) }
+            #expect(try await store.get("{cart8}items")?.value == Array("1".utf8))
+            try await Self.changes(store)
+        }
+        let root = Repository.root
+        let page = try String(contentsOf: root.appending(path: "Sources/Clients/Swift/README.md"), encoding: .utf8)
+        let code = Self.withoutIndentation(try String(contentsOfFile: #filePath, encoding: .utf8))
+        let examples = page.components(separatedBy: "```swift\n").dropFirst().map {
+            $0.components(separatedBy: "```")[0]
+        }
+        #expect(examples.count == 5)
+        for example in examples {
+            // Where the servers are is different here.
+            let lines = Self.withoutIndentation(example).drop { $0.contains("StoreClient(") }
+            #expect(code.firstRange(of: Array(lines)) != nil, "\(example)")
+        }
+    }
+
+    private static func withoutIndentation(_ text: String) -> [String] {
+        text.split(separator: "\n").map { $0.trimmingCharacters(in: .whitespaces) }
+    }
+
+    private static func keys(_ store: StoreClient) async throws {
+        let version = try await store.put("greeting", "hello".utf8)
+        let entry = try await store.get("greeting")
+        assert(entry?.value == Array("hello".utf8) && entry?.version == version)
+        try await store.delete("greeting")
+    }
+
+    private static func condition(_ store: StoreClient) async throws {
+        try await store.put("jobs/7", "ready".utf8)
+        while let job = try await store.get("jobs/7"), job.value == Array("ready".utf8) {
+            do {
+                try await store.put("jobs/7", "taken".utf8, .ifVersion(job.version))
+            } catch let error where error.kind == .conflict {
+                // Somebody was faster: look again.
+            }
+        }
+    }
+
+    private static func many(_ store: StoreClient) async throws {
+        let results = try await store.batch([
+            .put("jobs/8", "ready".utf8), .put("jobs/9", "ready".utf8), .get("jobs/7"),
+        ])
+        for error in results.compactMap(\.error) { print("not done: \(error)") }
+        for try await entry in store.entries("jobs/") { print(entry.key, entry.value.count) }
+        for try await folder in store.keys(delimiter: "/") { print(folder) }
+    }
+
+    private static func transaction(_ store: StoreClient) async throws {
+        let opened = try await store.transaction(
+            if: [.absent("{cart8}state")], then: [.put("{cart8}state", "open".utf8), .increment("{cart8}items")],
+            else: [.get("{cart8}state")])
+        print(opened.isCommitted ? "opened" : "\(opened.results)")
+    }
+
+    private static func changes(_ store: StoreClient) async throws {
+        let changes = store.watch("jobs/")
+        for try await event in changes {
+            switch event {
+            case .reset:
+                // Changes before this may be missing, all later ones are told.
+                for try await entry in store.entries("jobs/") { print("there is", entry.key) }
+                return
+            case .change(let change):
+                print(change.kind, change.key, change.version)
+            }
+        }
+    }
+}

@@ -1,0 +1,85 @@
+import Foundation
+import KVTestSupport
+import Testing
+
+/// Checks that data folders of released programs, one for each engine and the controller's, continue from where they
+/// were stopped or killed: see `Tests/Releases/README.md`.
+@Suite struct RecordedFolderTests {
+    /// The levels with recordings; `GoldenDocumentTests` fails for a missing one.
+    private static let levels = (5...99).filter {
+        FileManager.default.fileExists(atPath: recording($0, "stopped.tar.gz"))
+    }
+    private static let servers = ["controller", "worker1", "worker2", "worker3"]
+
+    private static func recording(_ level: Int, _ name: String) -> String {
+        Repository.releases.appending(path: "level-\(level)/\(name)").path
+    }
+
+    /// What keys hold, by their paths; `null`: they were deleted.
+    private func expected(_ level: Int, _ name: String) throws -> [String: String?] {
+        let data = try Data(contentsOf: URL(filePath: Self.recording(level, name + ".json")))
+        let values = try JSONDecoder().decode([String: String?].self, from: data)
+        #expect(values.count >= 50)
+        return values
+    }
+
+    private func check(_ values: [String: String?], at servers: [HTTP]) async throws {
+        try await concurrently(values.sorted { $0.key < $1.key }.enumerated()) { index, entry in
+            let answer = try await servers[index % servers.count].get("/kv/\(entry.key)")
+            #expect(answer.status == (entry.value == nil ? 404 : 200), "\(entry.key): \(answer.text)")
+            #expect(answer.json["value"].string == entry.value, "\(entry.key)")
+        }
+    }
+
+    /// The first line of the folders' markers, which an older program must understand.
+    private func formats(_ cluster: Cluster) throws -> [Substring?] {
+        try Self.servers.map { name in
+            try String(contentsOfFile: "\(cluster.folder)/data/\(name)/.kv/backend", encoding: .utf8)
+                .split(separator: "\n").first
+        }
+    }
+
+    @Test(arguments: levels, ["stopped", "killed"])
+    func `folders of a release are read, written and stay of their level`(level: Int, ending: String) async throws {
+        var settings = ClusterSettings.withoutMoves
+        settings.backends = ["file", "sqlite", "lmdb"]
+        settings.controllerBackend = "sqlite"
+        try await Cluster.with(settings, starting: false) { cluster in
+            let unpacked = try await run(
+                "/usr/bin/env",
+                ["tar", "--xattrs", "--xattrs-include=user.*", "--no-same-owner", "-xzf"]
+                    + [Self.recording(level, ending + ".tar.gz"), "-C", cluster.folder],
+                log: "\(cluster.folder)/tar")
+            try #require(unpacked.status == 0, "\(unpacked.errors)")
+            let before = try formats(cluster)
+            // The controller's state says itself of which level it is.
+            let format = "kv-data-folder \(level == 5 ? 1 : level)"[...]
+            #expect(before == ["kv-data-folder 1", format, format, format])
+
+            try await cluster.start()
+            var values = try expected(level, ending)
+            try await check(values, at: cluster.servers())
+            for key in values.keys.sorted() {
+                try await eventually("all three engines hold \(key)") { try await cluster.agrees(key) }
+            }
+            for index in 0..<20 {
+                let answer = try await cluster.servers()[index % 3].put("key-\(index)", "newer \(index)")
+                #expect(answer.status == 200, "\(answer.text)")
+                values["key-\(index)"] = "newer \(index)"
+            }
+            for name in Self.servers.reversed() { #expect(await cluster.stop(name) == 0) }
+            #expect(try formats(cluster) == before)
+            try await cluster.start()
+            try await check(values, at: cluster.servers())
+            #expect(try formats(cluster) == before)
+        }
+    }
+
+    @Test(arguments: levels) func `a snapshot of a release is restored`(level: Int) async throws {
+        try await Cluster.with { cluster in
+            let restored = try await cluster.command("snapshot", "restore", Self.recording(level, "all.kvsnap"))
+            #expect(restored.status == 0, "\(restored.errors)")
+            try await check(expected(level, "all"), at: cluster.servers())
+        }
+    }
+}

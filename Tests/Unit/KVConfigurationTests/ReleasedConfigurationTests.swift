@@ -1,0 +1,24 @@
+import Foundation
+import KVTestSupport
+import KVProtocols
+import Testing
+
+@testable import KVConfiguration
+
+/// Configuration files that came with released programs stay valid: nobody edits theirs for an upgrade.
+@Suite struct ReleasedConfigurationTests {
+    private static let folder = Repository.releases
+
+    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest) func `every released example is valid`(level: Int)
+        throws
+    {
+        let configurations = Self.folder.appending(path: "level-\(level)/configs")
+        let names = try FileManager.default.contentsOfDirectory(atPath: configurations.path).sorted()
+        #expect(names.count >= 7)
+        for name in names {
+            let path = configurations.appending(path: name).path
+            let cluster = try ClusterConfiguration.load(path: path, knownBackends: Fixture.backends)
+            #expect(cluster.nodes.count == 4, "\(name)")
+        }
+    }
+}

@@ -1,0 +1,97 @@
+import Foundation
+import KVTestSupport
+import KVProtocols
+import NIOCore
+import Testing
+
+@testable import KVTransport
+
+/// What released programs said to their peers is read, and written byte for byte: see `Tests/Releases/README.md`.
+@Suite struct GoldenFrameTests {
+    /// A line of a file: a name for people, and the whole frame in hexadecimal.
+    struct Golden {
+        var name: String
+        var bytes: [UInt8]
+
+        init(line: Substring) throws {
+            let parts = line.split(separator: " ")
+            name = String(try #require(parts.first))
+            let digits = Array(try #require(parts.last).utf8)
+            bytes = try stride(from: 0, to: digits.count, by: 2).map { index in
+                try #require(UInt8(String(decoding: digits[index..<index + 2], as: UTF8.self), radix: 16))
+            }
+        }
+    }
+
+    private static func folder(_ level: Int) -> URL {
+        Repository.releases.appending(path: "level-\(level)")
+    }
+
+    private static func frames(_ level: Int, _ file: String) throws -> [Golden] {
+        try String(contentsOf: folder(level).appending(path: file), encoding: .utf8)
+            .split(separator: "\n").map(Golden.init)
+    }
+
+    /// The same frame, encoded again from the decoded content.
+    private func again(_ golden: Golden, level: Int) throws -> ByteBuffer {
+        let allocator = ByteBufferAllocator()
+        return try golden.bytes.dropFirst(5).withUnsafeBytes { content in
+            let kind = try #require(PeerFrameKind(rawValue: golden.bytes[4]))
+            switch kind {
+            case .hello, .welcome:
+                let hello = try PeerHello(content)
+                #expect(hello.level == level)
+                return hello.frame(kind, allocator: allocator)
+            case .ping: return PeerNotice.ping(allocator: allocator)
+            case .turnedAway: return PeerNotice.turnedAway(PeerNotice.reason(content), allocator: allocator)
+            case .messages:
+                var messages: [PeerMessage] = []
+                #expect(try PeerCodec.decode(content, into: &messages) == 0)
+                var position = 0
+                let frame = try #require(PeerCodec.frame(of: messages, from: &position, allocator: allocator))
+                #expect(position == messages.count)
+                return frame.buffer
+            case .piece:
+                let piece = try PeerPiece(ByteBuffer(bytes: content.dropFirst(0)))
+                var frame = piece.head(allocator: allocator)
+                frame.writeImmutableBuffer(piece.part)
+                return frame
+            }
+        }
+    }
+
+    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest, ["frames.txt", "messages.txt"])
+    func `frames of every level are read and written byte for byte`(level: Int, file: String) throws {
+        let frames = try Self.frames(level, file)
+        #expect(frames.count >= 20)
+        for golden in frames {
+            #expect(Array(try again(golden, level: level).readableBytesView) == golden.bytes, "\(golden.name)")
+        }
+    }
+
+    /// A message that no golden frame has would be free to change.
+    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
+    func `there is a frame of every message`(level: Int) throws {
+        var random = RandomMessages(seed: 1, level: level)
+        let tags = Set(try random.everyCase().map { Array(try frame([$0]).readableBytesView)[5] })
+        #expect(try Set(Self.frames(level, "messages.txt").map { $0.bytes[5] }).isSuperset(of: tags))
+    }
+
+    private static let target = ProcessInfo.processInfo.environment["KV_WRITE_MESSAGES"].flatMap { Int($0) }
+
+    @Test(.enabled(if: target != nil)) func `writes one frame of every message for KV_WRITE_MESSAGES, a level`() throws
+    {
+        let level = try #require(Self.target)
+        var lines = ""
+        for seed in 1...3 as ClosedRange<UInt64> {
+            var random = RandomMessages(seed: seed, level: level)
+            for message in random.everyCase() {
+                let bytes = Array(try frame([message]).readableBytesView)
+                guard bytes.count < 2_000 else { continue }
+                let digits = bytes.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }
+                lines += "\(bytes[5]) \(digits.joined())\n"
+            }
+        }
+        try lines.write(to: Self.folder(level).appending(path: "messages.txt"), atomically: true, encoding: .utf8)
+    }
+}
