@@ -34,6 +34,8 @@ extension NodeStorage {
             } catch {
                 // It was damaged when the folder was opened: the leader sends another one.
             }
+        case .prefetched:
+            view.prefetcher.collect()
         case .damaged, .unreadable, .inconsistent, .unverified, .scrubbed, .expired:
             break  // what follows from it is the core's business
         }
@@ -50,6 +52,7 @@ extension NodeStorage {
         startFlushIfDue()
         pauseScrubIfBusy()
         lookForHang()
+        view.prefetcher.tick(now: now)
     }
 
     /// Detects an engine that hangs. Engines wait for locks of other programs, and some do so without a limit or an
@@ -61,8 +64,8 @@ extension NodeStorage {
         guard hangDegradation == nil else { return }
         hangDegradation = StorageError(
             .inUse,
-            "the storage engine has not taken a batch for \(time.components.seconds) s: another program holds its files, such as "
-                + "a shell, a copy or a backup, or the disk hangs; end that program, or check the disk",
+            "the backend has not finished a write for \(time.components.seconds) s: another program, such as a shell or a "
+                + "backup, has locked its files, or the disk is hung; stop that program, or check the disk",
             path: folder.path)
     }
 

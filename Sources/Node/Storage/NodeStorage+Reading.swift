@@ -42,6 +42,22 @@ extension NodeStorage {
         try view.scanStep(request)
     }
 
+    package var prefetcher: Prefetcher { view.prefetcher }
+
+    /// Whether the key's version, or with `value` its record, can be read without waiting for a slow backend. If not,
+    /// a reader thread fetches it: see `Prefetcher.takeMisses`.
+    package func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
+        view.prefetch(partition, key, value: value, lane: lane)
+    }
+
+    /// Like `scanStep`, but returns `nil` instead of waiting for a slow backend. A reader thread then fetches the page,
+    /// with at least `readAhead` entries: see `Prefetcher.takeMisses`.
+    package func scanStepIfReady(
+        _ request: ScanRequest, readAhead: Int = 0
+    ) throws(StorageError) -> (entries: [ScanPage.Entry], reach: Key?)? {
+        try view.scanStepIfReady(request, readAhead: readAhead)
+    }
+
     /// A value of the node's own metadata, including staged changes.
     public func node(_ name: String) throws(StorageError) -> [UInt8]? {
         try view.node(name)

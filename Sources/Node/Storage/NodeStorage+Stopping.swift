@@ -10,6 +10,7 @@ extension NodeStorage {
         guard !isStopped else { return }
         scrub?.finish()
         expiry?.finish()
+        view.prefetcher.stop()
         var first = failure
         if first == nil { first = attempt { () throws(StorageError) in try flushEverything() } }
         isStopped = true
@@ -33,6 +34,7 @@ extension NodeStorage {
         isStopped = true
         scrub?.finish()
         expiry?.finish()
+        view.prefetcher.stop()
         // Failures from here on have the same effect as a crash.
         _ = attempt { () throws(StorageError) in _ = try flusher.finish(abandoning: true) }
         _ = attempt { () throws(StorageError) in try journal.finish(applied: nil) }

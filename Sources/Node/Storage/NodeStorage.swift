@@ -113,7 +113,7 @@ public final class NodeStorage {
         guard folder.ballast.isShort else { return nil }
         return StorageError(
             .full,
-            "the disk is full, or has no inodes or quota left: only deletes are taken until there is room; free some space, "
+            "the disk is full, or has no inodes or quota left: writes other than deletes are rejected; free disk space "
                 + "or delete keys", path: folder.path)
     }
     var lowDegradation: StorageError?
@@ -163,7 +163,7 @@ public final class NodeStorage {
 
     init(
         folder: DataFolder, backend: any StorageBackend, partitions: Int, settings: Settings, driver: WorkerDriver,
-        notify: @escaping @Sendable (StorageEvent) -> Void
+        clock: NodeClock = .system, notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) {
         self.settings = settings
         self.folder = folder
@@ -204,6 +204,7 @@ public final class NodeStorage {
             throw error
         }
         expiry = search
+        view.prefetcher.enable(driver: driver, clock: clock) { notify(.prefetched) }
         journal.release(upTo: flushed)
     }
 

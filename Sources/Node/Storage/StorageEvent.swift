@@ -33,4 +33,6 @@ public enum StorageEvent: Sendable {
     case expired(PartitionID, [Key])
     /// The scrub has read the whole backend once more.
     case scrubbed(ScrubPass)
+    /// Reader threads have completed reads.
+    case prefetched
 }

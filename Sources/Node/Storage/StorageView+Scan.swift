@@ -14,30 +14,34 @@ extension StorageView {
     }
 
     /// See `NodeStorage.scanStep`.
-    func scanStep(_ request: ScanRequest) throws(StorageError) -> (entries: [ScanPage.Entry], reach: Key?) {
-        let index = Int(request.partition.rawValue)
-        let isWiped = active.partitions[index].isWiped || flushing.partitions[index].isWiped
+    func scanStep(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         var request = request
         request.limit = max(request.limit, 1)
+        return merged(isWiped(request.partition) ? ([], nil) : try prefetcher.scan(request), request)
+    }
+
+    /// See `NodeStorage.scanStepIfReady`.
+    func scanStepIfReady(_ request: ScanRequest, readAhead: Int) throws(StorageError) -> ScanStep? {
+        guard !isWiped(request.partition), request.limit > 0 else { return try scanStep(request) }
+        return try prefetcher.scanIfReady(request, readAhead: readAhead).map { merged($0, request) }
+    }
+
+    private func isWiped(_ partition: PartitionID) -> Bool {
+        active.partitions[Int(partition.rawValue)].isWiped || flushing.partitions[Int(partition.rawValue)].isWiped
+    }
+
+    private func merged(_ stored: ScanStep, _ request: ScanRequest) -> ScanStep {
         let staged = overlaidEntries(request)
-        let stored = isWiped ? ScanPage(entries: [], isLast: true) : try backend.scan(request)
-        guard stored.isLast || !stored.entries.isEmpty else {
-            throw StorageError(.io, "the backend returned an empty page that is not the last one")
-        }
-        let storedReach = stored.isLast ? nil : stored.entries.last?.key
-        if let after = request.after, let storedReach, storedReach <= after {
-            throw StorageError(.damaged, "the backend returned keys out of order")
-        }
-        if staged.isEmpty { return (stored.entries, storedReach) }
+        if staged.isEmpty { return stored }
         // Beyond the end of the shorter source, the other may lack keys.
-        let reach = [storedReach, staged.count < request.limit ? nil : staged.last?.key].compactMap { $0 }.min()
+        let reach = [stored.reach, staged.count < request.limit ? nil : staged.last?.key].compactMap { $0 }.min()
         let entries = Self.merge(staged, over: stored.entries, values: request.values)
             .prefix { entry in reach.map { entry.key <= $0 } ?? true }
         let page = Array(entries.prefix(request.limit))
         return (page, entries.count > page.count ? page.last?.key : reach)
     }
 
-    private static func merge(
+    static func merge(
         _ staged: [(key: Key, entry: OverlayEntry)], over stored: [ScanPage.Entry], values: Bool
     ) -> [ScanPage.Entry] {
         var result: [ScanPage.Entry] = []

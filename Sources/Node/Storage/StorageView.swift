@@ -4,6 +4,7 @@ internal import KVProtocols
 /// partitions. It is independent of the journal, and confined to the thread of the node's core.
 final class StorageView {
     let backend: any StorageBackend
+    let prefetcher: Prefetcher
     let seed: UInt64
     var active: OverlayGeneration
     /// The generation being flushed, until it is in the backend; otherwise empty. It is no optional, because unwrapping
@@ -28,6 +29,7 @@ final class StorageView {
     init(backend: any StorageBackend, partitions: Int, seed: UInt64) {
         self.backend = backend
         self.seed = seed
+        prefetcher = Prefetcher(backend, partitions: partitions)
         versions = VersionCache(partitions: partitions)
         empty = OverlayGeneration(partitions: partitions)
         active = empty
@@ -49,6 +51,7 @@ final class StorageView {
 
     /// Removes the flushed generation, which the backend now has, and returns it, because freeing it takes time.
     func endFlush() -> OverlayGeneration {
+        prefetcher.flushed(flushing)
         defer {
             flushing = empty
             isFlushing = false
@@ -88,7 +91,7 @@ final class StorageView {
         switch overlaid(Int(partition.rawValue), key) {
         case .some(.some(.record(let record))): record
         case .some: nil
-        case nil: try backend.read(partition, key)
+        case nil: try prefetcher.read(partition, key)
         }
     }
 
@@ -99,10 +102,18 @@ final class StorageView {
         case .some(.some(.record(let record))): return record.version
         case .some: return nil
         case nil:
-            let version = try backend.version(partition, key)
+            let version = try prefetcher.version(partition, key)
             if let version { versions.set(index, key, version) }
             return version
         }
+    }
+
+    /// See `NodeStorage.prefetch`.
+    func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
+        let index = Int(partition.rawValue)
+        guard prefetcher.isSlow, value || versions.version(index, key) == nil else { return true }
+        guard case .none = overlaid(index, key) else { return true }
+        return prefetcher.prefetch(partition, key, value: value, lane: lane)
     }
 
     /// The first `request.limit` unflushed changes in the requested range, in order of keys.
@@ -124,6 +135,7 @@ final class StorageView {
         if !indexes.isEmpty, indexes.keys.contains(partition), (overlaid(partition, key) ?? nil) == nil {
             indexes[partition]?.add(key)
         }
+        prefetcher.wrote(partition, key)
         active.set(partition, key, entry)
     }
 
@@ -174,6 +186,7 @@ final class StorageView {
         digests[index] = PartitionDigest()
         versions.forget(index)
         indexes[index] = nil
+        prefetcher.wiped(index)
         active.wipe(index)
     }
 
@@ -191,6 +204,7 @@ final class StorageView {
     func recomputeDigest(of partition: PartitionID) throws(StorageError) {
         // The new digest no longer has the remembered versions of damaged or missing records.
         versions.forget(Int(partition.rawValue))
+        prefetcher.wiped(Int(partition.rawValue))
         var digest = PartitionDigest()
         var request = ScanRequest(partition: partition, limit: 4096, values: false)
         while true {

@@ -1,0 +1,17 @@
+/// The time as a node sees it. A simulation supplies its own.
+package struct NodeClock: Sendable {
+    package let monotonicNanoseconds: @Sendable () -> UInt64
+    /// Milliseconds since 1970. Only key expiry depends on it.
+    package let wallMilliseconds: @Sendable () -> UInt64
+
+    package init(
+        monotonicNanoseconds: @escaping @Sendable () -> UInt64, wallMilliseconds: @escaping @Sendable () -> UInt64
+    ) {
+        (self.monotonicNanoseconds, self.wallMilliseconds) = (monotonicNanoseconds, wallMilliseconds)
+    }
+
+    package static let system = NodeClock(
+        monotonicNanoseconds: { Clocks.monotonicNanoseconds() }, wallMilliseconds: { Clocks.wallMilliseconds() })
+
+    package func monotonicMilliseconds() -> UInt64 { monotonicNanoseconds() / 1_000_000 }
+}

@@ -1,0 +1,68 @@
+internal import KVProtocols
+
+/// A backend read that a reader thread can run.
+enum BackendRead: Sendable {
+    case record(PartitionID, Key)
+    case version(PartitionID, Key)
+    case page(ScanRequest)
+
+    enum Response: Sendable {
+        case record(Record?)
+        case version(Version?)
+        case page(ScanStep)
+        case failure(StorageError)
+
+        /// An estimate of the memory that the response holds.
+        var bytes: Int {
+            switch self {
+            case .record(let record): record?.value?.count ?? 0
+            case .page(let page): page.entries.reduce(0) { $0 + $1.key.bytes.count + 128 }
+            case .version, .failure: 0
+            }
+        }
+    }
+
+    /// Blocks until the backend responds.
+    func run(on backend: any StorageBackend) -> Response {
+        do {
+            switch self {
+            case .record(let partition, let key): return .record(try backend.read(partition, key))
+            case .version(let partition, let key): return .version(try backend.version(partition, key))
+            case .page(let request): return .page(try backend.checkedScan(request))
+            }
+        } catch {
+            return .failure(error)
+        }
+    }
+}
+
+/// Entries in key order, complete up to `reach`; `nil` is the end of the partition.
+typealias ScanStep = (entries: [ScanPage.Entry], reach: Key?)
+
+extension StorageBackend {
+    /// One page of a scan, rejected if continuing from it would never finish.
+    func checkedScan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
+        let page = try scan(request)
+        guard page.isLast || !page.entries.isEmpty else {
+            throw StorageError(.io, "the backend returned an empty page that is not the last one")
+        }
+        let reach = page.isLast ? nil : page.entries.last?.key
+        if let after = request.after, let reach, reach <= after {
+            throw StorageError(.damaged, "the backend returned keys out of order")
+        }
+        return (page.entries, reach)
+    }
+}
+
+/// A read that was handed to the reader pool. Confined to the core's thread.
+package final class Fetch {
+    let read: BackendRead
+    /// Whether there is nothing left to wait for.
+    package private(set) var isDone = false
+    /// `nil` before the read has finished, and after the response was evicted.
+    var response: BackendRead.Response?
+
+    init(_ read: BackendRead) { self.read = read }
+
+    func finish(with response: BackendRead.Response?) { (isDone, self.response) = (true, response) }
+}

@@ -1,0 +1,101 @@
+internal import KVProtocols
+
+/// Holds prefetched reads from their request until shortly after their completion.
+///
+/// A prefetched record never hides a newer write: keys are fetched only while they have no unflushed write, and the
+/// next write removes the entry, whether or not its read has finished.
+struct PrefetchCache {
+    /// Long enough for the protocol's slowest retry to find its read, in milliseconds.
+    static let lifetime: UInt64 = 2_000
+    static let maximumBytes = 16 << 20
+    static let maximumEntries = 32_768
+
+    private var lookups: [[OverlayKey: Fetch]]
+    private var pages: [PrefetchedPages]
+    /// Completed reads, oldest first. The first `evicted` have lost their response but are still listed: their readers
+    /// go to the backend, instead of fetching forever what does not fit.
+    private var completed: ArraySlice<(fetch: Fetch, bytes: Int, until: UInt64)> = []
+    private var evicted = 0
+    private(set) var bytes = 0
+    private var count = 0
+
+    init(partitions: Int) {
+        lookups = Array(repeating: [:], count: partitions)
+        pages = Array(repeating: PrefetchedPages(), count: partitions)
+    }
+
+    var isEmpty: Bool { count == 0 }
+
+    @inline(__always)
+    func lookup(_ partition: PartitionID, _ key: Key) -> Fetch? {
+        isEmpty ? nil : lookups[Int(partition.rawValue)][OverlayKey(key)]
+    }
+
+    mutating func page(for request: ScanRequest) -> PrefetchedPages.Lookup {
+        request.values ? .missing : pages[Int(request.partition.rawValue)].look(for: request)
+    }
+
+    mutating func add(_ fetch: Fetch) {
+        count += 1
+        switch fetch.read {
+        case .record(let partition, let key), .version(let partition, let key):
+            lookups[Int(partition.rawValue)][OverlayKey(key)] = fetch
+        case .page(let request):
+            pages[Int(request.partition.rawValue)].add(fetch, for: request)
+        }
+    }
+
+    mutating func complete(_ fetch: Fetch, with response: BackendRead.Response, now: UInt64) {
+        while bytes > Self.maximumBytes { evictOldest() }
+        fetch.finish(with: response)
+        let size = response.bytes
+        completed.append((fetch, size, now + Self.lifetime))
+        bytes += size
+    }
+
+    mutating func expire(now: UInt64) {
+        while let first = completed.first, now >= first.until || completed.count > Self.maximumEntries {
+            if evicted == 0 { evictOldest() }
+            switch first.fetch.read {
+            case .record(let partition, let key), .version(let partition, let key):
+                if lookup(partition, key) === first.fetch { lookups[Int(partition.rawValue)][OverlayKey(key)] = nil }
+            case .page(let request):
+                pages[Int(request.partition.rawValue)].remove(first.fetch, for: request)
+            }
+            completed.removeFirst()
+            (evicted, count) = (evicted - 1, count - 1)
+            if isEmpty { removeAll() }
+        }
+    }
+
+    mutating func removeAll() { self = PrefetchCache(partitions: pages.count) }
+
+    private mutating func evictOldest() {
+        let oldest = completed[completed.startIndex + evicted]
+        oldest.fetch.response = nil
+        bytes -= oldest.bytes
+        evicted += 1
+    }
+
+    // MARK: Writes
+
+    @inline(__always)
+    mutating func wrote(_ partition: Int, _ key: Key) {
+        if !isEmpty { lookups[partition][OverlayKey(key)] = nil }
+    }
+
+    /// Forgets all reads of the partition.
+    mutating func wiped(_ partition: Int) { (lookups[partition], pages[partition]) = ([:], PrefetchedPages()) }
+
+    /// Call before the generation leaves the overlay.
+    mutating func flushed(_ generation: OverlayGeneration) {
+        for partition in generation.touched where !pages[partition].isEmpty {
+            let changes = generation.partitions[partition].sorted().map { key, entry -> (Key, OverlayEntry) in
+                guard case .record(var record) = entry, record.value != nil else { return (key.key, entry) }
+                record.value = []
+                return (key.key, .record(record))
+            }
+            if !changes.isEmpty { pages[partition].flushed(changes) }
+        }
+    }
+}

@@ -1,0 +1,97 @@
+internal import KVProtocols
+
+/// The prefetched scan pages of one partition, without values.
+///
+/// A page shows the backend at some moment after it was requested. Unflushed writes are merged over it like over any
+/// backend page, and writes that have been flushed since are patched in. Discarding pages at each flush would be
+/// simpler, but a scan that takes longer than the flush interval would then never finish in a busy partition.
+struct PrefetchedPages {
+    typealias Changes = [(key: Key, entry: OverlayEntry)]
+
+    enum Lookup {
+        case missing
+        case ready(ScanStep)
+        /// The read is in progress, has failed, or was evicted.
+        case unavailable(Fetch)
+    }
+
+    private struct Page {
+        let after: Key?
+        let prefix: [UInt8]
+        let fetch: Fetch
+        /// The flushes since the request that are not in the response yet, oldest first.
+        var flushes: [Changes] = []
+    }
+
+    /// How many pages that start earlier are examined for one that covers a request.
+    private static let lookBack = 8
+
+    /// In ascending order of `after`.
+    private var pages: [Page] = []
+
+    var isEmpty: Bool { pages.isEmpty }
+
+    mutating func add(_ fetch: Fetch, for request: ScanRequest) {
+        pages.insert(Page(after: request.after, prefix: request.prefix, fetch: fetch), at: count(upTo: request.after))
+    }
+
+    mutating func remove(_ fetch: Fetch, for request: ScanRequest) {
+        let index = pages[..<count(upTo: request.after)].lastIndex { $0.fetch === fetch }
+        if let index { pages.remove(at: index) }
+    }
+
+    /// - Parameter changes: in key order.
+    mutating func flushed(_ changes: Changes) {
+        for index in pages.indices { pages[index].flushes.append(changes) }
+    }
+
+    mutating func look(for request: ScanRequest) -> Lookup {
+        var earlier = 0
+        for index in (0..<count(upTo: request.after)).reversed() {
+            let isExact = pages[index].after == request.after
+            if !isExact { earlier += 1 }
+            guard earlier <= Self.lookBack else { break }
+            guard pages[index].prefix == request.prefix else { continue }
+            guard case .page(let stored)? = pages[index].fetch.response else {
+                if isExact { return .unavailable(pages[index].fetch) }
+                continue
+            }
+            if let after = request.after, let reach = stored.reach, reach <= after { continue }
+            let entries = patched(stored, at: index)
+            // An exact page is passed on as it is, so that verification sees keys that a corrupt backend misplaced.
+            let rest = entries.dropFirst(isExact ? 0 : entries.count(upTo: request.after, by: { $0.key }))
+            let page = Array(rest.prefix(request.limit))
+            return .ready((page, rest.count > page.count ? page.last?.key : stored.reach))
+        }
+        return .missing
+    }
+
+    private mutating func patched(_ stored: ScanStep, at index: Int) -> [ScanPage.Entry] {
+        let page = pages[index]
+        var entries = stored.entries
+        for changes in page.flushes {
+            let end = stored.reach == nil ? changes.count : changes.count(upTo: stored.reach, by: { $0.key })
+            let inRange = changes[..<end].dropFirst(changes.count(upTo: page.after, by: { $0.key }))
+            let matching = inRange.filter { $0.key.bytes.starts(with: page.prefix) }
+            if !matching.isEmpty { entries = StorageView.merge(Array(matching), over: entries, values: false) }
+        }
+        pages[index].flushes = []
+        page.fetch.response = .page((entries, stored.reach))
+        return entries
+    }
+
+    private func count(upTo key: Key?) -> Int { pages.count(upTo: key, by: \.after) }
+}
+
+extension Array {
+    /// The number of elements whose key is at most `bound`, in an array sorted by key. `nil` precedes all keys.
+    fileprivate func count(upTo bound: Key?, by key: (Element) -> Key?) -> Int {
+        var (low, high) = (0, count)
+        while low < high {
+            let middle = (low + high) / 2
+            let isWithin = key(self[middle]).map { key in bound.map { key <= $0 } ?? false } ?? true
+            if isWithin { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}

@@ -1,0 +1,27 @@
+/// Decides from observed durations whether one kind of backend read is too slow for the event loop.
+///
+/// Reads accumulate the time by which they exceed their allowance, and faster reads pay it off. The effect of one
+/// sample is capped, because a preempted thread looks like a slow disk.
+struct ReadLatency {
+    private static let largestExcess = 2_500_000
+    private static let largestCredit = 500_000
+    private static let slowDebt = 9_000_000
+    private static let maximumDebt = 20_000_000
+
+    private var debt = 0
+    private(set) var isSlow = false
+
+    /// A lookup may take a few times as long as handing it to another thread, plus the time to copy its value.
+    mutating func observeLookup(nanoseconds: UInt64, bytes: Int) { observe(nanoseconds, allowed: 60_000 + bytes) }
+
+    /// A scan may take long enough to open one cached file per entry.
+    mutating func observeScan(nanoseconds: UInt64, entries: Int) {
+        observe(nanoseconds, allowed: 300_000 + 15_000 * entries)
+    }
+
+    private mutating func observe(_ nanoseconds: UInt64, allowed: Int) {
+        let excess = min(max(Int(clamping: nanoseconds) - allowed, -Self.largestCredit), Self.largestExcess)
+        debt = min(max(debt + excess, 0), Self.maximumDebt)
+        isSlow = isSlow ? debt > 0 : debt > Self.slowDebt
+    }
+}

@@ -1,0 +1,74 @@
+/// Who waits for a read. Each kind has a queue of its own, so that none can starve the others.
+package enum ReadLane: Int, CaseIterable, Sendable {
+    case client, replication
+    /// Lookups for repairs and listings.
+    case bulk
+    case scan
+
+    /// How many reads of the lane the pool may hold, which is also its share of a saturated disk. Replication gets
+    /// most: every client request causes a lookup on each follower, and followers that fall behind cause elections.
+    fileprivate var window: Int {
+        switch self {
+        case .client: 24
+        case .replication: 96
+        case .bulk: 16
+        case .scan: 6
+        }
+    }
+
+    /// After this many milliseconds in the pool a read counts as hung.
+    fileprivate var timeout: UInt64 { self == .scan ? 30_000 : 2_000 }
+}
+
+/// Feeds the reader pool from the lanes' queues. Times are in milliseconds.
+struct ReadScheduler {
+    static let maximumQueued = 32_768
+    /// Reads that would wait longer than this would mostly finish after their requests have timed out.
+    static let maximumDelay: UInt64 = 2_000
+
+    private var queues = ReadLane.allCases.map { _ in ArraySlice<(fetch: Fetch, since: UInt64)>() }
+    private var running: [UInt64: (fetch: Fetch, lane: ReadLane, since: UInt64)] = [:]
+    private var runningCounts = ReadLane.allCases.map { _ in 0 }
+    private var lastID: UInt64 = 0
+
+    func queued(in lane: ReadLane) -> Int { queues[lane.rawValue].count }
+
+    /// The last queued read if the lane is too far behind to take more.
+    func backlog(in lane: ReadLane, now: UInt64) -> Fetch? {
+        guard let first = queues[lane.rawValue].first,
+            queued(in: lane) >= Self.maximumQueued || now > first.since + Self.maximumDelay
+        else { return nil }
+        return queues[lane.rawValue].last?.fetch
+    }
+
+    func hasHungRead(now: UInt64) -> Bool { running.values.contains { now > $0.since + $0.lane.timeout } }
+
+    mutating func add(_ fetch: Fetch, to lane: ReadLane, pool: ReaderPool, now: UInt64) {
+        queues[lane.rawValue].append((fetch, now))
+        fill(lane, pool: pool, now: now)
+    }
+
+    /// Frees the place of a completed read and returns its fetch.
+    mutating func complete(_ id: UInt64, pool: ReaderPool, now: UInt64) -> Fetch? {
+        guard let read = running.removeValue(forKey: id) else { return nil }
+        runningCounts[read.lane.rawValue] -= 1
+        fill(read.lane, pool: pool, now: now)
+        return read.fetch
+    }
+
+    /// Ends every wait without a response.
+    mutating func abandonAll() {
+        for read in running.values { read.fetch.finish(with: nil) }
+        for read in queues.joined() { read.fetch.finish(with: nil) }
+        queues = queues.map { _ in [] }
+    }
+
+    private mutating func fill(_ lane: ReadLane, pool: ReaderPool, now: UInt64) {
+        while runningCounts[lane.rawValue] < lane.window, let next = queues[lane.rawValue].popFirst() {
+            lastID += 1
+            running[lastID] = (next.fetch, lane, now)
+            runningCounts[lane.rawValue] += 1
+            pool.submit(next.fetch.read, id: lastID)
+        }
+    }
+}

@@ -1,0 +1,87 @@
+internal import Dispatch
+internal import KVProtocols
+internal import Synchronization
+
+/// The threads that run slow backend reads. They start on first use. `ReadScheduler` bounds the queue.
+final class ReaderPool: Sendable {
+    struct Completion: Sendable {
+        let id: UInt64
+        let response: BackendRead.Response
+        let nanoseconds: UInt64
+    }
+
+    private struct State {
+        var queue: [(id: UInt64, read: BackendRead)] = []
+        var completed: [Completion] = []
+    }
+
+    /// The built-in backends serve 16 readers concurrently. This leaves one each for the event loop and the scrub.
+    static let threadCount = 14
+
+    private let backend: any StorageBackend
+    private let driver: WorkerDriver
+    private let clock: NodeClock
+    private let notify: @Sendable () -> Void
+    private let state = Mutex(State())
+    private let threads = Mutex<[WorkerThread]>([])
+    /// Wakes one thread per read, where a `Monitor` would wake them all.
+    private let work = DispatchSemaphore(value: 0)
+
+    /// - Parameter notify: called on a reader thread when `takeCompleted` has something to return.
+    init(_ backend: any StorageBackend, driver: WorkerDriver, clock: NodeClock, notify: @escaping @Sendable () -> Void)
+    {
+        (self.backend, self.driver, self.clock, self.notify) = (backend, driver, clock, notify)
+    }
+
+    /// The number of reads that no thread has taken yet.
+    var queued: Int { state.withLock { $0.queue.count } }
+
+    /// Starts the threads that are missing.
+    func start() throws(StorageError) {
+        while driver == .threads, threads.withLock({ $0.count }) < Self.threadCount {
+            let thread = try WorkerThread("kv-reader") { [self] in
+                repeat { work.wait() } while run(at: 0)
+            }
+            threads.withLock { $0.append(thread) }
+        }
+    }
+
+    func submit(_ read: BackendRead, id: UInt64) {
+        state.withLock { $0.queue.append((id, read)) }
+        work.signal()
+    }
+
+    /// Runs the queued read at this position. Returns `false` if there is none.
+    @discardableResult
+    func run(at index: Int) -> Bool {
+        guard let job = state.withLock({ index < $0.queue.count ? $0.queue.remove(at: index) : nil }) else {
+            return false
+        }
+        let began = clock.monotonicNanoseconds()
+        let response = job.read.run(on: backend)
+        let completion = Completion(id: job.id, response: response, nanoseconds: clock.monotonicNanoseconds() &- began)
+        let isFirst = state.withLock { state in
+            state.completed.append(completion)
+            return state.completed.count == 1
+        }
+        if isFirst { notify() }
+        return true
+    }
+
+    func takeCompleted() -> [Completion] {
+        state.withLock { state in
+            defer { state.completed = [] }
+            return state.completed
+        }
+    }
+
+    /// Drops queued reads and waits for running ones, so that the backend can be closed.
+    func stop() {
+        state.withLock { $0.queue = [] }
+        threads.withLock { threads in
+            for _ in threads { work.signal() }
+            for thread in threads { thread.join() }
+            threads = []
+        }
+    }
+}
