@@ -3,93 +3,105 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Handles the findings of the scrub, and of listings, which find damaged records too.
-extension NodeCore {
-    /// A record in the backend failed verification. If this node would still serve that record, its version counts as
-    /// unknown from now on, which the leader notices when it compares digests; a leader itself asks the other members
-    /// at once.
-    /// - Parameter isCurrent: the error occurred in this turn of the core, so the record can't have been replaced
-    ///   since.
-    func foundDamaged(_ partition: PartitionID, _ key: Key, _ error: StorageError, isCurrent: Bool = false) {
-        guard let replica = replicas[Int(partition.rawValue)], replica.machine.isMember,
-            isCurrent || isDamagedNow(partition, key)
-        else { return }
-        if replica.turn.store.damaged.insert(key) {
-            counters.scrubDamaged += 1
-            logger.warning(
-                "a record fails verification and is to come from another replica",
-                metadata: ["kv.partition": "\(partition)", "code": "\(error.code.rawValue)"])
-            logger.trace("the damaged record", metadata: ["kv.key": "\(key)", "error": "\(error)"])
-            // If the corruption is in the key itself, another key is missing.
-            step(partition, .beginAudit(isUrgent: false))
-        }
-        // Peers would drop every message about a key of another partition.
-        let isForeign = key.partition(of: replicas.count) != partition
-        // A backend may skip a repair, as SQLite does when the page in its cache already has those bytes.
-        let hasRecurred = replica.turn.store.damaged.replaced.contains(key)
-        let hasPeers = replica.machine.state.membership.everyone.count > 1
-        step(partition, (isForeign || hasRecurred) && hasPeers ? .corrupt : .damaged(key))
+/// Acts on corruption that the scrub or a listing finds, runs the replicas' audits, and tracks quarantines.
+final class Auditor {
+    private let context: CoreContext
+    private let replicas: Replicas
+    private var scheduler: AuditScheduler
+    /// Corrupt replicas that have not been rebuilt from peers.
+    private(set) var quarantined: Set<PartitionID> = []
+    /// How often a replica was quarantined since the process started.
+    private(set) var quarantines: UInt64 = 0
+    private(set) var damagedRecords: UInt64 = 0
+    private(set) var lastScrub: ScrubPass?
+
+    init(context: CoreContext, replicas: Replicas) {
+        (self.context, self.replicas, scheduler) = (context, replicas, AuditScheduler(clock: context.clock))
     }
 
-    /// When the overlay holds a newer record, or the key is gone, the damage no longer matters.
+    /// A record in the backend failed verification. If this node would still serve it, its version is unknown from now
+    /// on. The leader notices that when it compares digests; a leader itself queries its followers immediately.
+    /// - Parameter isCurrent: the error occurred in this turn, so the record can't have been replaced since.
+    func foundDamaged(_ partition: PartitionID, _ key: Key, _ error: StorageError, isCurrent: Bool = false) {
+        guard let replica = replicas[partition], replica.machine.isMember, isCurrent || isDamagedNow(partition, key)
+        else { return }
+        if replica.markDamaged(key) {
+            damagedRecords += 1
+            context.logger.warning(
+                "corrupt record found: it will be repaired from another replica",
+                metadata: ["kv.partition": "\(partition)", "code": "\(error.code.rawValue)"])
+            context.logger.trace("corrupt record", metadata: ["kv.key": "\(key)", "error": "\(error)"])
+            // If the corruption is in the key itself, another key is missing.
+            replicas.step(partition, .beginAudit(isUrgent: false))
+        }
+        // Peers would drop every message about a key of another partition.
+        let isForeign = key.partition(of: context.settings.partitions) != partition
+        // A backend may skip a repair, as SQLite does when the page in its cache already has those bytes.
+        let hasRecurred = replica.store.damaged.replaced.contains(key)
+        let hasPeers = replica.machine.state.membership.everyone.count > 1
+        replicas.step(partition, (isForeign || hasRecurred) && hasPeers ? .corrupt : .damaged(key))
+    }
+
+    /// When there is a newer unflushed write, or the key is gone, the corruption no longer matters.
     private func isDamagedNow(_ partition: PartitionID, _ key: Key) -> Bool {
         do {
-            _ = try storage.read(partition, key)
+            _ = try context.storage.read(partition, key)
             return false
         } catch {
             return error.code != .poisoned && error.code != .closed
         }
     }
 
-    /// Has the replica compare its records with its digest, which it can do during writes.
-    func audit(_ partition: PartitionID, isUrgent: Bool) {
-        guard let machine = replicas[Int(partition.rawValue)]?.machine, machine.isMember else { return }
-        step(partition, .beginAudit(isUrgent: isUrgent && !machine.isQuarantined && machine.auditWork != .urgent))
-    }
-
-    func continueAudits() {
-        guard !audits.isIdle, storage.failure == nil else { return }
-        var scheduler = audits
-        scheduler.run(isCalm: isCalm) { partition in
-            guard let replica = replicas[Int(partition.rawValue)] else { return .none }
-            run(replica, .continueAudit)
-            return replica.machine.auditWork
-        }
-        audits = scheduler
-    }
-
-    /// Publishes the beginning and the end of a quarantine.
-    func noteQuarantine(of replica: Replica) {
-        let partition = replica.turn.store.partition
-        if let error = replica.turn.store.failure.take() {
-            logger.error("failed to read a replica", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
-        }
-        if !replica.machine.isQuarantined {
-            guard quarantined.remove(partition) != nil else { return }
-            logger.notice("quarantine ended", metadata: ["kv.partition": "\(partition)"])
-        } else if quarantined.insert(partition).inserted {
-            quarantines += 1
-            counters.scrubInconsistent += 1
-            logger.error(
-                "replica quarantined: its records differ from its digest", metadata: ["kv.partition": "\(partition)"])
-            onMoveProgress()
-        }
-    }
-
-    func foundUnreadable(_ partition: PartitionID, _ error: StorageError) {
-        logger.error(
-            "failed to scan a partition: if this persists, replace the disk and start the node with an empty data directory",
-            metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
-    }
-
     func finishedScrub(_ pass: ScrubPass) {
         lastScrub = pass
-        let isClean = pass.damaged == 0 && pass.unreadable == 0
-        logger.log(
-            level: isClean ? .info : .notice, "the scrub has read everything",
+        context.logger.log(
+            level: pass.damaged == 0 && pass.unreadable == 0 ? .info : .notice, "scrub finished",
             metadata: [
                 "records": "\(pass.records)", "bytes": "\(pass.bytes)", "damaged": "\(pass.damaged)",
                 "unreadable": "\(pass.unreadable)", "milliseconds": "\(pass.milliseconds)",
             ])
     }
+
+    // MARK: Audits
+
+    /// Has the replica compare its records with its digest, which it can do during writes.
+    func audit(_ partition: PartitionID, isUrgent: Bool) {
+        guard let replica = replicas[partition], replica.machine.isMember else { return }
+        let restarts = isUrgent && !replica.machine.isQuarantined && replica.machine.auditWork != .urgent
+        replicas.step(partition, .beginAudit(isUrgent: restarts))
+    }
+
+    func plan() { scheduler.plan(replicas.all.lazy.map { ($0.partition, $0.machine.auditWork) }) }
+
+    func advance(isCalm: Bool) {
+        guard !scheduler.isIdle, context.storage.failure == nil else { return }
+        scheduler.run(isCalm: isCalm) { [replicas] partition in
+            guard let replica = replicas[partition] else { return (.none, []) }
+            let fetches = replicas.audit(replica)
+            return (replica.machine.auditWork, fetches)
+        }
+    }
+
+    // MARK: Quarantines
+
+    /// Logs the start and the end of a quarantine. Returns whether one has started.
+    func noteQuarantine(of replica: Replica) -> Bool {
+        let (partition, logger) = (replica.partition, context.logger)
+        if let error = replica.takeStoreFailure() {
+            logger.error("failed to read a replica", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+        }
+        guard replica.machine.isQuarantined else {
+            if quarantined.remove(partition) != nil {
+                logger.notice("quarantine ended", metadata: ["kv.partition": "\(partition)"])
+            }
+            return false
+        }
+        guard quarantined.insert(partition).inserted else { return false }
+        quarantines += 1
+        logger.error(
+            "replica quarantined: its records differ from its digest", metadata: ["kv.partition": "\(partition)"])
+        return true
+    }
+
+    func forgetQuarantines() { quarantined = [] }
 }

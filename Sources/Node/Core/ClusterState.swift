@@ -1,188 +1,114 @@
 import Foundation
 import KVProtocols
-import Logging
-import KVReplication
 import KVStorage
+import Logging
 
-/// This node's identity and its cluster's map: learned from the controller, stored with the data.
-extension NodeCore {
+/// This node's identity, its cluster map and its recovery fence: learned from the controller, stored with the data.
+final class ClusterState {
+    /// The state that a process starts with.
+    struct Stored {
+        var identity: NodeIdentity
+        var map: ClusterMap?
+        var fence: UInt64 = 0
+    }
+
     static let identityName = "identity"
+    static let fenceName = "fence"
 
-    /// How long to wait for a first connection to a peer. A link that never existed can't break, so without this
-    /// timeout a leader would count on a peer that died before this node started, and propose writes that can't be
-    /// chosen.
-    private static let meetingMilliseconds: UInt64 = 1_000
+    private let context: CoreContext
+    private(set) var identity: NodeIdentity
+    private(set) var map: ClusterMap?
+    /// Memberships, maps and identities of a lower epoch are rejected: rule 11 of docs/protocol.md.
+    private(set) var fence: UInt64
+    private var fencePosition: UInt64 = 0
+    /// Why the controller rejected this node, which then has no vote.
+    private(set) var refusal: String?
 
-    var unconnectedPeers: [NodeID] {
-        (map?.nodes ?? []).map(\.id).filter { $0 != identity.node && !connected.contains($0) }
+    init(_ stored: Stored, context: CoreContext) {
+        (self.context, identity, map, fence) = (context, stored.identity, stored.map, stored.fence)
     }
 
-    func giveUpUnmetPeers() {
-        unmetDeadline = nil
-        for peer in unconnectedPeers { stepAll(.peerLost(peer)) }
+    var me: NodeID { identity.node }
+    var level: Int { map?.level ?? 0 }
+    var isFenceDurable: Bool { context.storage.durable >= fencePosition }
+
+    func name(of node: NodeID?) -> String? {
+        guard let node else { return nil }
+        return node == me ? context.settings.name : map?.node(node)?.name
     }
 
-    /// Creates the machine of every partition that this node is or was a member of.
-    func restoreReplicas() {
-        unmetDeadline = now + Self.meetingMilliseconds
-        for index in 0..<settings.partitions {
-            let partition = PartitionID(UInt16(index))
-            if storage.state(of: partition) != .empty { _ = replica(partition) }
+    func note(refusal: String?) { self.refusal = refusal }
+
+    /// Returns whether the map replaced the current one.
+    func adopt(_ map: ClusterMap) -> Bool {
+        guard map.cluster == identity.cluster, map.partitions.count == context.settings.partitions else {
+            context.logger.error("ignored a cluster map with a different cluster ID or partition count")
+            return false
         }
-        for partition in storage.changedPartitions { step(partition, .corrupt) }
-        if let map { install(map) }
-    }
-
-    func adopt(_ map: ClusterMap) {
-        guard map.cluster == identity.cluster, map.partitions.count == settings.partitions else {
-            logger.error("a cluster map of another cluster or shape was ignored")
-            return
-        }
-        guard map.epoch > self.map?.epoch ?? 0, map.epoch >= fence.epoch, mayStore(level: map.level) else { return }
+        guard map.epoch > self.map?.epoch ?? 0, map.epoch >= fence, mayStore(level: map.level) else { return false }
         do {
-            try storage.saveMap(map)
+            try context.storage.saveMap(map)
         } catch {
-            logger.error("the cluster map can't be kept", metadata: ["error": "\(error)"])
+            context.logger.error("failed to save the cluster map", metadata: ["error": "\(error)"])
         }
         self.map = map
         takeIncarnation(from: map)
-        countByMap()
-        install(map)
+        return true
     }
 
-    /// Whether the folder may store what this level added. Once it may, older programs refuse the folder.
-    func mayStore(level: Int) -> Bool {
-        guard level > storage.level else { return true }
+    func forgetMap() {
+        map = nil
+        context.storage.forgetMap()
+    }
+
+    func adopt(_ identity: NodeIdentity) {
+        self.identity = identity
         do {
-            try storage.raise(to: level)
+            context.storage.saveNode(Self.identityName, try Array(JSONEncoder.sorting.encode(identity)))
+        } catch {
+            context.logger.error("failed to save the node identity", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Returns whether the fence was lower.
+    func raiseFence(to epoch: UInt64) -> Bool {
+        guard epoch > fence else { return false }
+        context.storage.saveNode(Self.fenceName, Array(String(epoch).utf8))
+        (fence, fencePosition) = (epoch, context.storage.appended)
+        context.logger.notice("cluster recovery started", metadata: ["kv.fence": "\(epoch)"])
+        return true
+    }
+
+    /// Whether the data directory may store formats of this level. Once it may, older releases reject the directory.
+    func mayStore(level: Int) -> Bool {
+        guard level > context.storage.level else { return true }
+        do {
+            try context.storage.raise(to: level)
             return true
         } catch {
-            logger.error("the data folder can't be marked for the cluster's level", metadata: ["error": "\(error)"])
+            context.logger.error(
+                "failed to record the cluster level in the data directory", metadata: ["error": "\(error)"])
             return false
         }
     }
 
-    /// Quorum sizes come from the cluster map, never from this node's own file: a leader that counted differently could
-    /// take a write for chosen that is not.
-    private func countByMap() {
-        guard let policy = map?.unsizedPolicy else { return }
-        stepAll(.policy(policy))
+    /// A directory that was restored from a copy continues under a new incarnation, which the recovery's map names. If
+    /// the machine that it was copied from comes back, it is not mistaken for this node.
+    private func takeIncarnation(from map: ClusterMap) {
+        guard fence > 0, let own = map.node(me), own.name == identity.name, own.incarnation != identity.incarnation
+        else { return }
+        var renewed = identity
+        renewed.incarnation = own.incarnation
+        adopt(renewed)
+        context.logger.notice("rejoined the cluster with a data directory that was restored from a copy")
     }
+}
 
-    private func install(_ map: ClusterMap) {
-        for replica in replicas { replica?.machine.verifiesReads = verifiesReads }
-        unmetDeadline = now + Self.meetingMilliseconds
-        for (index, membership) in map.partitions.enumerated() {
-            let partition = PartitionID(UInt16(index))
-            guard replicas[index] != nil || membership.contains(identity.node) else { continue }
-            step(partition, .membership(membership))
-        }
-    }
-
-    /// Takes the identity that the controller gave: a new member that starts empty. Records and promises under another
-    /// identity are wiped, as no quorum counts on them any more.
-    func adopt(_ given: NodeIdentity) {
-        guard given != identity else { return }
-        let isAnother = given.node != identity.node || given.cluster != identity.cluster
-        if isAnother { stepAll(.resign) }
-        // The new identity is saved before anything is wiped: after a crash in between, a node that has forgotten its
-        // promises must not have the old number. A new number with old partitions is no member of them, and wipes each
-        // one when it joins.
-        identity = given
-        saveIdentity()
-        if isAnother {
-            for index in 0..<settings.partitions {
-                let partition = PartitionID(UInt16(index))
-                if quarantined.remove(partition) != nil { replicas[index]?.turn.store.save(quarantine: nil) }
-                replicas[index] = nil
-                guard storage.state(of: partition) != .empty || storage.digest(of: partition) != PartitionDigest()
-                else { continue }
-                storage.wipe(partition, keeping: .empty)
-            }
-            held.removeAll()
-            heldHead = 0
-            loopback.removeAll()
-            map = nil
-            storage.forgetMap()
-        }
-        storage.commit()
-        logger.notice(
-            "this node has a new identity", metadata: ["kv.node": "\(given.node)", "kv.name": "\(given.name)"])
-    }
-
-    func saveIdentity() {
-        do {
-            storage.saveNode(Self.identityName, try Array(JSONEncoder().encode(identity)))
-        } catch {
-            logger.error("the identity can't be kept", metadata: ["error": "\(error)"])
-        }
-    }
-
-    func report() -> CoreReport {
-        var leading: [Heartbeat.Leading] = []
-        var members = 0
-        var leaderless = 0
-        var damaged = 0
-        var replacedDamaged: UInt64 = 0
-        var leaders = [NodeID?](repeating: nil, count: replicas.count)
-        for (index, replica) in replicas.enumerated() {
-            let partition = PartitionID(UInt16(index))
-            leaders[index] = leader(of: partition)
-            damaged += max(replica?.turn.store.damaged.keys.count ?? 0, replica?.machine.damagedCount ?? 0)
-            replacedDamaged += replica?.turn.store.replacedDamaged ?? 0
-            guard let machine = replica?.machine, machine.isMember else { continue }
-            members += 1
-            if machine.leader == nil { leaderless += 1 }
-            if let ballot = machine.leadingBallot {
-                leading.append(
-                    Heartbeat.Leading(
-                        partition: partition, ballot: ballot, epoch: machine.state.membership.epoch,
-                        synced: machine.isSynced, lagging: machine.lagging))
-            }
-        }
-        var statistics: StorageStatistics?
-        if storage.failure == nil {
-            do {
-                statistics = try storage.statistics()
-                lacksFigures = false
-            } catch {
-                // Every heartbeat asks for the figures, so the failure is logged once per spell.
-                if !lacksFigures {
-                    logger.warning("the storage gives no figures", metadata: ["error": "\(error)"])
-                }
-                lacksFigures = true
-            }
-        }
-        addProgress(to: &leading, statistics: statistics, partitions: members)
-        return CoreReport(
-            identity: identity, map: map, fence: fence.epoch, durable: storage.durable, failure: storage.failure,
-            degradation: storage.degradationBesidesHang, refusal: refusal, statistics: statistics,
-            overlayBytes: storage.overlayBytes, damaged: damaged, replacedDamaged: replacedDamaged,
-            lastScrub: lastScrub, replicas: members, leaderless: leaderless, leading: leading,
-            leaders: leaders, connected: connected.sorted(), isLeaving: isLeaving,
-            operations: operations.all.count, counters: counters, traffic: traffic, storageHealth: storageHealth)
-    }
-
-    private var storageHealth: StorageHealth {
-        StorageHealth(
-            syncMilliseconds: max(journalWatch.stalledMilliseconds, diskProbe?.pendingMilliseconds ?? 0),
-            flushMilliseconds: storage.flushStallMilliseconds, isBufferFull: storage.isOverLimit,
-            corruption: CorruptionReport(
-                quarantined: quarantined, quarantines: quarantines,
-                mismatches: replicas.reduce(0) { $0 + ($1?.machine.mismatches ?? 0) }),
-            isRebuilding: quarantined.contains { leader(of: $0).map(connected.contains) == true })
-    }
-
-    /// Adds the progress of each partition whose keys are being compared and copied.
-    private func addProgress(to leading: inout [Heartbeat.Leading], statistics: StorageStatistics?, partitions: Int) {
-        for index in leading.indices {
-            guard let replica = replicas[Int(leading[index].partition.rawValue)], let walk = replica.machine.walk else {
-                continue
-            }
-            leading[index].progress = Heartbeat.Progress(
-                passed: replica.turn.store.walkCount.keys(behind: walk), walk: walk,
-                nodeKeys: statistics?.backend.keys ?? 0, nodeBytes: statistics?.backend.bytesOnDisk ?? 0,
-                partitions: partitions)
-        }
+extension JSONEncoder {
+    /// Encodes equal values as equal bytes in every process.
+    static var sorting: JSONEncoder {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        return encoder
     }
 }

@@ -125,5 +125,5 @@ public struct NodeSucceeded: Error, Hashable, Sendable, CustomStringConvertible 
     /// Why the controller made the node a new member.
     public var reason: String
 
-    public var description: String { "the node begins anew: \(reason)" }
+    public var description: String { "the node is rejoining with an empty data directory: \(reason)" }
 }

@@ -54,13 +54,13 @@ extension ControllerTrust.Objection {
     func sentence(cluster: UInt64, epoch: UInt64) -> String {
         switch self {
         case .contested:
-            "two controllers answer in turn: stop one of them. Until then this node keeps the configuration that it has"
+            "two controllers are responding: stop one of them. Until then, this node keeps its current cluster map"
         case .foreign(let other):
-            "the controller belongs to another cluster (\(other), this node's is \(cluster)): the node goes on without it. Give "
-                + "the controller its own folder back, or let it take this cluster over: kv recover"
+            "the controller belongs to another cluster (\(other), this node's is \(cluster)), so the node ignores it. "
+                + "Restore the controller's data directory, or run `kv recover` to rebuild it from the nodes"
         case .outdated(let theirs):
-            "the controller has map \(theirs), this node \(epoch): its folder is an old copy, and the node goes on as it is. "
-                + "Let the controller learn from the nodes: kv recover"
+            "the controller has map epoch \(theirs), but this node has \(epoch): its data directory is an old copy, so the node ignores it. "
+                + "Run `kv recover` to rebuild the cluster map from the nodes"
         }
     }
 }

@@ -13,8 +13,6 @@ enum CoreCommand: Sendable {
     case listLocally(ListRequest, completion: @Sendable (ListReply) -> Void)
     case peer(PeerEvent)
     case storage(StorageEvent)
-    case map(ClusterMap)
-    case identity(NodeIdentity, completion: @Sendable (NodeIdentity) -> Void)
     /// Called once everything staged before is durable; with `false` when it never will be.
     case whenDurable(completion: @Sendable (Bool) -> Void)
     /// The node is told to stop: nobody waits for durability any more, now or later.
@@ -24,8 +22,6 @@ enum CoreCommand: Sendable {
     case report(completion: @Sendable (CoreReport) -> Void)
     /// A rare request that needs no command of its own; receives `nil` when the core has stopped.
     case perform(@Sendable (NodeCore?) -> Void)
-    /// The controller refused this node, or accepts it again (`nil`).
-    case refusal(String?)
     /// The node was told to stop: it hands over its leads. Called when others lead, or after some seconds.
     case leave(completion: @Sendable () -> Void)
     /// The node accepts nothing more. Called when its operations have ended and its peers have been told.
@@ -77,5 +73,6 @@ struct CoreCounters: Sendable {
     /// Partitions in which the scrub found records missing, or purged ones back.
     var scrubInconsistent: UInt64 = 0
     var turns: UInt64 = 0
-    var commits: UInt64 = 0
+    var prefetchedReads: UInt64 = 0
+    var blockingReads: UInt64 = 0
 }

@@ -59,7 +59,7 @@ final class CoreLoop: @unchecked Sendable {
         core.turn(mailbox.take())
         guard core.isStopped else { return }
         ticker?.cancel()
-        core.drain(mailbox.close())
+        core.turn(mailbox.close())
         self.core = nil
     }
 
@@ -103,9 +103,10 @@ final class CoreLoop: @unchecked Sendable {
         }
     }
 
-    func adopt(_ identity: NodeIdentity) async -> NodeIdentity? {
+    /// Runs `body` within a turn of the core. `nil` when the core has stopped.
+    func perform<Value: Sendable>(_ body: @escaping @Sendable (NodeCore) -> Value) async -> Value? {
         await withCheckedContinuation { continuation in
-            let taken = put(.identity(identity) { continuation.resume(returning: $0) })
+            let taken = put(.perform { continuation.resume(returning: $0.map(body)) })
             if !taken { continuation.resume(returning: nil) }
         }
     }
@@ -148,30 +149,4 @@ final class CoreLoop: @unchecked Sendable {
     }
 
     static let stopped = StorageError(.closed, "the node is stopping")
-}
-
-extension NodeCore {
-    /// Answers the commands that arrived while the core stopped.
-    func drain(_ commands: [CoreCommand]) {
-        for command in commands {
-            switch command {
-            case .operation(_, _, _, let completion):
-                completion(Answer(outcome: .refused(.failed), leader: nil))
-            case .ask(_, _, _, let completion): completion(nil)
-            case .read(_, _, let completion): completion(.failure(CoreLoop.stopped))
-            case .listLocally(_, let completion): completion(.nothing(of: settings.partitions))
-            case .identity(_, let completion): completion(identity)
-            case .whenDurable(let completion): completion(false)
-            case .report(let completion): completion(report())
-            case .perform(let body): body(nil)
-            case .stop(let completion): completion(nil)
-            case .leave(let completion), .finish(let completion): completion()
-            case .peer, .storage, .map, .refusal, .distrust, .stopWaiting: break
-            }
-        }
-        questions.end()
-        for waiter in durabilityWaiters { waiter.completion(false) }
-        durabilityWaiters.removeAll()
-        departure.end()
-    }
 }

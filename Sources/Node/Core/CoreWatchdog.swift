@@ -1,8 +1,8 @@
 import Logging
 import Synchronization
 
-/// Reports on behalf of a core that does not respond. Backend reads run on the core's event loop, so a hung read blocks
-/// the code that would otherwise report it.
+/// Reports on behalf of a core that does not respond. Backend reads can run on the core's event loop, so a hung read
+/// blocks the code that would otherwise report it.
 final class CoreWatchdog: Sendable {
     private struct State {
         var last: CoreReport?
@@ -25,18 +25,21 @@ final class CoreWatchdog: Sendable {
         }
     }
 
-    /// Waits for the core's report, and calls `whileBlocked` twice a second once it is overdue. One caller at a time.
-    func report(
-        of core: CoreLoop, logger: Logger, whileBlocked: @escaping @Sendable (CoreReport) async -> Void
-    ) async -> CoreReport? {
-        let report = await withTaskGroup(of: Void.self) { tasks in
+    func remember(_ report: CoreReport) { state.withLock { $0.last = report } }
+
+    /// Runs `body` on the core, and calls `whileBlocked` twice a second once that is overdue. One caller at a time.
+    func perform<Value: Sendable>(
+        on core: CoreLoop, logger: Logger, _ body: @escaping @Sendable (NodeCore) -> Value,
+        whileBlocked: @escaping @Sendable (CoreReport) async -> Void
+    ) async -> Value? {
+        let value = await withTaskGroup(of: Void.self) { tasks in
             defer { tasks.cancelAll() }
             tasks.addTask { await self.watch(logger, whileBlocked) }
-            return await core.report()
+            return await core.perform(body)
         }
         if blockedReport != nil { logger.notice("event loop resumed") }
-        state.withLock { $0 = State(last: report) }
-        return report
+        state.withLock { $0.blockedSince = nil }
+        return value
     }
 
     private func watch(_ logger: Logger, _ whileBlocked: (CoreReport) async -> Void) async {

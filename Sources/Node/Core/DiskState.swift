@@ -1,71 +1,135 @@
 import KVProtocols
 import KVReplication
 import KVStorage
+import Logging
 
-/// Which peers have no room for values, by what they say of themselves.
-///
-/// A leader whose own disk has room must know it: a value that is proposed but that too few members can store has no
-/// outcome, and its key can't be read until they can.
-struct FullPeers {
-    /// A node repeats its notice every so many milliseconds, because a busy link may drop one.
-    static let repeatEvery: UInt64 = 250
-    /// A notice counts for this many milliseconds.
-    private static let validFor: UInt64 = 1_000
+/// Tracks full and stalled disks, here and on peers, and decides which writes there is space for.
+final class DiskState {
+    /// A full node repeats its notice at this interval in milliseconds, because a busy link may drop one.
+    private static let noticeInterval: UInt64 = 250
+    private static let noticeLifetime: UInt64 = 1_000
 
-    private var heardAt: [NodeID: UInt64] = [:]
-    /// When this node last told its peers that it is full itself.
-    var toldAt: UInt64?
+    private let context: CoreContext
+    private let storage: NodeStorage
+    private let cluster: ClusterState
+    private let peers: Peers
+    private let probe: DiskProbe?
+    /// When each peer last reported a full disk. A leader must know: a value that too few replicas can store has no
+    /// outcome, and its key can't be read until they can.
+    private var fullPeers: [NodeID: UInt64] = [:]
+    private var noticeSentAt: UInt64?
+    private var journalWatch = JournalWatch()
+    private var isDegradationLogged = false
+    private var isPoolFailureLogged = false
 
-    mutating func heard(_ node: NodeID, now: UInt64) { heardAt[node] = now }
-
-    /// Also forgets whose notice has expired. O(1) while no peer is full.
-    mutating func current(now: UInt64) -> Set<NodeID> {
-        guard !heardAt.isEmpty else { return [] }
-        heardAt = heardAt.filter { now < $0.value + Self.validFor }
-        return Set(heardAt.keys)
+    init(context: CoreContext, cluster: ClusterState, peers: Peers, probe: DiskProbe?) {
+        (self.context, storage, self.cluster, self.peers, self.probe) = (
+            context, context.storage, cluster, peers, probe
+        )
     }
-}
 
-extension Register {
-    /// Whether any listed transaction writes more than tombstones.
-    var holdsValues: Bool { entries.contains { $0.writes.contains { !$0.record.isTombstone } } }
-}
-
-extension NodeCore {
-    /// Nothing can be stored at the moment: other members should lead.
+    /// Whether nothing can be stored at the moment.
     var refusesWrites: Bool {
-        storage.isDamaged || storage.degradation?.code == .full || storage.degradation?.code == .readOnly
+        let code = storage.degradation?.code
+        return code == .full || code == .readOnly || storage.isDamaged
     }
 
-    /// Tells the machines when the disk fills up or has room again, and the peers as long as it is full; called every
-    /// turn.
-    func watchRoom() {
-        let isFull = refusesWrites
-        if isDiskFull != (isFull || storage.isStuck) {
-            isDiskFull.toggle()
-            stepAll(.disk(isFull: isDiskFull))
+    /// How long the journal or the probe has been waiting for a sync.
+    var syncMilliseconds: UInt64 { max(journalWatch.stalledMilliseconds, probe?.pendingMilliseconds ?? 0) }
+
+    // MARK: Space
+
+    func noteFull(_ peer: NodeID) { fullPeers[peer] = context.now }
+
+    /// Notifies the peers while the disk is full. Returns whether other nodes should lead.
+    func announce() -> Bool {
+        guard refusesWrites else {
+            noticeSentAt = nil
+            return storage.isStuck
         }
-        guard isFull else { return fullPeers.toldAt = nil }
-        if let toldAt = fullPeers.toldAt, now < toldAt + FullPeers.repeatEvery { return }
-        fullPeers.toldAt = now
-        for peer in connected.sorted() { post(Notice.full.message, to: peer) }
+        if noticeSentAt.map({ context.now >= $0 + Self.noticeInterval }) ?? true {
+            noticeSentAt = context.now
+            peers.broadcast(.full)
+        }
+        return true
     }
 
-    /// Whether replicas with a full disk store this write. Older releases drop every transaction then, which would
-    /// leave it without an outcome and its keys locked.
-    func fullPeersAccept(_ operation: Operation) -> Bool {
-        if case .transaction = operation, (map?.level ?? 0) < ClusterLevel.transactionLimits { return false }
+    /// Why this node, as the leader, must not propose the write.
+    func refusal(of operation: Operation, in membership: @autoclosure () -> Membership) -> Refusal? {
+        if storage.isDamaged { return .failed }
+        if refusesWrites, !(storage.isDiskLow && operation.freesSpace) { return .full }
+        if !fullPeers.isEmpty, lacksSpace(in: membership()), !fullPeersAccept(operation) { return .full }
+        return storage.isOverLimit ? .overloaded : nil
+    }
+
+    /// Whether there is no space for the message, which its sender then resends. All records are dropped while the
+    /// write buffer is far over its limit or the backend is corrupt, and values while only deletes fit on the disk.
+    func isTooFull(for message: Message) -> Bool {
+        var isClosed: Bool { storage.isFarOverLimit || storage.isDamaged }
+        return switch message {
+        case .accept(_, let record), .copy(_, let record):
+            isClosed || storage.takesDeletesOnly && !record.isTombstone
+        case .copyAll(_, let records):
+            isClosed || storage.takesDeletesOnly && !records.allSatisfy(\.record.isTombstone)
+        case .register(let register):
+            isClosed
+                || storage.takesDeletesOnly
+                    && !register.entries.allSatisfy { $0.writes.allSatisfy(\.record.isTombstone) }
+        default: false
+        }
+    }
+
+    /// Older releases drop every transaction on a full disk, which would leave it without an outcome and its keys
+    /// locked.
+    private func fullPeersAccept(_ operation: Operation) -> Bool {
+        if case .transaction = operation, cluster.level < ClusterLevel.transactionLimits { return false }
         return operation.freesSpace
     }
 
-    /// Whether full disks of other members keep a value from reaching a write quorum.
-    func lacksRoom(_ partition: PartitionID) -> Bool {
-        let full = fullPeers.current(now: now)
-        guard !full.isEmpty, let map, let machine = replicas[Int(partition.rawValue)]?.machine else { return false }
-        let membership = machine.state.membership
-        let others = membership.everyone.filter { $0 == identity.node || connected.contains($0) }
-        // Without the full disks there may be no quorum either: then that is the reason to give.
-        return membership.isWriteQuorum(others, policy: map.unsizedPolicy)
-            && !membership.isWriteQuorum(others.filter { !full.contains($0) }, policy: map.unsizedPolicy)
+    /// Whether the full disks of peers keep a value from reaching a write quorum.
+    private func lacksSpace(in membership: Membership) -> Bool {
+        fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime }
+        guard let policy = cluster.map?.unsizedPolicy else { return false }
+        let reachable = membership.everyone.filter { $0 == cluster.me || peers.connected.contains($0) }
+        // Even with the full disks there may be no quorum: then that is the reason to give.
+        return membership.isWriteQuorum(reachable, policy: policy)
+            && !membership.isWriteQuorum(reachable.filter { fullPeers[$0] == nil }, policy: policy)
+    }
+
+    // MARK: Logging
+
+    /// The storage retries several times a second, so only the first error of a period is logged.
+    func noteDegraded(_ error: StorageError) {
+        if !isDegradationLogged { context.logger.warning("storage is degraded", metadata: ["error": "\(error)"]) }
+        isDegradationLogged = true
+    }
+
+    func noteRecovery() {
+        guard isDegradationLogged, storage.degradation == nil else { return }
+        context.logger.notice("storage recovered")
+        isDegradationLogged = false
+    }
+
+    /// Tracks and logs stalls, which produce no storage event.
+    func tick() {
+        if let hang = storage.hang { noteDegraded(hang) }
+        if !isPoolFailureLogged, let error = context.prefetcher.failure {
+            isPoolFailureLogged = true
+            context.logger.error(
+                "failed to start reader threads: slow reads will block the event loop until the node is restarted",
+                metadata: ["error": "\(error)"])
+        }
+        probe?.tick(durable: storage.durable, now: context.now)
+        guard storage.failure == nil, !storage.isJournalRejected else { return journalWatch = JournalWatch() }
+        switch journalWatch.look(appended: storage.appended, durable: storage.durable, now: context.now) {
+        case nil:
+            break
+        case .stalled:
+            context.logger.warning(
+                "journal sync stalled for more than a second: this node cannot acknowledge writes",
+                metadata: ["durable": "\(storage.durable)", "appended": "\(storage.appended)"])
+        case .over(let milliseconds):
+            context.logger.notice("journal sync resumed", metadata: ["stalled_ms": "\(milliseconds)"])
+        }
     }
 }

@@ -1,42 +1,120 @@
 import KVProtocols
-import KVTransport
+import KVReplication
+import KVStorage
+import Logging
 
-/// A node's part in a recovery, in which the controller learns the cluster from its nodes.
-extension Node {
-    /// The interval of heartbeats during a recovery.
+/// The node's side of the heartbeat protocol, without I/O: builds heartbeats, and applies the controller's replies to
+/// the core. `Node` and the cluster simulation carry the messages.
+struct HeartbeatExchange: Sendable {
+    /// The next step after a reply.
+    enum Step: Equatable, Sendable {
+        /// The reply came from a controller that this node does not trust.
+        case ignored
+        /// Send the next heartbeat after this many milliseconds; `nil`: at the usual interval.
+        case wait(Int?)
+        /// Call `install`.
+        case accepted
+        /// Once the identity is durable, show it to peers, call `install`, and send the next heartbeat immediately.
+        case newIdentity(NodeIdentity)
+        /// The node has to set its data aside and restart: see `NodeSucceeded`.
+        case succeeded
+    }
+
+    /// The heartbeat interval during a recovery.
     private static let recoveryMilliseconds = 50
 
-    /// Raises the fence and, once that is durable, has the next heartbeat carry this node's holdings. Until then the
-    /// controller asks again and does not count the node: with a full disk that may take hours.
-    func obey(fence: UInt64) async -> Beat {
-        guard let isDurable = await core.perform({ $0.raiseFence(to: fence) }) else { return .stopped }
-        if isDurable { bond.oweHoldings() }
-        return .answered(next: Self.recoveryMilliseconds)
+    let settings: NodeSettings
+    let bond: ControllerBond
+    let clock: NodeClock
+    let logger: Logger
+
+    /// The caller adds the state of the links, and the holdings if they are owed.
+    func heartbeat(from report: CoreReport) -> Heartbeat {
+        let (identity, now) = (report.identity, clock.monotonicMilliseconds())
+        var heartbeat = Heartbeat(
+            name: settings.name, node: identity?.node ?? NodeID(0), cluster: identity?.cluster ?? 0,
+            incarnation: identity?.incarnation ?? 0, boot: identity?.boot ?? 0,
+            durable: bond.shownPosition(report.durable), address: settings.address, peerAddress: settings.peerAddress,
+            zone: settings.zone, mapEpoch: report.map?.epoch ?? 0, backend: settings.backend, health: report.health,
+            keys: report.statistics?.backend.keys ?? 0, bytesOnDisk: report.statistics?.backend.bytesOnDisk ?? 0,
+            leading: report.leading, version: settings.version, weight: settings.weight, level: ClusterLevel.newest,
+            wallMilliseconds: clock.wallMilliseconds(), policy: settings.policy)
+        heartbeat.clusterName = settings.clusterName
+        let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
+        heartbeat.conditions = conditions.isEmpty ? nil : conditions
+        heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
+        if report.isLeaving { heartbeat.isStopping = true }
+        heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
+        heartbeat.mapChecksum = report.map.map(bond.checksum)
+        heartbeat.setAside = bond.setAside(now: now)
+        if bond.isTrafficDue(now: now) { heartbeat.traffic = report.traffic }
+        return heartbeat
     }
 
-    /// Sends the holdings once to each controller that does not know of the recovery that this node has begun, so that
-    /// it learns why its maps are rejected.
-    func tellOfFence(_ reply: HeartbeatReply, _ report: CoreReport) {
-        guard report.fence > 0, let theirs = reply.mapEpoch, theirs < report.fence, let number = reply.controller else {
-            return
+    /// Call within a turn of the core.
+    func apply(_ reply: HeartbeatReply, to core: NodeCore) -> Step {
+        let cluster = core.cluster
+        guard trusts(reply, core) else { return .ignored }
+        // An operator's request to transfer leadership takes precedence over the backoff.
+        if reply.isYielding == true { core.peers.resetBackoff() }
+        if let fence = reply.fence {
+            if cluster.raiseFence(to: fence) { core.replicas.stepAll(.fence(fence)) }
+            // Until it has the holdings, the controller asks again. With a full disk that may take hours.
+            if cluster.isFenceDurable { bond.oweHoldings() }
+            return .wait(Self.recoveryMilliseconds)
         }
-        bond.oweHoldings(to: number)
-    }
-
-    /// Shows peers the incarnation that a recovery's map gave this node.
-    func showIncarnation(_ map: ClusterMap, _ report: CoreReport) async {
-        guard let identity = report.identity, let own = map.node(identity.node),
-            own.incarnation != identity.incarnation, let now = await core.perform({ $0.identity })
-        else { return }
-        network.update(identity: now)
-    }
-
-    /// The problems between this node and its controller, in sentences.
-    func complaints(_ report: CoreReport) -> [String] {
-        var sentences = bond.complaint.map { [$0] } ?? []
-        if report.fence > report.map?.epoch ?? 0 {
-            sentences.append("a recovery of the cluster was begun and has not ended; run it again: kv recover")
+        // A controller that is unaware of a recovery learns from the holdings why its maps are rejected.
+        if let epoch = reply.mapEpoch, epoch < cluster.fence, let number = reply.controller {
+            bond.oweHoldings(to: number)
         }
-        return sentences
+        switch reply.verdict {
+        case .welcome:
+            bond.welcomed()
+            // A controller that lost its state, or runs on an old copy, does not know why this node was rejected.
+            if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true { cluster.note(refusal: nil) }
+            return .accepted
+        case .refused:
+            if cluster.refusal != reply.reason {
+                logger.error("the controller rejected this node", metadata: ["reason": "\(reply.reason)"])
+                cluster.note(refusal: reply.reason)
+                core.replicas.stepAll(.resign)
+            }
+            return .wait(reply.nextMilliseconds)
+        case .newIdentity:
+            guard !Self.holdsRecords(core) else {
+                // This may be the last intact replica, so the node restarts in an empty directory next to it.
+                bond.beginAnew(because: reply.reason)
+                return .succeeded
+            }
+            logger.notice("node ID assigned", metadata: ["kv.node_id": "\(reply.node)", "reason": "\(reply.reason)"])
+            var identity = cluster.identity
+            (identity.cluster, identity.node) = (reply.cluster, reply.node)
+            core.adopt(identity)
+            return .newIdentity(identity)
+        }
+    }
+
+    /// Installs the map of an accepted reply, within a turn of the core.
+    /// - Returns: the identity to show to the map's nodes, which a recovery may change; `nil` if the map is fenced.
+    func install(_ map: ClusterMap, in core: NodeCore) -> NodeIdentity? {
+        guard map.epoch >= core.cluster.fence else { return nil }
+        if core.cluster.adopt(map) { core.replicas.install(map) }
+        return core.cluster.identity
+    }
+
+    /// A node with neither a map nor a record trusts any controller.
+    private func trusts(_ reply: HeartbeatReply, _ core: NodeCore) -> Bool {
+        let cluster = core.cluster
+        let isFree = reply.cluster != cluster.identity.cluster && cluster.map == nil && !Self.holdsRecords(core)
+        let (isTrusted, news) = bond.weigh(
+            reply, cluster: isFree ? 0 : cluster.identity.cluster, epoch: max(cluster.map?.epoch ?? 0, cluster.fence),
+            now: clock.monotonicMilliseconds())
+        if let news { logger.warning("ignoring the controller", metadata: ["reason": "\(news)"]) }
+        return isTrusted
+    }
+
+    /// Tombstones count as records. O(partitions).
+    private static func holdsRecords(_ core: NodeCore) -> Bool {
+        core.replicas.partitions.contains { core.context.storage.digest(of: $0) != PartitionDigest() }
     }
 }

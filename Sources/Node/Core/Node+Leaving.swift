@@ -2,7 +2,7 @@ import KVProtocols
 import KVTransport
 import Synchronization
 
-/// Stopping one node of a cluster that keeps serving: see `NodeCore.leave`.
+/// Stopping one node of a cluster that keeps serving: see `Shutdown`.
 extension Node {
     private static let tellMilliseconds = 1_000
     private static let partMilliseconds: UInt64 = 500

@@ -4,25 +4,26 @@ import KVTransport
 /// The consequences of missing links: what people are told, and whether this node can serve at all.
 extension Node {
     /// One sentence for each link that has been missing for longer than a node takes to start.
-    func linkReasons(_ report: CoreReport) -> [String] {
+    func linkReasons(_ report: CoreReport) -> [HealthReason] {
         let lasting = network.troubles.filter(\.isLasting)
         guard !lasting.isEmpty else { return [] }
         var reasons = lasting.prefix(Self.maximumTold).map { trouble in
             switch trouble.kind {
             case .nameless, .unreachable: "no link to \(trouble.peer): \(trouble.cause)"
             case .unheard:
-                "\(trouble.peer.name) has not connected to this node: it must be let through to \(settings.peerAddress)"
+                "\(trouble.peer.name) has not connected to this node: allow its traffic to \(settings.peerAddress)"
             }
         }
         if lasting.count > Self.maximumTold {
             reasons.append("\(lasting.count - Self.maximumTold) more links are missing")
         }
-        if isCutOff(report) { reasons.insert(Self.isolation.message, at: 0) }
-        return reasons
+        let missing = reasons.map { HealthReason("link_down", $0) }
+        return isCutOff(report) ? [HealthReason(Self.isolation)] + missing : missing
     }
 
     private static let maximumTold = 8
-    static let isolation = NodeCondition(.isolated, "this node can talk to no other node, and leads nothing")
+    static let isolation = NodeCondition(
+        .isolated, "this node cannot reach any peer and is not the leader of any partition")
 
     /// Whether clients should use other nodes: this node reaches no peer, and leads nothing without them.
     ///

@@ -9,18 +9,8 @@ extension Node {
     }
 
     private func status(from report: CoreReport) -> NodeStatus {
-        var reasons = health(report).reasons
-        reasons += complaints(report)
-        if report.isLeaving { reasons.append("the node was told to stop: others take over what it leads") }
-        if let refusal = report.refusal { reasons.append("the controller refuses this node: \(refusal)") }
-        if report.map == nil { reasons.append("no cluster map yet: waiting for the controller") }
-        // The causes come first.
-        reasons += linkReasons(report)
-        if report.leaderless > 0 { reasons.append("\(report.leaderless) partitions have no known leader") }
+        let reasons = reasons(report)
         let peers = (report.map?.nodes.count ?? 1) - 1
-        if let pass = report.lastScrub, pass.unreadable > 0 {
-            reasons.append("the scrub could not read \(pass.unreadable) partitions to their end")
-        }
         let backend = report.statistics?.backend
         let isIsolated = isCutOff(report)
         var status = NodeStatus(
@@ -28,17 +18,39 @@ extension Node {
             clusterName: settings.clusterName, mapEpoch: report.map?.epoch ?? 0, backend: settings.backend,
             isReady: report.failure == nil && report.map != nil && !isAbandoned(report) && !report.isLeaving
                 && !isIsolated && report.storageHealth.isReady,
-            reasons: reasons,
+            reasons: reasons.map(\.message),
             replicas: report.replicas, leading: report.leading.count, leaderless: report.leaderless,
             connectedPeers: report.connected.count, peers: max(0, peers), keys: backend?.keys ?? 0,
             bytesOnDisk: backend?.bytesOnDisk ?? 0, bytesFree: backend?.bytesFree ?? 0,
             overlayBytes: report.overlayBytes, journalDurable: report.durable, counters: counters(report),
             backendFigures: (backend?.details ?? []).map {
-                NodeStatus.Counter(name: $0.name, help: "Figure of the \(settings.backend) backend.", value: $0.value)
+                NodeStatus.Counter(
+                    name: $0.name, help: "Statistic of the \(settings.backend) backend.", value: $0.value)
             }, gauges: gauges(report))
+        status.reasonCodes = reasons.map(\.code)
         status.conditions = report.storageHealth.conditions + (isIsolated ? [Self.isolation] : [])
         status.stallMilliseconds = report.storageHealth.longestStallMilliseconds
         return status
+    }
+
+    /// Causes come before their effects.
+    private func reasons(_ report: CoreReport) -> [HealthReason] {
+        var reasons = report.storageReasons
+        func add(_ code: String, _ message: String) { reasons.append(HealthReason(code, message)) }
+        func partitions(_ count: some BinaryInteger) -> String { count == 1 ? "1 partition" : "\(count) partitions" }
+        if let complaint = bond.complaint { add("controller_ignored", complaint) }
+        if report.fence > report.map?.epoch ?? 0 {
+            add("recovery_unfinished", "a cluster recovery was started but not finished; run `kv recover` again")
+        }
+        if report.isLeaving { add("stopping", "the node is stopping and transferring leadership") }
+        if let refusal = report.refusal { add("node_rejected", "the controller rejected this node: \(refusal)") }
+        if report.map == nil { add("no_map", "no cluster map yet: waiting for the controller") }
+        reasons += linkReasons(report)
+        if report.leaderless > 0 { add("no_leader", "no known leader for \(partitions(report.leaderless))") }
+        if let pass = report.lastScrub, pass.unreadable > 0 {
+            add("scrub_unreadable", "the scrub could not read \(partitions(pass.unreadable)) completely")
+        }
+        return reasons
     }
 
     /// Whether neither the controller nor the peers accept this node, so that it can serve nothing.
@@ -47,24 +59,26 @@ extension Node {
     }
 
     private var stoppedStatus: NodeStatus {
-        NodeStatus(
+        var status = NodeStatus(
             name: settings.name, id: nil, clusterName: settings.clusterName, mapEpoch: 0, backend: settings.backend,
             isReady: false, reasons: ["the node is stopping"], replicas: 0, leading: 0, leaderless: 0,
             connectedPeers: 0, peers: 0, keys: 0, bytesOnDisk: 0, bytesFree: 0, overlayBytes: 0, journalDurable: 0,
             counters: [], backendFigures: [])
+        status.reasonCodes = ["stopping"]
+        return status
     }
 
     private func gauges(_ report: CoreReport) -> [NodeStatus.Counter] {
         let scrub = report.statistics?.scrub ?? ScrubFigures()
         return [
             NodeStatus.Counter(
-                name: "damaged_waiting", help: "Damaged records that wait for a whole one from a replica.",
+                name: "damaged_waiting", help: "Corrupt records awaiting repair from another replica.",
                 value: UInt64(report.damaged)),
             NodeStatus.Counter(
                 name: "quarantined_partitions", help: "Corrupt replicas on this node that have not been rebuilt.",
                 value: UInt64(report.storageHealth.corruption.quarantined.count)),
             NodeStatus.Counter(
-                name: "scrub_partitions_done", help: "Partitions that the scrub's pass under way has behind it.",
+                name: "scrub_partitions_done", help: "Partitions completed in the current scrub pass.",
                 value: UInt64(scrub.partitionsDone)),
         ]
     }
@@ -78,38 +92,41 @@ extension Node {
         let network = network.counters
         let corruption = report.storageHealth.corruption
         return [
-            counter("reads", "Reads begun on this node.", core.reads),
-            counter("writes", "Writes begun on this node.", core.writes),
-            counter("forwarded", "Operations sent on to a leader elsewhere.", core.forwarded),
-            counter("refused", "Operations refused before anything was proposed.", core.refused),
+            counter("reads", "Reads started on this node.", core.reads),
+            counter("writes", "Writes started on this node.", core.writes),
+            counter("forwarded", "Operations forwarded to another node.", core.forwarded),
+            counter("refused", "Operations rejected without being applied.", core.refused),
             counter("unknown", "Writes whose outcome is unknown.", core.unknown),
             counter("machine_messages", "Replication messages received.", core.machineMessages),
             counter(
-                "dropped_while_full", "Records turned away, and answers not given, while the disk did not keep up.",
+                "dropped_while_full", "Replication messages dropped because the disk was full or too slow.",
                 core.droppedWhileFull),
             counter(
-                "misplaced_messages", "Peer messages about keys of another partition: a fault, or another seed.",
+                "misplaced_messages", "Peer messages dropped because their keys belong to another partition.",
                 core.misplacedMessages),
             counter("damaged_records", "Records that failed verification and were replaced.", report.replacedDamaged),
             counter("quarantines", "Times a replica on this node was quarantined as corrupt.", corruption.quarantines),
             counter("verification_mismatches", "Verified reads in which replicas disagreed.", corruption.mismatches),
             counter("scrub_records", "Records that the scrub has read and verified.", scrub.records),
             counter("scrub_bytes", "Bytes of keys and values that the scrub has read.", scrub.bytes),
-            counter("scrub_damaged", "Records found damaged by the scrub or a listing.", core.scrubDamaged),
+            counter("scrub_damaged", "Corrupt records found by the scrub or a listing.", core.scrubDamaged),
             counter(
-                "scrub_inconsistent", "Partitions whose records were found not to be those that were stored.",
+                "scrub_inconsistent", "Partitions whose records differed from their digest.",
                 core.scrubInconsistent),
-            counter("scrub_unreadable", "Partitions that the scrub could not read to their end.", scrub.unreadable),
+            counter("scrub_unreadable", "Partitions that the scrub could not read completely.", scrub.unreadable),
             counter("scrub_passes", "Passes of the scrub over the whole backend.", scrub.passes),
-            counter("engine_turns", "Turns of the node's loop.", core.turns),
+            counter("engine_turns", "Iterations of the node's event loop.", core.turns),
+            counter("prefetched_reads", "Backend reads that ran on reader threads.", core.prefetchedReads),
+            counter("blocking_reads", "Reads of a slow backend that ran on the event loop.", core.blockingReads),
             counter("journal_syncs", "Syncs of the journal.", report.statistics?.journalSyncs ?? 0),
-            counter("flushes", "Batches handed to the backend.", report.statistics?.flushes ?? 0),
+            counter("flushes", "Batches flushed to the backend.", report.statistics?.flushes ?? 0),
             counter("peer_messages_sent", "Messages sent to peers.", network.messagesOut),
-            counter("peer_sent_bytes", "Bytes sent to peers, without those that only show life.", network.bytesOut),
+            counter("peer_sent_bytes", "Bytes sent to peers, excluding keepalives.", network.bytesOut),
             counter(
-                "peer_received_bytes", "Bytes received from peers, without those that only show life.", network.bytesIn),
+                "peer_received_bytes", "Bytes received from peers, excluding keepalives.", network.bytesIn),
             counter(
-                "peer_messages_dropped", "Messages to peers dropped for want of a connection or room.", network.dropped),
+                "peer_messages_dropped", "Messages to peers dropped because the link was down or its queue was full.",
+                network.dropped),
         ]
     }
 }

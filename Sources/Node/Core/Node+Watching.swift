@@ -16,7 +16,7 @@ extension Node {
 
     public func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {
         guard let report = await core.report(), let cluster = report.identity?.cluster else {
-            throw StorageError(.closed, "this node belongs to no cluster yet, or is stopping")
+            throw StorageError(.closed, "this node has not joined a cluster yet, or is stopping")
         }
         var watching = Watching(request, cluster: cluster, partitions: settings.partitions)
         var unfollowed = UnfollowedPartitions()

@@ -1,4 +1,3 @@
-import Foundation
 public import KVProtocols
 import KVReplication
 public import KVStorage
@@ -21,6 +20,7 @@ public final class Node: Sendable {
     let rest = HeartbeatPause()
     let watchdog = CoreWatchdog()
     let bond: ControllerBond
+    let exchange: HeartbeatExchange
     let disk: DiskSize
     /// The level in the newest map.
     let knownLevel = Atomic(ClusterLevel.oldest)
@@ -43,21 +43,14 @@ public final class Node: Sendable {
             folder: folder, backend: backend, partitions: settings.partitions, settings: storageSettings,
             notify: { core.put(.storage($0)) })
         let found = storage.durable
-        let identity: NodeIdentity
-        let map: ClusterMap?
-        let fence: UInt64
+        let stored: ClusterState.Stored
         do {
-            try storage.checkMetadata(partitions: settings.partitions)
-            identity = try Self.identity(in: storage, name: settings.name)
-            map = try storage.savedMap(partitions: settings.partitions)
-            fence = try Self.fence(in: storage)
-            storage.saveNode(NodeCore.identityName, try Array(JSONEncoder().encode(identity)))
-            storage.commit()
+            stored = try storage.boot(settings, newIncarnation: UInt64.random(in: 1...UInt64.max))
         } catch {
             try storage.stop()
             throw error
         }
-        let network = try makeNetwork(identity) { core.put(.peer($0)) }
+        let network = try makeNetwork(stored.identity) { core.put(.peer($0)) }
         self.settings = settings
         farewell = FarewellLink(controller)
         self.controller = farewell
@@ -65,14 +58,15 @@ public final class Node: Sendable {
         self.network = network
         self.core = core
         bond = ControllerBond(folder: folder, found: found)
+        exchange = HeartbeatExchange(settings: settings, bond: bond, clock: .system, logger: logger)
         disk = DiskSize(of: folder.path)
-        if let map {
+        if let map = stored.map {
             take(level: map.level)
-            network.update(peers: Self.peers(of: map, besides: identity.node))
+            network.update(peers: Self.peers(of: map, besides: stored.identity.node))
         }
         core.start { [rest] in
             NodeCore(
-                settings: settings, storage: storage, identity: identity, map: map, fence: fence, links: network,
+                settings: settings, storage: storage, stored: stored, links: network,
                 logger: logger, diskProbe: DiskProbe(directory: "\(folder.path)/.kv", logger: logger),
                 onMoveProgress: { rest.hurry() })
         }
@@ -81,45 +75,6 @@ public final class Node: Sendable {
     func take(level: Int) {
         knownLevel.store(level, ordering: .relaxed)
         network.update(level: level)
-    }
-
-    /// The folder's identity with its boot counter raised, or a new identity without a node number.
-    private static func identity(in storage: NodeStorage, name: String) throws -> NodeIdentity {
-        guard let bytes = try storage.node(NodeCore.identityName) else {
-            return NodeIdentity(
-                cluster: 0, node: NodeID(0), name: name, incarnation: UInt64.random(in: 1...UInt64.max), boot: 1)
-        }
-        var identity = try decode(NodeIdentity.self, bytes, "node's identity")
-        guard identity.name == name else {
-            throw StorageError(
-                .foreign,
-                "the data folder belongs to node '\(identity.name)', not to '\(name)'; give each node its own folder, "
-                    + "or start this one under its old name")
-        }
-        identity.boot += 1
-        return identity
-    }
-
-    /// The fence of the last recovery that this node took part in. Without it an older controller could undo what that
-    /// recovery relied on.
-    private static func fence(in storage: NodeStorage) throws(StorageError) -> UInt64 {
-        guard let bytes = try storage.node(NodeCore.fenceName) else { return 0 }
-        guard let epoch = UInt64(String(decoding: bytes, as: UTF8.self)) else {
-            throw StorageError(
-                .damaged,
-                "the stored fence of a recovery is no number; restore the data folder or start with an empty one")
-        }
-        return epoch
-    }
-
-    private static func decode<Value: Decodable>(_ type: Value.Type, _ bytes: [UInt8], _ what: String) throws -> Value {
-        do {
-            return try JSONDecoder().decode(type, from: Data(bytes))
-        } catch {
-            throw StorageError(
-                .damaged, "the stored \(what) can't be read; restore the data folder or start with an empty one",
-                cause: "\(error)")
-        }
     }
 
     static func peers(of map: ClusterMap, besides node: NodeID) -> [PeerAddress] {
@@ -138,7 +93,7 @@ public final class Node: Sendable {
                 if let error { throw error }
                 return
             }
-            throw StorageError(.poisoned, "the journal can't be written; see the log for the cause")
+            throw StorageError(.poisoned, "failed to write the journal; see the log for the cause")
         }
         await introduce()
         try await endIfSucceeded()
@@ -154,6 +109,6 @@ public final class Node: Sendable {
         await network.shutdown()
         try await endIfSucceeded()
         if let error = await core.stop() { throw error }
-        logger.notice("the node stopped, its data is in the backend")
+        logger.notice("node stopped: all writes are flushed to the backend")
     }
 }

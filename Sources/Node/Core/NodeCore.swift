@@ -4,286 +4,272 @@ import KVStorage
 import KVTransport
 import Logging
 
-/// The single-threaded core of a node: steps the machines of its partitions, and does for them what they may not do
-/// themselves: storage, messages, time. Confined to the event loop of `CoreLoop`; nothing in here locks or waits.
+/// The single-threaded core of a node. It passes each command to the parts that own the affected state, and orders
+/// their work into turns. Time, links and storage are injected, so the cluster simulation runs this same code.
 ///
 /// One turn takes all waiting commands, steps the machines, releases the messages whose records became durable, passes
 /// everything staged to the journal as one batch, and each peer's messages to its link as one batch.
 final class NodeCore {
-    /// One partition on this node.
-    final class Replica {
-        var machine: PartitionMachine
-        var turn: Turn<PartitionStore>
-        var isTouched = false
-        var mayBeginRepair = true
-        var isCalm = false
+    // Each part refers only to parts above it.
+    let context: CoreContext
+    let cluster: ClusterState
+    let peers: Peers
+    let disk: DiskState
+    let replicas: Replicas
+    let inbox: PeerInbox
+    let auditor: Auditor
+    let operations: OperationRunner
+    let shutdown: Shutdown
+    private let reads: LocalReads
+    private let requests: PeerRequests
 
-        init(machine: PartitionMachine, store: PartitionStore) {
-            self.machine = machine
-            turn = Turn(store)
-        }
-    }
+    private var repairs: RepairLimiter
+    private var reporter = CoreReporter()
+    private var lastMachineTick: UInt64 = 0
+    private var lastDeadlineCheck: UInt64 = 0
+    private(set) var turns: UInt64 = 0
+    private(set) var isStopped = false
 
-    /// A message that may leave only when the journal is durable up to a position.
-    struct Held {
-        let position: UInt64
-        let partition: PartitionID
-        let outgoing: Outgoing
-    }
-
-    /// The limit of answers to peers that wait for the journal; further ones are dropped. About 200 bytes each.
-    static let maximumHeld = 65_536
-
-    let settings: NodeSettings
-    let storage: NodeStorage
-    let links: any PeerLinks
-    let logger: Logger
-    /// Called when the move of a partition that this node leads has progressed.
-    let onMoveProgress: @Sendable () -> Void
-
-    var identity: NodeIdentity
-    var map: ClusterMap?
-    var fence = Fence()
-    var replicas: [Replica?]
-    var connected: Set<NodeID> = []
-    /// When peers that have not connected since this start count as lost.
-    var unmetDeadline: UInt64?
-    /// Why the controller refused this node.
-    var refusal: String?
-
-    var now: UInt64 = 0
-    var wall: UInt64 = 0
-    var output = Output()
-    var touched: [Int] = []
-    var held: [Held] = []
-    var heldHead = 0
-    /// Messages from this node to itself, delivered within the same turn.
-    var loopback: [(PartitionID, Outgoing)] = []
-    /// The messages that leave at the end of the turn, for each peer that this turn or the previous one sent to. Peers
-    /// are few, so a linear search is faster than hashing.
-    private var outbox: [(node: NodeID, messages: [PeerMessage])] = []
-
-    /// The last number given to an operation or question.
-    private var lastID: UInt64 = 0
-    var operations = PendingOperations()
-    var questions = PeerQuestions()
-    var watches = Watches()
-    var lastMachineTick: UInt64 = 0
-    /// When an operation of a client last arrived here, or its record from another leader.
-    var servedAt: UInt64 = 0
-    var journalWatch = JournalWatch()
-    var lastDeadlineCheck: UInt64 = 0
-    /// The last known leader of each partition that this node is no member of.
-    var leaderHints: [NodeID?]
-    var counters = CoreCounters()
-    var traffic = Traffic()
-    /// Writes whose way through the members is being noted.
-    var traced: [WriteTrace] = []
-    var durabilityWaiters: [(position: UInt64, completion: @Sendable (Bool) -> Void)] = []
-    /// This is `true` until the node is told to stop.
-    private var waitsForDurability = true
-    var isStopped = false
-    var departure = Departure()
-    var lastScrub: ScrubPass?
-    var audits = AuditScheduler()
-    let scanBudget = ScanBudget()
-    var expiries = ExpiryQueue()
-    var detours = Detours()
-    var isDegradationLogged = false
-    var lacksFigures = false
-    var isDiskFull = false
-    var fullPeers = FullPeers()
-    var backoff = LeadershipBackoff()
-    let diskProbe: DiskProbe?
-    /// Corrupt replicas, which neither vote nor lead until they are rebuilt from peers. A sole replica stays
-    /// quarantined and serves only the keys that it can verify.
-    var quarantined: Set<PartitionID> = []
-    /// How often a replica was quarantined since the process started.
-    var quarantines: UInt64 = 0
-
+    /// - Parameter onMoveProgress: called when the controller should get a heartbeat soon.
     init(
-        settings: NodeSettings, storage: NodeStorage, identity: NodeIdentity, map: ClusterMap?,
-        fence: UInt64 = 0, links: any PeerLinks, logger: Logger, diskProbe: DiskProbe? = nil,
-        onMoveProgress: @escaping @Sendable () -> Void = {}
+        settings: NodeSettings, storage: NodeStorage, stored: ClusterState.Stored, links: any PeerLinks, logger: Logger,
+        clock: NodeClock = .system, diskProbe: DiskProbe? = nil, onMoveProgress: @escaping @Sendable () -> Void = {}
     ) {
-        self.settings = settings
-        self.storage = storage
-        self.identity = identity
-        self.map = map
-        self.fence.epoch = fence
-        self.links = links
-        self.logger = logger
-        self.diskProbe = diskProbe
-        self.onMoveProgress = onMoveProgress
-        replicas = [Replica?](repeating: nil, count: settings.partitions)
-        leaderHints = [NodeID?](repeating: nil, count: settings.partitions)
-        readClocks()
-        restoreReplicas()
+        context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
+        cluster = ClusterState(stored, context: context)
+        peers = Peers(links: links, boot: stored.identity.boot)
+        disk = DiskState(context: context, cluster: cluster, peers: peers, probe: diskProbe)
+        replicas = Replicas(context: context, cluster: cluster, peers: peers)
+        inbox = PeerInbox(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
+        auditor = Auditor(context: context, replicas: replicas)
+        operations = OperationRunner(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
+        shutdown = Shutdown(
+            context: context, cluster: cluster, peers: peers, replicas: replicas, operations: operations)
+        reads = LocalReads(context: context, replicas: replicas, operations: operations, auditor: auditor)
+        requests = PeerRequests(
+            context: context, peers: peers, replicas: replicas, operations: operations, reads: reads)
+        repairs = RepairLimiter(partitions: settings.partitions)
+        replicas.start(
+            Replicas.Observers(
+                reply: { [unowned operations] in operations.finish($0, $1) },
+                status: { [unowned self] in if noteStatus(of: $0) { onMoveProgress() } },
+                changes: { [unowned requests] in requests.noteChanges(in: $0) }))
     }
 
     // MARK: - Turns
 
     func turn(_ batch: [CoreCommand]) {
-        readClocks()
-        counters.turns += 1
-        for command in batch { handle(command) }
+        context.beginTurn()
+        turns += 1
+        for command in batch {
+            if isStopped { reject(command) } else { handle(command) }
+        }
+        guard !isStopped else { return }
+        let now = context.now
         if now >= lastMachineTick + 50 { tickMachines() }
-        if now >= lastDeadlineCheck + 20 { checkDeadlines() }
-        if let deadline = unmetDeadline, now >= deadline { giveUpUnmetPeers() }
-        retryWaiting()
-        continueAudits()
-        watchDeparture()
-        storage.tick(nowMilliseconds: now)
-        watchRoom()
-        endTurns()
-        tellWatches()
-        storage.commit()
-        flushOutbox()
-        while let first = durabilityWaiters.first,
-            first.position <= storage.durable || storage.failure != nil || !waitsForDurability
-        {
-            durabilityWaiters.removeFirst()
-            first.completion(first.position <= storage.durable)
+        if now >= lastDeadlineCheck + 20 {
+            lastDeadlineCheck = now
+            operations.expireOverdue()
+            requests.expireOverdue()
+            // Waits also end without an event, when a read hangs.
+            resumePrefetched()
         }
+        replicas.giveUpUnmetPeers()
+        operations.retryWaiting()
+        auditor.advance(isCalm: operations.isCalm)
+        shutdown.advance()
+        context.storage.tick(nowMilliseconds: now)
+        replicas.note(isDiskFull: disk.announce())
+        replicas.endTurn()
+        requests.tellWatches()
+        context.storage.commit()
+        peers.flush()
     }
 
-    /// Releases the messages whose records became durable and ends the turn of every machine, until no further work
-    /// results.
-    private func endTurns() {
-        releaseHeld()
-        while !loopback.isEmpty || !touched.isEmpty {
-            let messages = loopback
-            loopback.removeAll(keepingCapacity: true)
-            for (partition, outgoing) in messages {
-                step(partition, .message(from: identity.node, outgoing.header, outgoing.message))
-            }
-            let ended = touched
-            touched.removeAll(keepingCapacity: true)
-            for index in ended {
-                guard let replica = replicas[index] else { continue }
-                replica.isTouched = false
-                run(replica, .turnEnd)
-            }
-            releaseHeld()
-        }
+    private func tickMachines() {
+        lastMachineTick = context.now
+        disk.tick()
+        guard cluster.refusal == nil else { return }
+        operations.deleteExpired()
+        repairs.tick(replicas, isCalm: operations.isCalm, now: context.now)
+        auditor.plan()
     }
 
-    private func releaseHeld() {
-        let durable = storage.durable
-        while heldHead < held.count, held[heldHead].position <= durable {
-            let entry = held[heldHead]
-            heldHead += 1
-            dispatch(entry.outgoing, of: entry.partition)
-        }
-        if heldHead == held.count {
-            held.removeAll(keepingCapacity: true)
-            heldHead = 0
-        } else if heldHead >= 4_096 {
-            held.removeFirst(heldHead)
-            heldHead = 0
-        }
+    private func resumePrefetched() {
+        inbox.resumePrefetched()
+        operations.resumePrefetched()
+        replicas.resumePrefetched()
+        reads.resumePrefetched()
     }
+
+    /// Returns whether the controller is waiting for the change.
+    private func noteStatus(of replica: Replica) -> Bool {
+        operations.note(leader: replica.machine.leader, of: replica.partition)
+        context.logger.debug(
+            "partition status changed",
+            metadata: [
+                "kv.partition": "\(replica.partition)", "leader": "\(replica.machine.leader?.description ?? "none")",
+                "leading": "\(replica.machine.isLeading)", "synced": "\(replica.machine.isSynced)",
+            ])
+        return auditor.noteQuarantine(of: replica)
+            || replica.machine.isLeading && replica.machine.state.membership.isJoint
+    }
+
+    func report() -> CoreReport { reporter.report(on: self) }
+
+    /// The violated invariants of all parts, between turns. For simulations: servers never call it.
+    func checkInvariants() -> [String] {
+        guard !isStopped else { return [] }
+        let parts = [
+            peers.checkInvariants(), replicas.checkInvariants(), inbox.checkInvariants(), operations.checkInvariants(),
+        ]
+        return parts.flatMap { $0 } + (context.prefetcher.hasMisses ? ["prefetch misses were not taken"] : [])
+    }
+
+    // MARK: - Commands
 
     private func handle(_ command: CoreCommand) {
         switch command {
         case .operation(let partition, let operation, let deadline, let completion):
-            begin(partition, operation, deadline: deadline, from: .client(completion))
+            operations.begin(partition, operation, deadline: deadline, from: .client(completion))
         case .ask(let node, let request, let deadline, let completion):
-            ask(node, request, deadline: deadline, completion: completion)
-        case .read(let partition, let key, let completion):
-            completion(readLocally(partition, key))
-        case .listLocally(let request, let completion):
-            completion(listLocally(request))
-        case .peer(let event):
-            handle(event)
-        case .storage(let event):
-            handle(event)
-        case .map(let map):
-            adopt(map)
-        case .identity(let identity, let completion):
-            adopt(identity)
-            completion(self.identity)
-        case .whenDurable(let completion):
-            durabilityWaiters.append((storage.appended, completion))
-        case .stopWaiting:
-            waitsForDurability = false
-        case .distrust(let node, let partitions):
-            for partition in partitions { distrust(node, partition) }
-        case .report(let completion):
-            completion(report())
-        case .perform(let body):
-            body(self)
-        case .refusal(let reason):
-            refusal = reason
-            if reason != nil { stepAll(.resign) }
-        case .leave(let completion):
-            leave(completion)
-        case .finish(let completion):
-            finish(completion)
-        case .stop(let completion):
-            stop(completion)
+            requests.ask(node, request, deadline: deadline, completion: completion)
+        case .read(let partition, let key, let completion): reads.read(partition, key, completion: completion)
+        case .listLocally(let request, let completion): reads.listLocally(request, completion: completion)
+        case .peer(let event): handle(event)
+        case .storage(let event): handle(event)
+        case .whenDurable(let completion): replicas.whenDurable(completion)
+        case .stopWaiting: replicas.cancelDurabilityWaits()
+        case .distrust(let node, let partitions): for partition in partitions { operations.distrust(node, partition) }
+        case .report(let completion): completion(report())
+        case .perform(let body): body(self)
+        case .leave(let completion): shutdown.leave(completion)
+        case .finish(let completion): shutdown.finish(completion)
+        case .stop(let completion): completion(stop())
         }
     }
 
-    func newID() -> UInt64 {
-        lastID += 1
-        return lastID
-    }
-
-    private func tellWatches() {
-        watches.tell(now: now) { partition, version, limit in
-            guard let replica = replicas[Int(partition.rawValue)] else { return nil }
-            return replica.machine.changes(after: version, limit: limit, now: now, store: replica.turn.store)
+    /// Completes a command that arrived after the stop.
+    private func reject(_ command: CoreCommand) {
+        switch command {
+        case .operation(_, _, _, let completion): completion(Answer(outcome: .refused(.failed), leader: nil))
+        case .ask(_, _, _, let completion): completion(nil)
+        case .read(_, _, let completion): completion(.failure(CoreLoop.stopped))
+        case .listLocally(_, let completion): completion(.nothing(of: context.settings.partitions))
+        case .whenDurable(let completion): completion(false)
+        case .report(let completion): completion(report())
+        case .perform(let body): body(nil)
+        case .stop(let completion): completion(nil)
+        case .leave(let completion), .finish(let completion): completion()
+        case .peer, .storage, .distrust, .stopWaiting: break
         }
     }
 
-    private func readClocks() {
-        now = Clocks.monotonicMilliseconds()
-        wall = Clocks.wallMilliseconds()
-    }
-
-    // MARK: - Messages
-
-    func dispatch(_ outgoing: Outgoing, of partition: PartitionID) {
-        if outgoing.to == identity.node {
-            loopback.append((partition, outgoing))
-        } else {
-            post(.machine(partition, outgoing.header, outgoing.message), to: outgoing.to)
+    private func handle(_ event: PeerEvent) {
+        switch event {
+        case .connected(let node):
+            if case let delay = peers.connect(node, now: context.now), delay > 0 {
+                context.logger.warning(
+                    "peer is flapping: leadership transfer to it is delayed",
+                    metadata: ["kv.peer": "\(cluster.name(of: node) ?? node.description)", "delay_ms": "\(delay)"])
+            }
+            replicas.stepAll(.peerBack(node))
+            shutdown.publishLeavers()
+            if shutdown.hasBegun { peers.post(Notice.leaving.message, to: node) }
+        case .disconnected(let node):
+            peers.disconnect(node, isStopping: shutdown.hasBegun, now: context.now)
+            inbox.discard(from: node)
+            replicas.lose(node)
+            operations.lose(node)
+            requests.lose(node)
+            shutdown.publishLeavers()
+        case .received(let node, let messages):
+            for message in messages { receive(message, from: node) }
+        case .turnedAway:
+            break  // the transport has logged it
         }
     }
 
-    func post(_ message: consuming PeerMessage, to node: NodeID) {
-        if let index = outbox.firstIndex(where: { $0.node == node }) {
-            outbox[index].messages.append(message)
-        } else {
-            outbox.append((node, [message]))
+    private func receive(_ message: PeerMessage, from node: NodeID) {
+        switch message {
+        case .machine(let partition, let header, let message):
+            if case .accept = message { operations.noteClientTraffic() }
+            inbox.receive(message, header, in: partition, from: node)
+        case .request(let id, let request):
+            requests.serve(request, id: id, from: node)
+        case .reply(Notice.id, let reply):
+            guard let notice = Notice(reply) else { return }
+            guard notice != .full else { return disk.noteFull(node) }
+            peers.noteLeaving(node, hasFinished: notice == .finished)
+            shutdown.publishLeavers()
+        case .reply(let id, let reply):
+            requests.receive(reply, id: id, from: node)
         }
     }
 
-    private func flushOutbox() {
-        outbox.removeAll { $0.messages.isEmpty }
-        for index in outbox.indices {
-            let (node, messages) = outbox[index]
-            // The next turn will probably send as many messages.
-            outbox[index].messages = []
-            outbox[index].messages.reserveCapacity(messages.count)
-            links.send(messages, to: node)
+    private func handle(_ event: StorageEvent) {
+        context.storage.handle(event)
+        switch event {
+        case .durable, .flushed, .spaceReturned: break
+        case .prefetched: resumePrefetched()
+        case .journalFull(let error), .flushFailed(let error): disk.noteDegraded(error)
+        case .damaged(let partition, let key, let error): auditor.foundDamaged(partition, key, error)
+        case .inconsistent(let partition): auditor.audit(partition, isUrgent: true)
+        case .unverified(let partition): auditor.audit(partition, isUrgent: false)
+        case .scrubbed(let pass): auditor.finishedScrub(pass)
+        case .expired(let partition, let keys): for key in keys { operations.deleteExpired(key, in: partition) }
+        case .failed(let error):
+            context.logger.critical(
+                "storage failed: this node acknowledges no writes until it is restarted",
+                metadata: ["error": "\(error)"])
+            replicas.journalFailed()
+            operations.abandonAll()
+        case .unreadable(let partition, let error):
+            context.logger.error(
+                "failed to scan a partition: if this persists, replace the disk and start the node with an empty data directory",
+                metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+        case .damagedState(let partition, let error):
+            context.logger.warning(
+                "corrupt partition state found: rewriting it from memory",
+                metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+        }
+        disk.noteRecovery()
+    }
+
+    /// Takes the identity that the controller assigned. Records and promises under another identity are wiped, as no
+    /// quorum depends on them any longer.
+    func adopt(_ given: NodeIdentity) {
+        guard given != cluster.identity else { return }
+        let isAnother = given.node != cluster.me || given.cluster != cluster.identity.cluster
+        if isAnother { replicas.stepAll(.resign) }
+        // The identity is saved before anything is wiped: after a crash in between, a node that has forgotten its
+        // promises must not have the old ID. With a new ID it is not a replica of the old partitions, and wipes each
+        // one when it joins.
+        cluster.adopt(given)
+        if isAnother {
+            replicas.wipe()
+            inbox.discard(from: nil)
+            auditor.forgetQuarantines()
+            repairs = RepairLimiter(partitions: context.settings.partitions)
+            cluster.forgetMap()
         }
     }
 
-    private func stop(_ completion: @Sendable (StorageError?) -> Void) {
-        stepAll(.resign)
-        endTurns()
-        for id in operations.all.keys.sorted() { abandon(id, .failed) }
-        flushOutbox()
-        questions.end()
-        watches.end()
+    private func stop() -> StorageError? {
+        replicas.stepAll(.resign)
+        replicas.endTurn()
+        operations.abandonAll()
+        peers.flush()
+        reads.end()
+        requests.end()
+        shutdown.end()
         isStopped = true
+        defer { replicas.cancelDurabilityWaits() }
         do {
-            try storage.stop()
-            completion(nil)
+            try context.storage.stop()
+            return nil
         } catch {
-            completion(error)
+            return error
         }
     }
 }

@@ -19,7 +19,7 @@ extension NodeStorage {
 
     /// Stores the map, durable with the next commit. O(partitions).
     func saveMap(_ map: ClusterMap) throws {
-        let bytes = try Array(JSONEncoder().encode(map))
+        let bytes = try Array(JSONEncoder.sorting.encode(map))
         let old = try mapHead()
         let set = old.map { 1 - $0.set } ?? 0
         var parts = 0
@@ -27,7 +27,7 @@ extension NodeStorage {
             saveNode(Self.name(set, parts), Array(bytes[start..<min(start + Self.partBytes, bytes.count)]))
             parts += 1
         }
-        saveNode(Self.headName, try Array(JSONEncoder().encode(Head(set: set, parts: parts, bytes: bytes.count))))
+        saveNode(Self.headName, try Array(JSONEncoder.sorting.encode(Head(set: set, parts: parts, bytes: bytes.count))))
         if let old { forgetParts(old) }
     }
 
@@ -54,7 +54,7 @@ extension NodeStorage {
             throw Self.unreadable("\(error)")
         }
         guard map.partitions.count == partitions else {
-            throw Self.unreadable("it has \(map.partitions.count) partitions, the configuration \(partitions)")
+            throw Self.unreadable("it has \(map.partitions.count) partitions, but the configuration has \(partitions)")
         }
         return map
     }
@@ -67,7 +67,7 @@ extension NodeStorage {
         } catch {
             throw Self.unreadable("\(error)")
         }
-        guard 0...1 ~= head.set, 0...1_024 ~= head.parts else { throw Self.unreadable("its head is not one") }
+        guard 0...1 ~= head.set, 0...1_024 ~= head.parts else { throw Self.unreadable("its header is invalid") }
         return head
     }
 
@@ -77,7 +77,7 @@ extension NodeStorage {
 
     private static func unreadable(_ cause: String) -> StorageError {
         StorageError(
-            .damaged, "the stored cluster map can't be read; restore the data folder or start with an empty one",
+            .damaged, "the stored cluster map is corrupt; restore the data directory or start with an empty one",
             cause: cause)
     }
 }

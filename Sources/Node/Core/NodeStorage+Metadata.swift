@@ -1,12 +1,47 @@
+import Foundation
 import KVProtocols
 import KVReplication
 import KVStorage
 
 extension NodeStorage {
+    /// Loads the node's metadata and commits a higher boot counter, which must be durable before any peer sees it.
+    /// - Parameter newIncarnation: a random number above 0, used if the data directory is new.
+    /// - Throws: `.foreign` for another node's directory, `.damaged`, and the backend's errors.
+    func boot(_ settings: NodeSettings, newIncarnation: UInt64) throws -> ClusterState.Stored {
+        try checkMetadata(partitions: settings.partitions)
+        var identity =
+            try decoded(NodeIdentity.self, ClusterState.identityName)
+            ?? NodeIdentity(cluster: 0, node: NodeID(0), name: settings.name, incarnation: newIncarnation, boot: 0)
+        guard identity.name == settings.name else {
+            throw StorageError(
+                .foreign,
+                "the data directory belongs to node '\(identity.name)', not to '\(settings.name)'; give each node its own "
+                    + "directory, or start this node under its old name")
+        }
+        identity.boot += 1
+        let stored = ClusterState.Stored(
+            identity: identity, map: try savedMap(partitions: settings.partitions),
+            fence: try decoded(UInt64.self, ClusterState.fenceName) ?? 0)
+        saveNode(ClusterState.identityName, try Array(JSONEncoder.sorting.encode(identity)))
+        commit()
+        return stored
+    }
+
+    private func decoded<Value: Decodable>(_ type: Value.Type, _ name: String) throws(StorageError) -> Value? {
+        guard let bytes = try node(name) else { return nil }
+        do {
+            return try JSONDecoder().decode(type, from: Data(bytes))
+        } catch {
+            throw StorageError(
+                .damaged, "the node's stored \(name) is corrupt; restore the data directory or start with an empty one",
+                cause: "\(error)")
+        }
+    }
+
     /// Rejects data whose metadata is missing. The node would take it for a leftover and wipe it.
     /// - Throws: `.damaged`, and the backend's errors.
     func checkMetadata(partitions: Int) throws(StorageError) {
-        let hasIdentity = try node(NodeCore.identityName) != nil
+        let hasIdentity = try node(ClusterState.identityName) != nil
         let changed = Set(changedPartitions)
         for index in 0..<partitions {
             let store = PartitionStore(partition: PartitionID(UInt16(index)), storage: self)

@@ -8,7 +8,7 @@ enum Notice {
     case leaving
     /// The node accepts no operations any more.
     case finished
-    /// The node has no room for values: see `FullPeers`.
+    /// The node has no room for values: see `DiskState`.
     case full
 
     /// Real questions are numbered from 1.

@@ -4,6 +4,9 @@ import KVStorage
 
 /// One partition of the node's storage, as its machine sees it.
 struct PartitionStore: ReplicaStore {
+    /// Scans that requests wait for share the queue with deferrable ones.
+    private static let maximumDeferrableScans = 256
+
     let partition: PartitionID
     let storage: NodeStorage
     private let budget: ScanBudget
@@ -126,18 +129,22 @@ struct PartitionStore: ReplicaStore {
         return versions.suffix(limit).map { RecentVersions.Entry(key: $0.key, version: $0.version) }
     }
 
-    var hasTimeForScans: Bool { budget.hasTime }
+    var hasTimeForScans: Bool { budget.hasTime && storage.prefetcher.queuedScans < Self.maximumDeferrableScans }
+    var isPrefetching: Bool { storage.prefetcher.hasMisses }
+
+    func prefetch(_ key: Key) -> Bool { storage.prefetch(partition, key, value: true, lane: .bulk) }
 
     func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage> {
-        let began = ContinuousClock.now
+        let began = budget.now
         defer { budget.charge(since: began) }
         var page = WalkPage(entries: [], next: after)
         while true {
             do {
-                let (entries, reach) = try storage.scanStep(
+                let step = try storage.scanStepIfReady(
                     ScanRequest(
                         partition: partition, after: page.next, limit: max(16, limit - page.entries.count),
                         values: false))
+                guard let (entries, reach) = step else { return .unreadable }
                 page.entries += entries.map { WalkPage.Entry(key: $0.key, version: $0.record?.version ?? .zero) }
                 page.next = reach
                 guard let reach, page.entries.count < limit, last.map({ reach < $0 }) ?? true else {
@@ -161,11 +168,12 @@ struct PartitionStore: ReplicaStore {
     func tombstones(after: Key?, limit: Int) -> WalkPage? {
         guard storage.scansInOrder else { return nil }
         let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
-        let began = ContinuousClock.now
+        let began = budget.now
         defer { budget.charge(since: began) }
         let page: (entries: [ScanPage.Entry], reach: Key?)
         do {
-            page = try storage.scanStep(request)
+            guard let ready = try storage.scanStepIfReady(request) else { return nil }
+            page = ready
         } catch {
             return nil  // the storage keeps the reason; the tombstones stay
         }

@@ -3,11 +3,20 @@ import KVReplication
 
 /// A client's operation that has no outcome yet.
 struct PendingOperation {
-    enum Stage {
+    enum Stage: Equatable {
         /// No leader is known, or the leader refused for the moment.
         case waiting(retryAt: UInt64)
+        /// This node leads, and the reader pool is fetching the operation's records.
+        case prefetching
         case atMachine
         case forwarded(NodeID)
+
+        var mayBeProposed: Bool {
+            switch self {
+            case .waiting, .prefetching: false
+            case .atMachine, .forwarded: true
+            }
+        }
     }
 
     /// Who receives the outcome.
@@ -39,40 +48,15 @@ struct PendingOperation {
     var quorumLostAt: UInt64?
     /// Since when this node has known no leader that it can ask.
     var waitingSince: UInt64?
-}
 
-/// All operations without an outcome.
-struct PendingOperations {
-    private static let retryMilliseconds: UInt64 = 10
-
-    var all: [UInt64: PendingOperation] = [:]
-    /// Operations without a reachable leader, in order of arrival.
-    private(set) var waiting: [UInt64] = []
-
-    /// Lets an operation wait for a leader until its next retry.
-    mutating func wait(_ id: UInt64, now: UInt64) {
-        all[id]?.stage = .waiting(retryAt: now + Self.retryMilliseconds)
-        waiting.append(id)
-    }
-
-    /// Removes and returns the operations that are due for a retry.
-    mutating func takeWaiting(now: UInt64) -> [(id: UInt64, operation: PendingOperation)] {
-        guard !waiting.isEmpty else { return [] }
-        var due: [(UInt64, PendingOperation)] = []
-        var left: [UInt64] = []
-        for id in waiting {
-            guard let operation = all[id], case .waiting(let retryAt) = operation.stage else { continue }
-            if now >= retryAt { due.append((id, operation)) } else { left.append(id) }
+    /// Replaces an outcome that could not reach the forwarding peer, which would otherwise wait until its timeout.
+    func deliverable(_ outcome: Outcome, level: @autoclosure () -> Int, isCongested: @autoclosure () -> Bool) -> Outcome
+    {
+        if case .refused(.tooLarge) = outcome, case .transaction(let transaction) = operation {
+            // A peer that sends a limit can parse this refusal, even if the new level has not reached this node.
+            let isUnderstood = transaction.readLimit != nil || level() >= ClusterLevel.transactionLimits
+            return isUnderstood ? outcome : .refused(.overloaded)
         }
-        waiting = left
-        return due
+        return outcome.isLargeRead && isCongested() ? .refused(.overloaded) : outcome
     }
-
-    func overdue(now: UInt64) -> [UInt64] { all.filter { now >= $0.value.deadline }.keys.sorted() }
-
-    func forwarded(to node: NodeID) -> [UInt64] {
-        all.filter { if case .forwarded(node) = $0.value.stage { true } else { false } }.keys.sorted()
-    }
-
-    mutating func forgetWaiting() { waiting.removeAll() }
 }

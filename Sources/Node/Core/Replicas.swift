@@ -1,27 +1,143 @@
 import KVProtocols
 import KVReplication
 import KVStorage
+import KVTransport
 import Logging
 
-/// The state machines of the partitions on this node.
-extension NodeCore {
-    /// The machine of a partition, created when it is first needed.
-    func replica(_ partition: PartitionID) -> Replica? {
-        let index = Int(partition.rawValue)
-        guard index < replicas.count else { return nil }
-        if let replica = replicas[index] { return replica }
-        guard identity.node != NodeID(0) else { return nil }
-        let store = PartitionStore(partition: partition, storage: storage, budget: scanBudget)
-        let seed = identity.incarnation &+ UInt64(index) &* 0x9E37_79B9_7F4A_7C15 &+ identity.boot
-        let machine = PartitionMachine(
-            node: identity.node, policy: map?.unsizedPolicy ?? settings.policy, settings: settings.machine, seed: seed,
-            now: now,
+/// Creates and steps the state machines of this node's partitions, and delivers their messages.
+final class Replicas {
+    /// Where the other output of the machines goes. None of these may step a machine.
+    struct Observers {
+        var reply: (UInt64, Outcome) -> Void = { _, _ in }
+        var status: (Replica) -> Void = { _ in }
+        var changes: (PartitionID) -> Void = { _ in }
+    }
+
+    /// How long to wait for a first connection to a peer. A link that never existed can't break, so without this
+    /// timeout a leader would count on a peer that died before this node started.
+    private static let meetingMilliseconds: UInt64 = 1_000
+    /// Machines also retry on their timers, so further continuations can be dropped.
+    private static let maximumContinuations = 8_192
+    private static let maximumAttempts = 4
+
+    let traces = WriteTraces()
+    private let context: CoreContext
+    private let cluster: ClusterState
+    private let peers: Peers
+    private let scanBudget: ScanBudget
+    private var observers = Observers()
+    private var slots: [Replica?]
+    private var output = Output()
+    private var touched: [Int] = []
+    private var isTouched: [Bool]
+    private var gate = DurabilityGate()
+    /// Messages from this node to itself, delivered within the same turn.
+    private var loopback: [(PartitionID, Outgoing)] = []
+    /// Steps that skipped a slow read, and continue when it has finished.
+    private var continuations = PrefetchQueue<(partition: PartitionID, input: Input, attempt: Int)>()
+    private var unmetDeadline: UInt64?
+    private var isDiskFull = false
+    private var leavers: [NodeID] = []
+
+    init(context: CoreContext, cluster: ClusterState, peers: Peers) {
+        (self.context, self.cluster, self.peers) = (context, cluster, peers)
+        scanBudget = ScanBudget(clock: context.clock)
+        slots = Array(repeating: nil, count: context.settings.partitions)
+        isTouched = Array(repeating: false, count: context.settings.partitions)
+    }
+
+    /// `nil` if this node has no machine for the partition, or there is no such partition.
+    subscript(partition: PartitionID) -> Replica? {
+        Int(partition.rawValue) < slots.count ? slots[Int(partition.rawValue)] : nil
+    }
+
+    var all: [Replica] { slots.compactMap { $0 } }
+    var partitions: [PartitionID] { slots.indices.map { PartitionID(UInt16($0)) } }
+    var droppedAcknowledgements: UInt64 { gate.dropped }
+
+    // MARK: Membership
+
+    /// Creates the machine of every partition that this node is or was a replica of.
+    func start(_ observers: Observers) {
+        self.observers = observers
+        unmetDeadline = context.now + Self.meetingMilliseconds
+        for partition in partitions where context.storage.state(of: partition) != .empty { _ = create(partition) }
+        for partition in context.storage.changedPartitions { step(partition, .corrupt) }
+        if let map = cluster.map { install(map) }
+    }
+
+    func install(_ map: ClusterMap) {
+        // Quorum sizes come from the map, never from this node's own file: a leader that counted differently could
+        // take a write for committed that is not.
+        stepAll(.policy(map.unsizedPolicy))
+        for replica in all { replica.verifyReads(verifiesReads) }
+        unmetDeadline = context.now + Self.meetingMilliseconds
+        for (partition, membership) in zip(partitions, map.partitions)
+        where self[partition] != nil || membership.contains(cluster.me) {
+            step(partition, .membership(membership))
+        }
+    }
+
+    /// Removes all machines with their records and promises.
+    func wipe() {
+        let storage = context.storage
+        for partition in partitions {
+            if self[partition]?.machine.isQuarantined == true { self[partition]?.clearQuarantine() }
+            slots[Int(partition.rawValue)] = nil
+            guard storage.state(of: partition) != .empty || storage.digest(of: partition) != PartitionDigest() else {
+                continue
+            }
+            storage.wipe(partition, keeping: .empty)
+        }
+        gate.dropMessages()
+        loopback.removeAll()
+        continuations = PrefetchQueue()
+    }
+
+    func note(isDiskFull: Bool) {
+        guard isDiskFull != self.isDiskFull else { return }
+        self.isDiskFull = isDiskFull
+        stepAll(.disk(isFull: isDiskFull))
+    }
+
+    func note(leavers: [NodeID]) {
+        guard leavers != self.leavers else { return }
+        self.leavers = leavers
+        stepAll(.leaving(leavers))
+    }
+
+    func lose(_ peer: NodeID) {
+        // A late message would make the peer look alive and delay the election.
+        continuations.removeAll { if case .message(peer, _, _) = $0.input { true } else { false } }
+        stepAll(.peerLost(peer))
+    }
+
+    func giveUpUnmetPeers() {
+        guard let deadline = unmetDeadline, context.now >= deadline else { return }
+        unmetDeadline = nil
+        for peer in unconnectedPeers { lose(peer) }
+    }
+
+    private var verifiesReads: Bool { context.settings.verifiesReads && cluster.level >= ClusterLevel.verification }
+
+    private var unconnectedPeers: [NodeID] {
+        (cluster.map?.nodes ?? []).map(\.id).filter { $0 != cluster.me && !peers.connected.contains($0) }
+    }
+
+    private func create(_ partition: PartitionID) -> Replica? {
+        let (index, identity) = (Int(partition.rawValue), cluster.identity)
+        guard index < slots.count, identity.node != NodeID(0) else { return nil }
+        let store = PartitionStore(partition: partition, storage: context.storage, budget: scanBudget)
+        var machine = PartitionMachine(
+            node: identity.node, policy: cluster.map?.unsizedPolicy ?? context.settings.policy,
+            settings: context.settings.machine,
+            seed: identity.incarnation &+ UInt64(index) &* 0x9E37_79B9_7F4A_7C15 &+ identity.boot, now: context.now,
             store: store)
+        machine.fence = cluster.fence
+        machine.verifiesReads = verifiesReads
         let replica = Replica(machine: machine, store: store)
-        replica.machine.fence = fence.epoch
-        replica.machine.verifiesReads = verifiesReads
-        replicas[index] = replica
-        noteQuarantine(of: replica)
+        slots[index] = replica
+        observers.status(replica)
         if isDiskFull { step(partition, .disk(isFull: true)) }
         if !leavers.isEmpty { step(partition, .leaving(leavers)) }
         if unmetDeadline == nil {
@@ -30,65 +146,127 @@ extension NodeCore {
         return replica
     }
 
-    var verifiesReads: Bool { settings.verifiesReads && map?.level ?? 0 >= ClusterLevel.verification }
+    // MARK: Stepping
 
-    func step(_ partition: PartitionID, _ input: Input) {
-        guard let replica = replica(partition) else { return }
-        if !traced.isEmpty { noteStored(partition, input) }
+    /// Steps the partition's machine, which is created when it is first needed.
+    func step(_ partition: PartitionID, _ input: Input, attempt: Int = 1) {
+        guard let replica = self[partition] ?? create(partition) else { return }
+        if !traces.isEmpty { traces.noteStored(partition, input) }
         run(replica, input)
-        if !replica.isTouched {
-            replica.isTouched = true
-            touched.append(Int(partition.rawValue))
+        if context.prefetcher.hasMisses { continueLater(partition, input, attempt: attempt) }
+        let index = Int(partition.rawValue)
+        if !isTouched[index] {
+            isTouched[index] = true
+            touched.append(index)
         }
-    }
-
-    /// Steps one machine and carries out its output.
-    func run(_ replica: Replica, _ input: Input) {
-        guard storage.failure == nil else { return }
-        output.removeAll()
-        replica.turn.now = now
-        // All machines share one output, whose arrays keep their capacity.
-        swap(&replica.turn.output, &output)
-        replica.machine.step(input, in: &replica.turn)
-        swap(&replica.turn.output, &output)
-        let partition = replica.turn.store.partition
-        for outgoing in output.now { dispatch(outgoing, of: partition) }
-        if !traced.isEmpty { noteProposed(partition, output) }
-        if !output.afterPersist.isEmpty {
-            let position = storage.appended
-            for outgoing in output.afterPersist {
-                // With a full disk the journal may stall for hours. A peer that lacks an answer asks again; this node's
-                // messages to itself are bounded by what it proposes.
-                guard held.count - heldHead < Self.maximumHeld || outgoing.to == identity.node else {
-                    counters.droppedWhileFull += 1
-                    continue
-                }
-                held.append(Held(position: position, partition: partition, outgoing: outgoing))
-            }
-        }
-        let replies = output.replies
-        let changed = output.statusChanged
-        if output.hasNews { watches.note(changesIn: partition) }
-        for reply in replies { finish(reply.id, reply.outcome) }
-        if changed { statusChanged(replica) }
     }
 
     func stepAll(_ input: Input) {
-        for index in replicas.indices where replicas[index] != nil {
-            step(PartitionID(UInt16(index)), input)
+        for replica in all { step(replica.partition, input) }
+    }
+
+    /// Audits one page, or returns the reads that have to finish first.
+    func audit(_ replica: Replica) -> [Fetch] {
+        run(replica, .continueAudit)
+        return context.prefetcher.takeMisses()
+    }
+
+    func resumePrefetched() {
+        var resumed: Set<PartitionID> = []
+        for (partition, input, attempt) in continuations.takeReady() where cluster.refusal == nil {
+            if case .message = input { step(partition, input, attempt: attempt) }
+            if resumed.insert(partition).inserted { step(partition, .prefetched) }
         }
     }
 
-    private func statusChanged(_ replica: Replica) {
-        let partition = replica.turn.store.partition
-        leaderHints[Int(partition.rawValue)] = replica.machine.leader
-        noteQuarantine(of: replica)
-        if replica.machine.isLeading, replica.machine.state.membership.isJoint { onMoveProgress() }
-        logger.debug(
-            "partition status changed",
-            metadata: [
-                "kv.partition": "\(partition)", "leader": "\(replica.machine.leader?.description ?? "none")",
-                "leading": "\(replica.machine.isLeading)", "synced": "\(replica.machine.isSynced)",
-            ])
+    /// The protocol tolerates duplicates, so a request that could not be served is simply delivered again.
+    private func continueLater(_ partition: PartitionID, _ input: Input, attempt: Int) {
+        let fetches = context.prefetcher.takeMisses()
+        guard continuations.count < Self.maximumContinuations else { return }
+        var next = Input.prefetched
+        if case .message(_, _, let message) = input, message.needsScan, attempt < Self.maximumAttempts { next = input }
+        continuations.append((partition, next, attempt + 1), in: partition, after: fetches)
+    }
+
+    private func run(_ replica: Replica, _ input: Input) {
+        guard context.storage.failure == nil else { return }
+        replica.step(input, now: context.now, into: &output)
+        let partition = replica.partition
+        for outgoing in output.now { dispatch(outgoing, of: partition) }
+        if !output.afterPersist.isEmpty {
+            if !traces.isEmpty { traces.noteProposed(partition, output, by: cluster.me) }
+            let position = context.storage.appended
+            for outgoing in output.afterPersist {
+                gate.hold(
+                    .init(position: position, partition: partition, outgoing: outgoing),
+                    isDroppable: outgoing.to != cluster.me)
+            }
+        }
+        if output.hasNews { observers.changes(partition) }
+        for reply in output.replies { observers.reply(reply.id, reply.outcome) }
+        if output.statusChanged { observers.status(replica) }
+    }
+
+    private func dispatch(_ outgoing: Outgoing, of partition: PartitionID) {
+        if outgoing.to == cluster.me {
+            loopback.append((partition, outgoing))
+        } else {
+            peers.post(.machine(partition, outgoing.header, outgoing.message), to: outgoing.to)
+        }
+    }
+
+    /// Releases the messages whose records became durable and ends the turn of every machine, until no further work
+    /// results.
+    func endTurn() {
+        releaseHeld()
+        while !loopback.isEmpty || !touched.isEmpty {
+            let messages = loopback
+            loopback.removeAll(keepingCapacity: true)
+            for (partition, outgoing) in messages {
+                step(partition, .message(from: cluster.me, outgoing.header, outgoing.message))
+            }
+            for index in touched {
+                isTouched[index] = false
+                guard let replica = slots[index] else { continue }
+                run(replica, .turnEnd)
+                if context.prefetcher.hasMisses { continueLater(replica.partition, .turnEnd, attempt: 1) }
+            }
+            touched.removeAll(keepingCapacity: true)
+            releaseHeld()
+        }
+        gate.resumeWaiters(durable: context.storage.durable)
+    }
+
+    // MARK: Durability
+
+    /// Calls `completion` once everything staged so far is durable; with `false` if the wait is cancelled.
+    func whenDurable(_ completion: @escaping @Sendable (Bool) -> Void) {
+        gate.wait(for: context.storage.appended, completion: completion)
+    }
+
+    func cancelDurabilityWaits() {
+        gate.cancelWaiting()
+        gate.resumeWaiters(durable: context.storage.durable)
+    }
+
+    /// After a journal failure nothing is acknowledged.
+    func journalFailed() {
+        gate.dropMessages()
+        cancelDurabilityWaits()
+    }
+
+    private func releaseHeld() {
+        let durable = context.storage.durable
+        while let held = gate.release(upTo: durable) { dispatch(held.outgoing, of: held.partition) }
+    }
+
+    /// The violated invariants at the end of a turn.
+    func checkInvariants() -> [String] {
+        var violations = gate.checkInvariants(durable: context.storage.durable, appended: context.storage.appended)
+        if !loopback.isEmpty || isTouched.contains(true) { violations.append("a machine's turn has not ended") }
+        for replica in all {
+            violations += replica.machine.checkInvariants().map { "partition \(replica.partition): \($0)" }
+        }
+        return violations
     }
 }

@@ -1,19 +1,26 @@
+import KVStorage
+
 /// Limits the share of the core's time that deferrable scans take. One batch of purges can need thousands of range
 /// scans, which would block a node with a slow backend for seconds. Confined to the core's thread.
 final class ScanBudget {
     /// Scans get a quarter of the time, in bursts of up to 100 ms.
-    private static let share = 4
-    private static let burst = Duration.milliseconds(100)
+    private static let share: UInt64 = 4
+    private static let burst: UInt64 = 100_000_000
+    private static let maximumDebt: UInt64 = 2_000_000_000
 
-    /// When the scans so far are paid for.
-    private var paidAt = ContinuousClock.now
+    private let clock: NodeClock
+    /// When the scans so far are paid for, in nanoseconds.
+    private var paidAt: UInt64 = 0
 
-    var hasTime: Bool { paidAt < .now + Self.burst * (Self.share - 1) }
+    init(clock: NodeClock = .system) { self.clock = clock }
+
+    var now: UInt64 { clock.monotonicNanoseconds() }
+    var hasTime: Bool { paidAt < now + Self.burst * (Self.share - 1) }
 
     /// Accounts for a scan that ends now.
-    func charge(since began: ContinuousClock.Instant) {
-        let now = ContinuousClock.now
+    func charge(since began: UInt64) {
+        let now = now
         // Urgent scans ignore the budget, and must not leave a long debt.
-        paidAt = min(max(paidAt, began) + (now - began) * Self.share, now + .seconds(2))
+        paidAt = min(max(paidAt, began) + (now - began) * Self.share, now + Self.maximumDebt)
     }
 }

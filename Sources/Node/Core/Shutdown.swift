@@ -3,98 +3,94 @@ import KVReplication
 import KVStorage
 import Logging
 
-/// Stopping without clients noticing: other members take over, then the operations in progress end, then the links
-/// close.
-extension NodeCore {
-    /// How many milliseconds other members have to take over.
-    private static let handoverTimeout: UInt64 = 8_000
-    /// Clients don't miss this node when their last operation here is this many milliseconds ago.
-    private static let restAfter: UInt64 = 1_000
-    /// How long, once this node has handed over its leads, operations may still look for a leader; and how long the
-    /// operations in progress may take to end.
+/// A graceful shutdown: leadership moves to other replicas, then the operations in progress end, then the links close.
+/// Times are in milliseconds.
+final class Shutdown {
+    private static let transferTimeout: UInt64 = 8_000
+    /// Clients don't miss this node when their last operation here is this long ago.
+    private static let idleAfter: UInt64 = 1_000
+    /// How long operations may still look for a leader after the transfer, and how long the last ones may take.
     private static let lastTimeout: UInt64 = 1_000
-    private static let lookEvery: UInt64 = 20
+    private static let checkInterval: UInt64 = 20
 
-    var isLeaving: Bool { departure.begunAt != nil }
+    private let context: CoreContext
+    private let cluster: ClusterState
+    private let peers: Peers
+    private let replicas: Replicas
+    private let operations: OperationRunner
+    private var begunAt: UInt64?
+    private var leftAt: UInt64?
+    private var finishingAt: UInt64?
+    private var checkedAt: UInt64 = 0
+    private var whenLeft: [@Sendable () -> Void] = []
+    private var whenFinished: [@Sendable () -> Void] = []
 
-    /// All nodes that are known to be stopping, for the machines.
-    var leavers: [NodeID] {
-        (isLeaving ? departure.leavers.union([identity.node]) : departure.leavers).sorted()
+    init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, operations: OperationRunner) {
+        (self.context, self.cluster, self.peers) = (context, cluster, peers)
+        (self.replicas, self.operations) = (replicas, operations)
     }
 
-    /// Whether the node accepts operations.
-    func serves(_ node: NodeID) -> Bool { !departure.finished.contains(node) }
+    var hasBegun: Bool { begunAt != nil }
 
+    /// Informs the machines of all nodes that are known to be stopping.
+    func publishLeavers() { replicas.note(leavers: peers.leavers.union(hasBegun ? [cluster.me] : []).sorted()) }
+
+    /// Transfers leadership, and calls `completion` when that is done or has timed out.
     func leave(_ completion: @escaping @Sendable () -> Void) {
-        if departure.leftAt != nil { return completion() }
-        let isNew = !isLeaving
-        departure.begin(now: now, completion)
-        guard isNew else { return }
-        logger.notice("the node was told to stop: others take over what it leads")
-        for peer in connected.sorted() { post(Notice.leaving.message, to: peer) }
-        stepAll(.leaving(leavers))
+        guard leftAt == nil else { return completion() }
+        whenLeft.append(completion)
+        guard !hasBegun else { return }
+        begunAt = context.now
+        context.logger.notice("shutting down: transferring leadership")
+        peers.broadcast(.leaving)
+        publishLeavers()
     }
 
+    /// Rejects new operations, and calls `completion` when the current ones have ended or timed out.
     func finish(_ completion: @escaping @Sendable () -> Void) {
-        departure.finish(now: now, completion)
+        begunAt = begunAt ?? context.now
+        finishingAt = finishingAt ?? context.now
+        whenFinished.append(completion)
+        operations.close(with: .notLeader(leader: nil))
     }
 
-    func heard(_ notice: Notice, from node: NodeID) {
-        if notice == .full { return fullPeers.heard(node, now: now) }
-        departure.heard(notice, from: node)
-        stepAll(.leaving(leavers))
-    }
-
-    func peerCame(_ node: NodeID) {
-        let before = leavers
-        departure.peerCame(node)
-        if leavers != before { stepAll(.leaving(leavers)) }
-        if isLeaving { post(Notice.leaving.message, to: node) }
-    }
-
-    func peerWent(_ node: NodeID) {
-        let before = leavers
-        departure.peerWent(node, now: now)
-        if leavers != before { stepAll(.leaving(leavers)) }
-    }
-
-    /// Advances the stop of this node; called every turn.
-    func watchDeparture() {
-        guard let begunAt = departure.begunAt, now >= departure.lookedAt + Self.lookEvery else { return }
-        departure.lookedAt = now
-        if departure.isAwaitedToLeave {
-            let isLate = now >= begunAt + Self.handoverTimeout
-            if isLate {
-                logger.warning(
-                    "the others did not take over in time what this node leads: requests may fail as it stops")
-            }
-            if isLate || isDispensable { departure.hasLeft(now: now) }
+    func advance() {
+        guard let begunAt, case let now = context.now, now >= checkedAt + Self.checkInterval else { return }
+        checkedAt = now
+        let isLate = now >= begunAt + Self.transferTimeout
+        if !whenLeft.isEmpty, isLate || isDispensable {
+            if isLate { context.logger.warning("leadership transfer timed out: requests may fail during the shutdown") }
+            leftAt = leftAt ?? now
+            for completion in whenLeft { completion() }
+            whenLeft = []
         }
-        if let leftAt = departure.leftAt, now >= leftAt + Self.lastTimeout {
-            // The HTTP server waits for these operations before it closes, and clients can ask other nodes.
-            for id in operations.waiting { expire(id) }
-        }
-        if departure.isAwaitedToFinish, let finishingAt = departure.finishingAt,
-            operations.all.isEmpty || now >= finishingAt + Self.lastTimeout
-        {
-            stepAll(.resign)
-            for peer in connected.sorted() { post(Notice.finished.message, to: peer) }
-            departure.end()
+        // The HTTP server waits for these operations before it closes, and clients can use other nodes.
+        if let leftAt, now >= leftAt + Self.lastTimeout { operations.expireWaiting() }
+        if !whenFinished.isEmpty, let finishingAt, operations.count == 0 || now >= finishingAt + Self.lastTimeout {
+            replicas.stepAll(.resign)
+            peers.broadcast(.finished)
+            end()
         }
     }
 
-    /// Whether others lead every partition of this node, or waiting for that would gain nothing.
+    /// Calls all remaining completions.
+    func end() {
+        for completion in whenLeft + whenFinished { completion() }
+        (whenLeft, whenFinished) = ([], [])
+    }
+
+    /// Whether other nodes lead every partition of this node, or waiting for that would gain nothing.
     private var isDispensable: Bool {
-        guard storage.failure == nil, refusal == nil, let map else { return true }
-        return replicas.allSatisfy { replica in
-            guard let machine = replica?.machine, machine.isMember else { return true }
-            let membership = machine.state.membership
-            let others = membership.everyone.filter { connected.contains($0) && !departure.leavers.contains($0) }
+        guard context.storage.failure == nil, cluster.refusal == nil, let map = cluster.map else { return true }
+        return replicas.all.allSatisfy { replica in
+            guard replica.machine.isMember else { return true }
+            let membership = replica.machine.state.membership
+            let others = membership.everyone.filter { peers.connected.contains($0) && !peers.leavers.contains($0) }
             guard membership.canWork(with: others, policy: map.unsizedPolicy) else {
-                return now >= servedAt + Self.restAfter
-                    || !membership.everyone.contains { $0 != identity.node && departure.mayReturn($0, now: now) }
+                return context.now >= operations.servedAt + Self.idleAfter
+                    || !membership.everyone.contains { $0 != cluster.me && peers.mayReturn($0, now: context.now) }
             }
-            return machine.leader.map { $0 != identity.node } ?? false
+            return replica.machine.leader.map { $0 != cluster.me } ?? false
         }
     }
 }

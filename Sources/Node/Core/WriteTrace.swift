@@ -76,31 +76,38 @@ extension Node {
                     guard let core else {
                         return continuation.resume(returning: (Answer(outcome: .refused(.failed), leader: nil), nil))
                     }
-                    core.trace(partition, operation, deadline: deadline) { continuation.resume(returning: ($0, $1)) }
+                    core.replicas.traces.begin(operation, in: partition, deadline: deadline, core: core) {
+                        continuation.resume(returning: ($0, $1))
+                    }
                 })
             if !isTaken { continuation.resume(returning: (Answer(outcome: .refused(.failed), leader: nil), nil)) }
         }
     }
 }
 
-extension NodeCore {
+/// The writes that are being traced. Confined to the core's thread.
+final class WriteTraces {
     private static let maximumTraces = 64
 
-    func trace(
-        _ partition: PartitionID, _ operation: Operation, deadline: UInt64,
+    private var traced: [WriteTrace] = []
+
+    var isEmpty: Bool { traced.isEmpty }
+
+    func begin(
+        _ operation: Operation, in partition: PartitionID, deadline: UInt64, core: NodeCore,
         completion: @escaping @Sendable (Answer, WritePath?) -> Void
     ) {
-        let members = map?.partitions[Int(partition.rawValue)].everyone ?? []
+        let members = core.cluster.map?.partitions[Int(partition.rawValue)].everyone ?? []
         let trace = WriteTrace(
-            partition: partition, members: members.map { ($0, name(of: $0) ?? "node \($0)") })
+            partition: partition, members: members.map { ($0, core.cluster.name(of: $0) ?? "node \($0)") })
         if traced.count < Self.maximumTraces { traced.append(trace) }
-        begin(partition, operation, deadline: deadline, from: .client { completion($0, trace.end()) })
+        core.operations.begin(partition, operation, deadline: deadline, from: .client { completion($0, trace.end()) })
         // What waits for its key, or goes to another leader, would be taken for the next write here.
         if trace.version == nil { traced.removeAll { $0 === trace } }
     }
 
-    func noteProposed(_ partition: PartitionID, _ output: Output) {
-        for outgoing in output.afterPersist where outgoing.to == identity.node {
+    func noteProposed(_ partition: PartitionID, _ output: Output, by leader: NodeID) {
+        for outgoing in output.afterPersist where outgoing.to == leader {
             guard case .accepted(let sequence) = outgoing.message else { continue }
             let version = Version(ballot: outgoing.header.ballot, sequence: sequence)
             for trace in traced where trace.partition == partition { trace.proposed(version) }

@@ -60,7 +60,7 @@ import Testing
                 zone: "",
                 backend: "memory", version: "test"),
             storage: storage,
-            identity: NodeIdentity(cluster: 0, node: NodeID(0), name: "a", incarnation: 1, boot: 1), map: nil,
+            stored: .init(identity: NodeIdentity(cluster: 0, node: NodeID(0), name: "a", incarnation: 1, boot: 1)),
             links: NoLinks(), logger: logger)
         storage.saveNode("something", [1])
         try await body(core, storage)
@@ -84,12 +84,12 @@ import Testing
         try await withCore(logger: Logger(label: "a") { _ in Lines(kept: lines) }) { core, storage in
             try await eventually("the log tells of the disk") {
                 core.turn([])
-                return lines.all.withLock { $0.contains { $0.hasPrefix("the disk has not synced") } }
+                return lines.all.withLock { $0.contains { $0.hasPrefix("journal sync stalled") } }
             }
             core.turn([.storage(.durable(storage.appended))])
             try await eventually("the log tells of its end") {
                 core.turn([])
-                return lines.all.withLock { $0.last == "the disk syncs the journal again" }
+                return lines.all.withLock { $0.last == "journal sync resumed" }
             }
             #expect(lines.all.withLock { $0.count } == 2)
         }

@@ -65,7 +65,7 @@ import Testing
         let cluster = try TestCluster(nodes: 1, failAfter: 60_000)
         let members = try await start(cluster)
         _ = await members[0].node.core.perform { core in
-            core.step(PartitionID(3), .corrupt)
+            core.replicas.step(PartitionID(3), .corrupt)
         }
         let status = await members[0].node.status()
         #expect(status.isReady)
@@ -106,26 +106,6 @@ import Testing
         try await members[2].node.watch(WatchRequest(prefix: [], values: true, after: nil)) { _ in }
         let codes = await members[2].node.status().conditions.map(\.code)
         #expect(codes == (peers.count == 2 ? [.isolated] : []))
-        try await cluster.end(members)
-    }
-
-    @Test(arguments: [false, true]) func leadershipRequestOfAFlappingPeerIsDropped(isClean: Bool) async throws {
-        let cluster = try TestCluster(nodes: 1, failAfter: 60_000)
-        let members = try await start(cluster)
-        let isDelivered = await members[0].node.core.perform { core -> Bool in
-            let peer = NodeID(9)
-            core.handle(PeerEvent.connected(NodeID(8)))
-            for _ in 0..<2 {
-                if isClean { core.heard(.leaving, from: peer) }
-                core.handle(PeerEvent.disconnected(peer))
-                core.handle(PeerEvent.connected(peer))
-            }
-            core.replicas[0]?.isTouched = false
-            let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
-            core.handle(PeerEvent.received(from: peer, [.machine(PartitionID(0), header, .wishToLead)]))
-            return core.replicas[0]?.isTouched == true
-        }
-        #expect(isDelivered == isClean)
         try await cluster.end(members)
     }
 

@@ -41,8 +41,6 @@ import Testing
         /// The outcomes that were sent to peers for their operations, by number.
         var outcomes: [UInt64: Outcome] { state.withLock { $0.outcomes } }
 
-        func isCongested(_ node: NodeID) -> Bool { node == NodeID(3) }
-
         func take() -> [CoreCommand] {
             state.withLock { state in
                 defer { state.answers = [] }
@@ -103,7 +101,8 @@ import Testing
             address: "127.0.0.1:1", peerAddress: "127.0.0.1:2", zone: "", backend: "file", version: "test")
         let core = NodeCore(
             settings: settings, storage: storage,
-            identity: NodeIdentity(cluster: 7, node: NodeID(1), name: "worker1", incarnation: 5, boot: 1), map: nil,
+            stored: .init(
+                identity: NodeIdentity(cluster: 7, node: NodeID(1), name: "worker1", incarnation: 5, boot: 1)),
             links: links, logger: Logger(label: "engine") { _ in SwiftLogNoOpLogHandler() })
         defer { storage.abandon() }
         try body(core, folder, events)
@@ -121,21 +120,21 @@ import Testing
 
     /// All at once they would take memory for every partition of a large node, and the queues in which clients wait.
     @Test func membersAreBroughtUpToDateInAFewPartitionsAtATime() throws {
-        let (links, partitions) = (Yielding(), 2 * NodeCore.maximumRepairs)
+        let (links, partitions) = (Yielding(), 2 * RepairLimiter.maximumRepairs)
         try withCore(links: links, partitions: partitions) { core, _, events in
             let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
-            for index in 0..<partitions { core.step(PartitionID(UInt16(index)), .membership(membership)) }
+            for index in 0..<partitions { core.replicas.step(PartitionID(UInt16(index)), .membership(membership)) }
             func turn(while goesOn: () -> Bool) {
-                while goesOn(), core.storage.failure == nil {
+                while goesOn(), core.context.storage.failure == nil {
                     core.turn(links.take() + events.take().map { .storage($0) })
                 }
             }
-            turn { !core.replicas.allSatisfy { $0?.machine.isSynced == true } || links.recentQuestions.isEmpty }
-            let start = core.now
-            turn { core.now < start + 200 }
-            #expect(links.recentQuestions.count == NodeCore.maximumRepairs)
+            turn { !core.replicas.all.allSatisfy { $0.machine.isSynced } || links.recentQuestions.isEmpty }
+            let start = core.context.now
+            turn { core.context.now < start + 200 }
+            #expect(links.recentQuestions.count == RepairLimiter.maximumRepairs)
             // Node 3 is silent: those that wait for it give way.
-            turn { links.recentQuestions.count < partitions && core.now < start + 30_000 }
+            turn { links.recentQuestions.count < partitions && core.context.now < start + 30_000 }
             #expect(links.recentQuestions.count == partitions)
         }
     }
@@ -151,8 +150,8 @@ import Testing
             }
             ask(7)
             #expect(links.outcomes == [7: .refused(.notLeader(leader: nil))])
-            core.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
-            while core.replicas[0]?.machine.isLeading != true, core.storage.failure == nil {
+            core.replicas.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
+            while core.replicas[partition]?.machine.isLeading != true, core.context.storage.failure == nil {
                 core.turn(links.take() + events.take().map { .storage($0) })
             }
             ask(8)
@@ -165,26 +164,50 @@ import Testing
         }
     }
 
-    @Test func aPeerIsRefusedAnOutcomeThatItCouldNotParseOrReceive() throws {
-        let links = Yielding()
-        try withCore(links: links) { core, _, _ in
-            let key = key(0, of: PartitionID(0))
-            func sent(_ outcome: Outcome, of operation: KVReplication.Operation, to node: UInt32) -> Outcome? {
-                let id = core.newID()
-                core.operations.all[id] = PendingOperation(
-                    partition: PartitionID(0), operation: operation, begunAt: 0, deadline: .max,
-                    origin: .peer(NodeID(node), id: id), stage: .atMachine)
-                core.finish(id, outcome)
-                core.turn([])
-                return links.outcomes[id]
+    @Test func aPeerIsRefusedAnOutcomeThatItCouldNotParseOrReceive() {
+        let key = key(0, of: PartitionID(0))
+        func sent(_ outcome: Outcome, of operation: KVReplication.Operation, isCongested: Bool = false) -> Outcome {
+            PendingOperation(
+                partition: PartitionID(0), operation: operation, begunAt: 0, deadline: .max,
+                origin: .peer(NodeID(2), id: 1), stage: .atMachine
+            ).deliverable(outcome, level: 7, isCongested: isCongested)
+        }
+        let large = Outcome.value(record(key, [UInt8](repeating: 1, count: 20_000)))
+        #expect(sent(large, of: .get(key)) == large)
+        #expect(sent(large, of: .get(key), isCongested: true) == .refused(.overloaded))
+        var transaction = Transaction(tests: [], then: [.get(key)], otherwise: [])
+        #expect(sent(.refused(.tooLarge), of: .transaction(transaction)) == .refused(.overloaded))
+        transaction.readLimit = 1
+        #expect(sent(.refused(.tooLarge), of: .transaction(transaction)) == .refused(.tooLarge))
+    }
+
+    @Test(arguments: [false, true]) func leadershipRequestOfAFlappingPeerIsDropped(isClean: Bool) throws {
+        try withCore { core, _, _ in
+            let peer = NodeID(9)
+            core.turn([.peer(.connected(NodeID(8)))])
+            for _ in 0..<2 {
+                if isClean { core.turn([.peer(.received(from: peer, [Notice.leaving.message]))]) }
+                core.turn([.peer(.disconnected(peer)), .peer(.connected(peer))])
             }
-            let large = Outcome.value(record(key, [UInt8](repeating: 1, count: 20_000)))
-            #expect(sent(large, of: .get(key), to: 2) == large)
-            #expect(sent(large, of: .get(key), to: 3) == .refused(.overloaded))
-            var transaction = Transaction(tests: [], then: [.get(key)], otherwise: [])
-            #expect(sent(.refused(.tooLarge), of: .transaction(transaction), to: 2) == .refused(.overloaded))
-            transaction.readLimit = 1
-            #expect(sent(.refused(.tooLarge), of: .transaction(transaction), to: 2) == .refused(.tooLarge))
+            let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
+            core.turn([.peer(.received(from: peer, [.machine(PartitionID(0), header, .wishToLead)]))])
+            // The first message that is delivered creates the machine.
+            #expect((core.replicas[PartitionID(0)] != nil) == isClean)
+        }
+    }
+
+    @Test func fullPeersBlockValuesButNotDeletes() throws {
+        try withCore { core, _, _ in
+            let members = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
+            #expect(core.cluster.adopt(.of(Array(repeating: members, count: Self.partitions))))
+            let key = key(0, of: PartitionID(0))
+            let put = Operation.put(key, value: [1], expiresAt: 0, .none)
+            for peer in [NodeID(2), NodeID(3)] { _ = core.peers.connect(peer, now: 0) }
+            core.disk.noteFull(NodeID(2))
+            #expect(core.disk.refusal(of: put, in: members) == nil)
+            core.disk.noteFull(NodeID(3))
+            #expect(core.disk.refusal(of: put, in: members) == .full)
+            #expect(core.disk.refusal(of: .delete(key, .none), in: members) == nil)
         }
     }
 
@@ -192,18 +215,20 @@ import Testing
     @Test func aFollowedWriteIsForgottenOnceItIsAnswered() throws {
         try withCore { core, _, events in
             let partition = PartitionID(0)
-            core.step(partition, .membership(Membership(initial: [NodeID(1)])))
+            core.replicas.step(partition, .membership(Membership(initial: [NodeID(1)])))
             func turn(while goesOn: () -> Bool) {
-                while goesOn(), core.storage.failure == nil { core.turn(events.take().map { .storage($0) }) }
+                while goesOn(), core.context.storage.failure == nil { core.turn(events.take().map { .storage($0) }) }
             }
-            turn { core.replicas[0]?.machine.isLeading != true }
+            turn { core.replicas[partition]?.machine.isLeading != true }
             let path = Mutex<WritePath?>(nil)
             let operation = Operation.put(key(0, of: partition), value: [1], expiresAt: 0, .none)
-            core.trace(partition, operation, deadline: core.now + 60_000) { _, found in path.withLock { $0 = found } }
-            #expect(core.traced.count == 1)
+            core.replicas.traces.begin(operation, in: partition, deadline: core.context.now + 60_000, core: core) {
+                _, found in path.withLock { $0 = found }
+            }
+            #expect(!core.replicas.traces.isEmpty)
             turn { path.withLock { $0 == nil } }
-            core.step(partition, .tick)
-            #expect(core.traced.isEmpty)
+            core.replicas.step(partition, .tick)
+            #expect(core.replicas.traces.isEmpty)
         }
     }
 
@@ -212,13 +237,13 @@ import Testing
         try withCore { core, folder, events in
             for index in 0..<Self.partitions {
                 let partition = PartitionID(UInt16(index))
-                core.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
+                core.replicas.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
                 let key = key(0, of: partition)
-                core.storage.put(partition, key, record(key, [1]), replacing: nil)
+                core.context.storage.put(partition, key, record(key, [1]), replacing: nil)
             }
             let given = NodeIdentity(cluster: 7, node: NodeID(9), name: "worker1", incarnation: 5, boot: 1)
-            core.turn([.identity(given) { _ in }])
-            while core.storage.durable < core.storage.appended, core.storage.failure == nil {
+            core.turn([.perform { $0?.adopt(given) }])
+            while core.context.storage.durable < core.context.storage.appended, core.context.storage.failure == nil {
                 core.turn(events.take().map { .storage($0) })
             }
             var identities: [UInt64] = []
@@ -229,7 +254,7 @@ import Testing
                 files: folder.journal, folder: folder.identity, segmentBytes: Self.segmentBytes, applied: 0
             ) { position, entry throws(StorageError) in
                 switch entry {
-                case .node(NodeCore.identityName, _): identities.append(position)
+                case .node(ClusterState.identityName, _): identities.append(position)
                 case .put: lastPut = position
                 case .wipe: wipes.append(position)
                 default: break
@@ -245,20 +270,20 @@ import Testing
     @Test func aMessageAboutAKeyOfAnotherPartitionIsDropped() throws {
         try withCore { core, _, _ in
             let partition = PartitionID(2)
-            core.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
+            core.replicas.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
             let header = Header(epoch: 1, ballot: Ballot(counter: 4, node: NodeID(2)), purgeEpoch: 0)
             func accept(_ key: Key) -> CoreCommand {
                 .peer(.received(from: NodeID(2), [.machine(partition, header, .accept(key, record(key, [1])))]))
             }
             let foreign = key(0, of: PartitionID(1))
             core.turn([accept(foreign)])
-            #expect(core.counters.misplacedMessages == 1)
-            let dropped = try core.storage.read(partition, foreign)
+            #expect(core.inbox.misplaced == 1)
+            let dropped = try core.context.storage.read(partition, foreign)
             #expect(dropped == nil)
             let own = key(0, of: partition)
             core.turn([accept(own)])
-            #expect(core.counters.misplacedMessages == 1)
-            let stored = try core.storage.read(partition, own)
+            #expect(core.inbox.misplaced == 1)
+            let stored = try core.context.storage.read(partition, own)
             #expect(stored == record(own, [1]))
         }
     }
@@ -266,21 +291,21 @@ import Testing
     @Test func aPageEndsAfterMuchThatIsDeletedAndSaysHowFarItReached() throws {
         try withCore { core, _, _ in
             let partition = PartitionID(0)
-            core.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
+            core.replicas.step(partition, .membership(Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])))
             let deleted = PageBounds.entriesLookedAt + 100
             for number in 0..<deleted {
                 let key = key(10_000 + number, of: partition)
-                core.storage.put(partition, key, record(key, nil), replacing: nil)
+                core.context.storage.put(partition, key, record(key, nil), replacing: nil)
             }
             let live = key(99_999, of: partition)
-            core.storage.put(partition, live, record(live, [1]), replacing: nil)
+            core.context.storage.put(partition, live, record(live, [1]), replacing: nil)
             let request = ListRequest(prefix: [], after: nil, limit: 10, values: true, localOnly: true)
-            let first = core.listLocally(request)
+            let first = PageMerge([partition], request, storage: core.context.storage, wall: 0, mayBlock: true)
             #expect(first.entries.isEmpty)
             #expect(first.reach == key(10_000 + PageBounds.entriesLookedAt - 1, of: partition))
             var rest = request
             rest.after = first.reach
-            let second = core.listLocally(rest)
+            let second = PageMerge([partition], rest, storage: core.context.storage, wall: 0, mayBlock: true)
             #expect(second.entries.map(\.key) == [live])
             #expect(second.reach == nil)
         }

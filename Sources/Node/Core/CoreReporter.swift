@@ -1,0 +1,101 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+import Logging
+
+/// Summarizes the core's parts for heartbeats, health and metrics. Each summary is O(partitions).
+struct CoreReporter {
+    private var isFailureLogged = false
+
+    mutating func report(on core: NodeCore) -> CoreReport {
+        let (storage, cluster, all) = (core.context.storage, core.cluster, core.replicas.all)
+        let members = all.filter { $0.machine.isMember }
+        let statistics = statistics(core.context)
+        return CoreReport(
+            identity: cluster.identity, map: cluster.map, fence: cluster.fence, durable: storage.durable,
+            failure: storage.failure, degradation: storage.degradationBesidesHang, refusal: cluster.refusal,
+            statistics: statistics, overlayBytes: storage.overlayBytes,
+            damaged: all.reduce(0) { $0 + max($1.store.damaged.keys.count, $1.machine.damagedCount) },
+            replacedDamaged: all.reduce(0) { $0 + $1.store.replacedDamaged }, lastScrub: core.auditor.lastScrub,
+            replicas: members.count, leaderless: members.count { $0.machine.leader == nil },
+            leading: members.compactMap { Self.leading($0, statistics, replicas: members.count) },
+            leaders: core.replicas.partitions.map(core.operations.leader), connected: core.peers.connected.sorted(),
+            isLeaving: core.shutdown.hasBegun, operations: core.operations.count, counters: Self.counters(core),
+            traffic: core.operations.traffic, storageHealth: Self.storageHealth(core))
+    }
+
+    /// The node's map and replicas, for a recovery of the cluster.
+    static func holdings(of core: NodeCore) -> Holdings {
+        let partitions = core.replicas.partitions.compactMap { partition -> Holdings.Partition? in
+            let state = core.context.storage.state(of: partition)
+            let hasRecords = core.context.storage.digest(of: partition) != PartitionDigest()
+            let isQuarantined = core.auditor.quarantined.contains(partition)
+            guard state != .empty || hasRecords || isQuarantined else { return nil }
+            var held = Holdings.Partition(
+                partition: partition, membership: state.membership, ballot: state.promised.counter,
+                hasRecords: hasRecords)
+            if isQuarantined { held.isQuarantined = true }
+            return held
+        }
+        return Holdings(fence: core.cluster.fence, map: core.cluster.map, partitions: partitions)
+    }
+
+    private mutating func statistics(_ context: CoreContext) -> StorageStatistics? {
+        guard context.storage.failure == nil else { return nil }
+        do {
+            let statistics = try context.storage.statistics()
+            isFailureLogged = false
+            return statistics
+        } catch {
+            // Every heartbeat needs the statistics, so only the first failure in a row is logged.
+            if !isFailureLogged {
+                context.logger.warning("failed to read storage statistics", metadata: ["error": "\(error)"])
+            }
+            isFailureLogged = true
+            return nil
+        }
+    }
+
+    private static func leading(_ replica: Replica, _ statistics: StorageStatistics?, replicas: Int) -> Heartbeat
+        .Leading?
+    {
+        guard let ballot = replica.machine.leadingBallot else { return nil }
+        var leading = Heartbeat.Leading(
+            partition: replica.partition, ballot: ballot, epoch: replica.machine.state.membership.epoch,
+            synced: replica.machine.isSynced, lagging: replica.machine.lagging)
+        if let walk = replica.machine.walk {
+            leading.progress = Heartbeat.Progress(
+                passed: replica.store.walkCount.keys(behind: walk), walk: walk,
+                nodeKeys: statistics?.backend.keys ?? 0, nodeBytes: statistics?.backend.bytesOnDisk ?? 0,
+                partitions: replicas)
+        }
+        return leading
+    }
+
+    private static func counters(_ core: NodeCore) -> CoreCounters {
+        var counters = core.operations.counters
+        counters.machineMessages = core.inbox.received
+        counters.misplacedMessages = core.inbox.misplaced
+        counters.droppedWhileFull = core.inbox.dropped + core.replicas.droppedAcknowledgements
+        counters.scrubDamaged = core.auditor.damagedRecords
+        counters.scrubInconsistent = core.auditor.quarantines
+        counters.turns = core.turns
+        counters.prefetchedReads = core.context.prefetcher.completedReads
+        counters.blockingReads = core.context.prefetcher.blockingReads
+        return counters
+    }
+
+    private static func storageHealth(_ core: NodeCore) -> StorageHealth {
+        let quarantined = core.auditor.quarantined
+        return StorageHealth(
+            syncMilliseconds: core.disk.syncMilliseconds,
+            flushMilliseconds: core.context.storage.flushStallMilliseconds,
+            isBufferFull: core.context.storage.isOverLimit,
+            corruption: CorruptionReport(
+                quarantined: quarantined, quarantines: core.auditor.quarantines,
+                mismatches: core.replicas.all.reduce(0) { $0 + $1.machine.mismatches }),
+            isRebuilding: quarantined.contains {
+                core.operations.leader(of: $0).map(core.peers.connected.contains) == true
+            })
+    }
+}

@@ -1,0 +1,61 @@
+import KVProtocols
+import KVReplication
+import NIOCore
+
+/// Holds acknowledgements back until the journal is durable up to their position. This is the one place that enforces
+/// "acknowledge only after fsync".
+struct DurabilityGate {
+    struct Held {
+        let position: UInt64
+        let partition: PartitionID
+        let outgoing: Outgoing
+    }
+
+    /// With a full disk the journal may stall for hours. A message takes about 200 bytes.
+    static let maximumHeld = 65_536
+
+    private var held = CircularBuffer<Held>()
+    private var waiters = CircularBuffer<(position: UInt64, completion: @Sendable (Bool) -> Void)>()
+    private var isWaitingCancelled = false
+    /// The number of messages dropped at the limit.
+    private(set) var dropped: UInt64 = 0
+
+    /// - Parameter isDroppable: peers repeat unanswered requests. A node's messages to itself are never repeated, and
+    ///   are bounded by its proposals.
+    mutating func hold(_ message: consuming Held, isDroppable: Bool) {
+        guard held.count < Self.maximumHeld || !isDroppable else { return dropped += 1 }
+        held.append(message)
+    }
+
+    /// The oldest message, if it may leave.
+    mutating func release(upTo durable: UInt64) -> Held? {
+        guard !held.isEmpty, held[held.startIndex].position <= durable else { return nil }
+        return held.removeFirst()
+    }
+
+    mutating func dropMessages() { held.removeAll() }
+
+    /// - Parameter completion: receives `false` if the wait ends before the position is durable.
+    mutating func wait(for position: UInt64, completion: @escaping @Sendable (Bool) -> Void) {
+        waiters.append((position, completion))
+    }
+
+    /// Ends current and future waits at the next `resumeWaiters`.
+    mutating func cancelWaiting() { isWaitingCancelled = true }
+
+    mutating func resumeWaiters(durable: UInt64) {
+        while let first = waiters.first, first.position <= durable || isWaitingCancelled {
+            waiters.removeFirst()
+            first.completion(first.position <= durable)
+        }
+    }
+
+    /// The violated invariants at the end of a turn.
+    func checkInvariants(durable: UInt64, appended: UInt64) -> [String] {
+        [held.map(\.position), waiters.map(\.position)].compactMap { positions in
+            let bounded = [durable + 1] + positions + [appended]
+            return positions.isEmpty || zip(bounded, bounded.dropFirst()).allSatisfy(<=)
+                ? nil : "the gate's positions are not ascending between \(durable) and \(appended)"
+        }
+    }
+}

@@ -1,0 +1,49 @@
+import KVProtocols
+
+/// One problem of a node. Programs match on the code, which docs/monitoring.md lists; the message may change.
+struct HealthReason: Hashable, Sendable {
+    let code: String
+    let message: String
+
+    init(_ code: String, _ message: String) { (self.code, self.message) = (code, message) }
+    init(_ condition: NodeCondition) { self.init(condition.code.rawValue, condition.message) }
+
+    static func of(failure: StorageError?, degradation: StorageError?) -> [HealthReason] {
+        [
+            failure.map { HealthReason("storage_failed", "storage failed: \($0.description)") },
+            degradation.map { HealthReason("storage_degraded", "storage is degraded: \($0.description)") },
+        ].compactMap { $0 }
+    }
+}
+
+extension CoreReport {
+    var storageReasons: [HealthReason] {
+        var reasons = HealthReason.of(failure: failure, degradation: degradation)
+        reasons += storageHealth.conditions.map(HealthReason.init)
+        if damaged > 0 {
+            let records = damaged == 1 ? "1 corrupt record is" : "\(damaged) corrupt records are"
+            reasons.append(
+                HealthReason(
+                    "records_corrupt",
+                    "\(records) awaiting repair from another replica; if this persists, check the disk"))
+        }
+        return reasons
+    }
+
+    var health: Heartbeat.Health {
+        let isWorking = Heartbeat.Health(failure: failure, degradation: degradation).ok
+        return Heartbeat.Health(
+            ok: isWorking && storageHealth.blockedMilliseconds == nil, reasons: storageReasons.map(\.message))
+    }
+}
+
+extension Heartbeat.Health {
+    /// A full or read-only disk is a limit, not a failure: nothing is lost, other nodes lead, and copying the replicas
+    /// elsewhere could fill disks that are nearly full too. The same holds while another program locks the backend.
+    init(failure: StorageError?, degradation: StorageError?) {
+        let isLimit = [nil, .full, .readOnly, .inUse].contains(degradation?.code)
+        self.init(
+            ok: failure == nil && isLimit,
+            reasons: HealthReason.of(failure: failure, degradation: degradation).map(\.message))
+    }
+}

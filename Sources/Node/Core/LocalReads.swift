@@ -1,0 +1,144 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+import KVTransport
+import Logging
+
+/// Reads that bypass the machines: listings, and this replica's own record of a key.
+///
+/// A read that misses keeps no partial result. It starts again when its fetches have finished, so that it sees the
+/// store at one moment.
+final class LocalReads {
+    private enum Job {
+        case record(PartitionID, Key, (Result<Record?, StorageError>) -> Void)
+        case localPage(ListRequest, @Sendable (ListReply) -> Void)
+        case leaderPage([PartitionID], ListRequest, deadline: UInt64, @Sendable (PeerReply?) -> Void)
+    }
+
+    /// Beyond these limits a read blocks the event loop instead of waiting.
+    private static let maximumWaiting = 1_024
+    private static let maximumAttempts = 64
+
+    private let context: CoreContext
+    private let replicas: Replicas
+    private let operations: OperationRunner
+    private let auditor: Auditor
+    private var waiting: [(job: Job, attempt: Int, fetches: [Fetch])] = []
+
+    init(context: CoreContext, replicas: Replicas, operations: OperationRunner, auditor: Auditor) {
+        (self.context, self.replicas, self.operations, self.auditor) = (context, replicas, operations, auditor)
+    }
+
+    func read(_ partition: PartitionID, _ key: Key, completion: @escaping (Result<Record?, StorageError>) -> Void) {
+        run(.record(partition, key, completion), attempt: 1)
+    }
+
+    /// Lists this node's replicas, which may be stale.
+    func listLocally(_ request: ListRequest, completion: @escaping @Sendable (ListReply) -> Void) {
+        run(.localPage(request, completion), attempt: 1)
+    }
+
+    /// Lists partitions that this node leads. The page is returned only after a barrier in each of them, which shows
+    /// that everything the scan saw is committed.
+    func listAsLeader(
+        _ partitions: [PartitionID], _ request: ListRequest, deadline: UInt64,
+        completion: @escaping @Sendable (PeerReply?) -> Void
+    ) {
+        run(.leaderPage(partitions, request, deadline: deadline, completion), attempt: 1)
+    }
+
+    func resumePrefetched() {
+        guard !waiting.isEmpty else { return }
+        let all = waiting
+        waiting = []
+        for entry in all {
+            if entry.fetches.reversed().allSatisfy(\.isDone) {
+                run(entry.job, attempt: entry.attempt + 1)
+            } else {
+                waiting.append(entry)
+            }
+        }
+    }
+
+    /// Fails the waiting reads, as the node stops.
+    func end() {
+        for entry in waiting {
+            switch entry.job {
+            case .record(_, _, let completion): completion(.failure(CoreLoop.stopped))
+            case .localPage(_, let completion): completion(.nothing(of: context.settings.partitions))
+            case .leaderPage(_, _, _, let completion): completion(nil)
+            }
+        }
+        waiting = []
+    }
+
+    private func run(_ job: Job, attempt: Int) {
+        let mayBlock = attempt >= Self.maximumAttempts || waiting.count >= Self.maximumWaiting
+        switch job {
+        case .record(let partition, let key, let completion):
+            guard replicas[partition]?.machine.isMember == true else {
+                let message = "this node has no replica of the key; send the request to one of its replicas"
+                return completion(.failure(StorageError(.invalid, message)))
+            }
+            guard mayBlock || context.storage.prefetch(partition, key, value: true, lane: .client) else { break }
+            return completion(Result { () throws(StorageError) in try context.storage.read(partition, key) })
+        case .localPage(let request, let completion):
+            let held = replicas.all.filter { $0.machine.isMember }.map(\.partition)
+            guard let page = merge(held, request, mayBlock: mayBlock) else { break }
+            let entries = page.entries.map { ListReply.Entry(key: $0.key, record: $0.record) }
+            return completion(ListReply(entries: entries, reach: page.reach, incomplete: page.incomplete))
+        case .leaderPage(let partitions, let request, let deadline, let completion):
+            guard attempt == 1 || context.now < deadline else { return completion(nil) }
+            let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
+            guard let page = merge(led, request, mayBlock: mayBlock) else { break }
+            let barrier = Barrier(
+                page, count: led.count, unable: Set(partitions).subtracting(led), completion: completion)
+            for partition in led {
+                operations.begin(
+                    partition, .barrier, deadline: deadline, from: .listing { barrier.end(partition, $0 == .passed) })
+            }
+            return
+        }
+        waiting.append((job, attempt, context.prefetcher.takeMisses()))
+    }
+
+    /// `nil` if reads have to finish first.
+    private func merge(_ partitions: [PartitionID], _ request: ListRequest, mayBlock: Bool) -> PageMerge? {
+        let page = PageMerge(partitions, request, storage: context.storage, wall: context.wall, mayBlock: mayBlock)
+        guard !context.prefetcher.hasMisses else { return nil }
+        for (partition, error) in page.failures {
+            context.logger.error("scan failed", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+        }
+        for (partition, key, error) in page.damaged { auditor.foundDamaged(partition, key, error, isCurrent: true) }
+        return page
+    }
+}
+
+/// Collects the barriers of one page.
+///
+/// `@unchecked Sendable`: created and called on the core's thread only, as every completion is.
+private final class Barrier: @unchecked Sendable {
+    private let entries: [KeyRecord]
+    private let reach: Key?
+    private let completion: @Sendable (PeerReply?) -> Void
+    private var count: Int
+    private var unable: Set<PartitionID>
+
+    init(_ page: PageMerge, count: Int, unable: Set<PartitionID>, completion: @escaping @Sendable (PeerReply?) -> Void)
+    {
+        (entries, reach, self.completion, self.count) = (page.entries, page.reach, completion, count)
+        self.unable = unable.union(page.incomplete)
+        finishIfComplete()
+    }
+
+    func end(_ partition: PartitionID, _ hasPassed: Bool) {
+        if !hasPassed { unable.insert(partition) }
+        count -= 1
+        finishIfComplete()
+    }
+
+    /// The page may contain uncommitted records of the partitions in `unable`. The caller removes them.
+    private func finishIfComplete() {
+        if count == 0 { completion(.list(entries, reach: reach, unable: unable.sorted())) }
+    }
+}

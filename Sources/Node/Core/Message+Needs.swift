@@ -1,0 +1,68 @@
+import KVProtocols
+import KVReplication
+
+/// The properties of a replication message that the node checks before a machine sees it.
+extension Message {
+    /// The cluster level that the message's stored form needs, if older releases can't read it.
+    var storedLevel: Int? {
+        if case .register = self { return ClusterLevel.transactions }
+        return membership?.isSized == true ? ClusterLevel.quorums : nil
+    }
+
+    /// Whether all keys that the message could store pass the test.
+    func storesOnlyKeys(where belongs: (Key) -> Bool) -> Bool {
+        switch self {
+        case .copyAll(_, let records):
+            records.allSatisfy { belongs($0.key) }
+        case .register(let register), .promised(_, .found(let register)):
+            register.entries.allSatisfy { entry in
+                entry.expected.allSatisfy { belongs($0.key) } && entry.writes.allSatisfy { belongs($0.key) }
+            }
+        default:
+            key.map(belongs) ?? true
+        }
+    }
+
+    /// The keys that the recipient looks up, and whether it needs their values. An omission only blocks the event loop.
+    var lookups: (keys: [Key], values: Bool) {
+        switch self {
+        case .accept(let key, _), .copy(let key, _): ([key], false)
+        case .copyAll(_, let records): (records.map(\.key), false)
+        case .verify(_, let claim): (claim.keys, false)
+        case .recentVersions(_, _, _, let keys): (keys, false)
+        case .recentVersionsFound(_, let found?): (found.entries.map(\.key), false)
+        case .query(_, let key), .known(_, let key, _), .tombstone(let key, _), .purge(let key, _): ([key], true)
+        case .promised(_, .found(let register)): (register.entries.flatMap { $0.writes.map(\.key) }, true)
+        default: ([], false)
+        }
+    }
+
+    /// Whether the recipient ignores or declines the message until it has scanned a key range.
+    var needsScan: Bool {
+        switch self {
+        case .query, .walk, .walked, .tombstone: true
+        default: false
+        }
+    }
+
+    /// Whether clients wait for the message, and it loses nothing by overtaking earlier ones.
+    var isAcknowledgement: Bool {
+        switch self {
+        case .accepted, .confirmed, .verified: true
+        default: false
+        }
+    }
+
+    /// An estimate of the memory that the message holds.
+    var bytes: Int {
+        switch self {
+        case .accept(let key, let record), .copy(let key, let record), .known(_, let key, let record?):
+            512 + key.bytes.count + (record.value?.count ?? 0)
+        case .copyAll(_, let records):
+            records.reduce(512) { $0 + 128 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
+        case .register(let register), .promised(_, .found(let register)): register.entries.reduce(512) { $0 + $1.bytes }
+        case .walked(_, let page): page.entries.reduce(512) { $0 + 64 + $1.key.bytes.count }
+        default: lookups.keys.reduce(512) { $0 + 64 + $1.bytes.count }
+        }
+    }
+}

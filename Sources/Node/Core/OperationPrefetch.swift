@@ -1,0 +1,45 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+
+/// Holds operations back until the reader pool has fetched their records. Operations on the same key stay in order;
+/// those that need no read overtake the rest.
+struct OperationPrefetch {
+    private var queue = PrefetchQueue<(id: UInt64, keys: [Key])>()
+    /// How many queued operations name each key.
+    private var keyCounts: [Key: Int] = [:]
+
+    var isEmpty: Bool { queue.isEmpty }
+    var count: Int { queue.count }
+    var ids: [UInt64] { queue.items.map(\.id) }
+
+    /// Starts the operation's reads. Returns whether it was queued.
+    mutating func defers(_ id: UInt64, _ operation: Operation, in partition: PartitionID, storage: NodeStorage) -> Bool
+    {
+        let needsValues =
+            switch operation {
+            case .put(_, _, _, .none), .delete(_, .none): false
+            default: true
+            }
+        let keys = operation.keys
+        for key in keys { _ = storage.prefetch(partition, key, value: needsValues, lane: .client) }
+        let fetches = storage.prefetcher.takeMisses()
+        guard !fetches.isEmpty || keys.contains(where: { keyCounts[$0] != nil }) else { return false }
+        for key in keys { keyCounts[key, default: 0] += 1 }
+        queue.append((id, keys), in: partition, after: fetches)
+        return true
+    }
+
+    mutating func takeReady() -> [UInt64] {
+        let ready = queue.takeReady()
+        for key in ready.lazy.flatMap(\.keys) {
+            if let count = keyCounts.removeValue(forKey: key), count > 1 { keyCounts[key] = count - 1 }
+        }
+        return ready.map(\.id)
+    }
+
+    func checkInvariants() -> [String] {
+        let counted = Dictionary(queue.items.flatMap(\.keys).map { ($0, 1) }, uniquingKeysWith: +)
+        return counted == keyCounts ? [] : ["the counts of prefetched keys differ from the queue"]
+    }
+}

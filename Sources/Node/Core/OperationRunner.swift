@@ -1,0 +1,223 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+import KVTransport
+
+/// Admits operations, carries out the router's decisions and delivers the outcomes.
+final class OperationRunner {
+    /// The limit of expiries per tick of the machines, as clients share the node.
+    private static let expiriesPerTick = 256
+    private static let expiryTimeoutMilliseconds: UInt64 = 5_000
+    /// This many milliseconds after the last client operation, background work is assumed to delay no client.
+    private static let calmAfter: UInt64 = 500
+
+    private let context: CoreContext
+    private let cluster: ClusterState
+    private let peers: Peers
+    private let replicas: Replicas
+    private let disk: DiskState
+    private var router: Router
+    private var prefetch = OperationPrefetch()
+    private var expiries = ExpiryQueue()
+    /// The response to all further operations, during a shutdown.
+    private var closure: Refusal?
+    /// When a client's operation last arrived here, or its record from another leader.
+    private(set) var servedAt: UInt64 = 0
+    private(set) var counters = CoreCounters()
+    private(set) var traffic = Traffic()
+
+    init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, disk: DiskState) {
+        (self.context, self.cluster, self.peers, self.replicas, self.disk) = (context, cluster, peers, replicas, disk)
+        router = Router(partitions: context.settings.partitions)
+    }
+
+    var count: Int { router.count }
+    var isCalm: Bool { now >= servedAt + Self.calmAfter }
+
+    func leader(of partition: PartitionID) -> NodeID? { router.leader(of: partition, in: self) }
+    func note(leader: NodeID?, of partition: PartitionID) { router.note(leader: leader, of: partition) }
+    func distrust(_ node: NodeID, _ partition: PartitionID) { router.distrust(node, partition, in: self) }
+    func noteClientTraffic() { servedAt = now }
+    func close(with refusal: Refusal) { closure = refusal }
+
+    // MARK: Starting
+
+    func begin(
+        _ partition: PartitionID, _ operation: Operation, deadline: UInt64, from origin: PendingOperation.Origin
+    ) {
+        let isWrite = operation.isWrite
+        if isWrite { counters.writes += 1 } else { counters.reads += 1 }
+        noteClientTraffic()
+        let pending = PendingOperation(
+            partition: partition, operation: operation, begunAt: now, deadline: deadline, origin: origin,
+            stage: .atMachine)
+        if let refusal = admission(operation, isWrite: isWrite, partition) {
+            return deliver((pending, .refused(refusal)), by: nil)
+        }
+        route(peers.newID(), pending)
+    }
+
+    func retryWaiting() {
+        for (id, pending) in router.takeRetries(now: now) { route(id, pending) }
+    }
+
+    func resumePrefetched() {
+        guard !prefetch.isEmpty else { return }
+        for id in prefetch.takeReady() {
+            guard let pending = router[id] else { continue }
+            // The write buffer or the disk may have filled up during the wait.
+            if pending.operation.isWrite, let refusal = writeRefusal(pending.operation, pending.partition) {
+                finish(id, .refused(refusal))
+                continue
+            }
+            router.note(id, isPrefetching: false)
+            replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: context.wall))
+        }
+    }
+
+    private func admission(_ operation: Operation, isWrite: Bool, _ partition: PartitionID) -> Refusal? {
+        if context.storage.failure != nil || cluster.refusal != nil { return .failed }
+        if let closure { return closure }
+        if max(router.count, prefetch.count) >= context.settings.maximumOperations { return .overloaded }
+        return isWrite ? writeRefusal(operation, partition) : nil
+    }
+
+    private func writeRefusal(_ operation: Operation, _ partition: PartitionID) -> Refusal? {
+        guard let replica = replicas[partition], replica.machine.isLeading else { return nil }
+        return disk.refusal(of: operation, in: replica.machine.state.membership)
+    }
+
+    private func route(_ id: UInt64, _ pending: consuming PendingOperation) {
+        let (partition, operation) = (pending.partition, pending.operation)
+        switch router.route(id, pending, in: self) {
+        case .here:
+            runHere(id, operation, in: partition)
+        case .forward(let request, let node):
+            counters.forwarded += 1
+            peers.post(.request(id: id, request), to: node)
+        case .wait:
+            break
+        }
+    }
+
+    private func runHere(_ id: UInt64, _ operation: Operation, in partition: PartitionID) {
+        guard let replica = replicas[partition] else { return finish(id, .refused(.notLeader(leader: nil))) }
+        if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
+            if context.prefetcher.isBacklogged(.client) { return finish(id, .refused(.overloaded)) }
+            if prefetch.defers(id, operation, in: partition, storage: context.storage) {
+                return router.note(id, isPrefetching: true)
+            }
+        }
+        replicas.step(partition, .operation(id: id, operation, wallMilliseconds: context.wall))
+    }
+
+    // MARK: Ending
+
+    /// Takes an outcome from a machine here, or from the peer that the operation was forwarded to.
+    func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID? = nil) {
+        guard let ending = router.finish(id, outcome, from: node, in: self) else { return }
+        if node == nil { expiries.note(ending.operation.operation, outcome, in: ending.operation.partition) }
+        deliver(ending, by: node ?? me)
+    }
+
+    func expireOverdue() {
+        let overdue = router.ids { [now] in now >= $0.deadline }
+        // Only its machine knows whether an operation was proposed. It searches all its queues for each cancellation,
+        // so they are batched.
+        var atMachines: [PartitionID: Set<UInt64>] = [:]
+        for id in overdue {
+            guard let pending = router[id], pending.stage == .atMachine else { continue }
+            atMachines[pending.partition, default: []].insert(id)
+        }
+        for (partition, ids) in atMachines.sorted(by: { $0.key < $1.key }) {
+            replicas.step(partition, .cancelAll(ids))
+        }
+        expire(overdue)
+    }
+
+    /// Ends the operations that have no reachable leader.
+    func expireWaiting() { expire(router.waiting) }
+
+    func lose(_ peer: NodeID) {
+        for ending in router.lose(peer, in: self) { deliver(ending, by: nil) }
+    }
+
+    func abandonAll() {
+        for id in router.ids(where: { _ in true }) {
+            if let ending = router.abandon(id, .failed, in: self) { deliver(ending, by: nil) }
+        }
+    }
+
+    private func expire(_ ids: [UInt64]) {
+        for id in ids {
+            if let ending = router.expire(id, in: self) { deliver(ending, by: nil) }
+        }
+    }
+
+    private func deliver(_ ending: Router.Ending, by leader: NodeID?) {
+        var outcome = ending.outcome
+        switch ending.operation.origin {
+        case .client(let completion):
+            countTraffic(ending)
+            completion(Answer(outcome: outcome, leader: cluster.name(of: leader)))
+        case .listing(let completion):
+            completion(outcome)
+        case .peer(let node, let id), .detour(let node, let id):
+            outcome = ending.operation.deliverable(
+                outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
+            let reply = PeerMessage.reply(id: id, .outcome(outcome))
+            // A large read is queued immediately, so that `isCongested` counts it for the next one of this turn.
+            if outcome.isLargeRead { peers.links.send([reply], to: node) } else { peers.post(reply, to: node) }
+        }
+        if case .refused = outcome { counters.refused += 1 }
+        if case .unknown = outcome { counters.unknown += 1 }
+    }
+
+    private func countTraffic(_ ending: Router.Ending) {
+        let step = Traffic.step(of: now - min(ending.operation.begunAt, now))
+        switch ending.outcome {
+        case .refused: traffic.refused += 1
+        case .unknown: traffic.unknown += 1
+        default: if ending.operation.operation.isWrite { traffic.writes[step] += 1 } else { traffic.reads[step] += 1 }
+        }
+    }
+
+    // MARK: Expired keys
+
+    func deleteExpired() {
+        for (partition, key) in expiries.take(upTo: context.wall, limit: Self.expiriesPerTick) {
+            deleteExpired(key, in: partition)
+        }
+    }
+
+    /// The leader reads the key, which turns an expired value into a tombstone.
+    func deleteExpired(_ key: Key, in partition: PartitionID) {
+        guard replicas[partition]?.machine.isSynced == true, !disk.refusesWrites else { return }
+        // No client asked for this read, so it must not slow repairs as client traffic does.
+        let served = servedAt
+        begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .listing { _ in })
+        servedAt = served
+    }
+
+    /// The violated invariants at the end of a turn.
+    func checkInvariants() -> [String] {
+        let isQueued = router.ids { $0.stage == .prefetching } == prefetch.ids.filter { router[$0] != nil }.sorted()
+        return router.checkInvariants(in: self) + prefetch.checkInvariants()
+            + (isQueued ? [] : ["the prefetching operations differ from the queue"])
+    }
+}
+
+extension OperationRunner: RoutingView {
+    var now: UInt64 { context.now }
+    var me: NodeID { cluster.me }
+    var map: ClusterMap? { cluster.map }
+
+    func role(in partition: PartitionID) -> Router.Role {
+        guard let replica = replicas[partition] else { return .outsider }
+        if replica.machine.isLeading { return .leader }
+        return replica.machine.isMember ? .follower(of: replica.machine.leader) : .outsider
+    }
+
+    func isConnected(_ node: NodeID) -> Bool { peers.connected.contains(node) }
+    func serves(_ node: NodeID) -> Bool { peers.serves(node) }
+}

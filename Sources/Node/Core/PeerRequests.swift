@@ -1,0 +1,124 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+import KVTransport
+
+/// Requests between nodes on behalf of clients: forwarded operations, listings, watches and replica reads.
+final class PeerRequests {
+    private let context: CoreContext
+    private let peers: Peers
+    private let replicas: Replicas
+    private let operations: OperationRunner
+    private let reads: LocalReads
+    private var questions = PeerQuestions()
+    private var watches = Watches()
+
+    init(context: CoreContext, peers: Peers, replicas: Replicas, operations: OperationRunner, reads: LocalReads) {
+        (self.context, self.peers, self.replicas) = (context, peers, replicas)
+        (self.operations, self.reads) = (operations, reads)
+    }
+
+    // MARK: Asking
+
+    /// Sends a request to a peer or to this node. `completion` receives `nil` if there is no response in time.
+    func ask(
+        _ node: NodeID, _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
+    ) {
+        guard node != operations.me else { return answer(request, deadline: deadline, completion: completion) }
+        guard peers.connected.contains(node), questions.count < context.settings.maximumOperations else {
+            return completion(nil)
+        }
+        let id = peers.newID()
+        questions.add(id, to: node, deadline: deadline, completion: completion)
+        peers.post(.request(id: id, request), to: node)
+    }
+
+    func receive(_ reply: PeerReply, id: UInt64, from node: NodeID) {
+        guard !questions.take(reply, to: id), case .outcome(let outcome) = reply else { return }
+        operations.finish(id, outcome, from: node)
+    }
+
+    func expireOverdue() { questions.expire(now: context.now) }
+    func lose(_ peer: NodeID) { questions.lose(peer) }
+
+    func end() {
+        questions.end()
+        watches.end()
+    }
+
+    // MARK: Serving
+
+    func serve(_ request: PeerRequest, id: UInt64, from node: NodeID) {
+        switch request {
+        case .operation(let partition, let operation, let timeout):
+            begin(operation, in: partition, timeout: timeout, from: .peer(node, id: id))
+        case .detour(let partition, let operation, let timeout):
+            begin(operation, in: partition, timeout: timeout, from: .detour(node, id: id))
+        case .replica(let partition, let key):
+            // The response follows everything that this turn has sent already: a stopping peer takes it as proof that
+            // nothing more comes.
+            readReplica(partition, key) { [peers] reply in
+                if let reply { peers.post(.reply(id: id, reply), to: node) }
+            }
+        case .list, .watch:
+            answer(request, deadline: context.now + 5_000) { [links = peers.links] reply in
+                if let reply { links.send([.reply(id: id, reply)], to: node) }
+            }
+        }
+    }
+
+    func noteChanges(in partition: PartitionID) { watches.note(changesIn: partition) }
+
+    func tellWatches() {
+        watches.tell(now: context.now) { [replicas, context] partition, version, limit in
+            // Watches poll, so they need not wait for the reads that they start.
+            defer { _ = context.prefetcher.takeMisses() }
+            return replicas[partition]?.changes(after: version, limit: limit, now: context.now)
+        }
+    }
+
+    private func exists(_ partition: PartitionID) -> Bool { Int(partition.rawValue) < context.settings.partitions }
+
+    private func begin(
+        _ operation: Operation, in partition: PartitionID, timeout: UInt32, from origin: PendingOperation.Origin
+    ) {
+        let partitions = context.settings.partitions
+        guard exists(partition), operation.keys.allSatisfy({ $0.partition(of: partitions) == partition }) else {
+            return
+        }
+        operations.begin(partition, operation, deadline: context.now + UInt64(timeout), from: origin)
+    }
+
+    private func answer(
+        _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
+    ) {
+        switch request {
+        case .operation, .detour:
+            completion(nil)  // Only the router sends these.
+        case .list(let partitions, let prefix, let after, let limit, let values):
+            let request = ListRequest(
+                prefix: prefix, after: after, limit: min(max(Int(limit), 1), 1_000), values: values, localOnly: false)
+            reads.listAsLeader(partitions, request, deadline: deadline, completion: completion)
+        case .watch(let partitions, let prefix, let values, let wait):
+            guard partitions.allSatisfy({ exists($0.partition) }) else { return completion(nil) }
+            watches.add(
+                WaitingWatch(
+                    partitions: partitions, prefix: prefix, values: values, askedAt: context.now,
+                    deadline: min(deadline, context.now + UInt64(wait)), completion: completion))
+        case .replica(let partition, let key):
+            readReplica(partition, key, completion: completion)
+        }
+    }
+
+    private func readReplica(_ partition: PartitionID, _ key: Key, completion: @escaping (PeerReply?) -> Void) {
+        guard exists(partition) else { return completion(nil) }
+        reads.read(partition, key) { [replicas] result in
+            let isLeader = replicas[partition]?.machine.isLeading == true
+            switch result {
+            case .success(let record?): completion(.replica(.holds(record, isLeader: isLeader)))
+            case .success(nil): completion(.replica(.missing(isLeader: isLeader)))
+            case .failure: completion(.replica(.damaged(isLeader: isLeader)))
+            }
+        }
+    }
+}

@@ -1,0 +1,101 @@
+import KVProtocols
+import KVTransport
+
+/// Which peers are connected or stopping, and the messages that leave for them at the end of the turn.
+final class Peers {
+    /// A peer that disconnected less than this many milliseconds ago may be restarting.
+    private static let returnTime: UInt64 = 5_000
+
+    let links: any PeerLinks
+    private(set) var connected: Set<NodeID> = []
+    /// Peers that are shutting down.
+    private(set) var leavers: Set<NodeID> = []
+    /// The leavers that no longer accept operations.
+    private var finished: Set<NodeID> = []
+    private var lostAt: [NodeID: UInt64] = [:]
+    private var backoff = LeadershipBackoff()
+    /// One entry for each peer that this turn or the previous one sent to. Peers are few, so a linear search is faster
+    /// than hashing.
+    private var outbox: [(node: NodeID, messages: [PeerMessage])] = []
+    private var lastID: UInt64
+
+    /// - Parameter boot: makes request IDs differ from those of earlier processes. A leader may still respond to one of
+    ///   those, and its response would be taken for that of another request.
+    init(links: any PeerLinks, boot: UInt64) {
+        self.links = links
+        lastID = (boot % (1 << 23)) << 40
+    }
+
+    /// An ID for an operation or another request.
+    func newID() -> UInt64 {
+        lastID += 1
+        return lastID
+    }
+
+    /// Returns how many milliseconds leadership transfers to the peer are delayed.
+    func connect(_ node: NodeID, now: UInt64) -> UInt64 {
+        connected.insert(node)
+        leavers.remove(node)
+        finished.remove(node)
+        lostAt[node] = nil
+        return backoff.connected(node, now: now)
+    }
+
+    /// - Parameter isStopping: whether this node is shutting down. It does not wait for peers that stop with it.
+    func disconnect(_ node: NodeID, isStopping: Bool, now: UInt64) {
+        connected.remove(node)
+        backoff.disconnected(node, isClean: leavers.contains(node), now: now)
+        // A node that loses all its peers is probably the faulty one.
+        if connected.isEmpty { backoff.reset() }
+        finished.remove(node)
+        if !isStopping { leavers.remove(node) }
+        lostAt = lostAt.filter { now < $0.value + Self.returnTime }
+        lostAt[node] = now
+    }
+
+    func noteLeaving(_ node: NodeID, hasFinished: Bool) {
+        leavers.insert(node)
+        if hasFinished { finished.insert(node) }
+    }
+
+    /// Whether the node accepts operations.
+    func serves(_ node: NodeID) -> Bool { !finished.contains(node) }
+
+    func mayReturn(_ node: NodeID, now: UInt64) -> Bool {
+        !leavers.contains(node) && lostAt[node].map { now < $0 + Self.returnTime } == true
+    }
+
+    func allowsTransfer(to node: NodeID, now: UInt64) -> Bool { backoff.allowsTransfer(to: node, now: now) }
+    func resetBackoff() { backoff.reset() }
+
+    // MARK: Sending
+
+    func post(_ message: consuming PeerMessage, to node: NodeID) {
+        if let index = outbox.firstIndex(where: { $0.node == node }) {
+            outbox[index].messages.append(message)
+        } else {
+            outbox.append((node, [message]))
+        }
+    }
+
+    func broadcast(_ notice: Notice) {
+        for peer in connected.sorted() { post(notice.message, to: peer) }
+    }
+
+    func flush() {
+        outbox.removeAll { $0.messages.isEmpty }
+        for index in outbox.indices {
+            let (node, messages) = outbox[index]
+            // The next turn will probably send as many messages.
+            outbox[index].messages = []
+            outbox[index].messages.reserveCapacity(messages.count)
+            links.send(messages, to: node)
+        }
+    }
+
+    /// The violated invariants at the end of a turn.
+    func checkInvariants() -> [String] {
+        (outbox.allSatisfy(\.messages.isEmpty) ? [] : ["messages are left in the outbox"])
+            + (finished.isSubset(of: leavers) ? [] : ["a peer has finished without leaving"])
+    }
+}

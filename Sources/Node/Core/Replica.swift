@@ -1,0 +1,35 @@
+import KVProtocols
+import KVReplication
+
+/// One partition on this node: its state machine and its store.
+final class Replica {
+    let partition: PartitionID
+    private(set) var machine: PartitionMachine
+    private var turn: Turn<PartitionStore>
+
+    init(machine: PartitionMachine, store: PartitionStore) {
+        (partition, self.machine, turn) = (store.partition, machine, Turn(store))
+    }
+
+    var store: PartitionStore { turn.store }
+
+    /// - Parameter output: shared by all machines, so that its arrays keep their capacity.
+    func step(_ input: Input, now: UInt64, into output: inout Output) {
+        output.removeAll()
+        turn.now = now
+        swap(&turn.output, &output)
+        machine.step(input, in: &turn)
+        swap(&turn.output, &output)
+    }
+
+    func changes(after version: Version?, limit: Int, now: UInt64) -> Changes {
+        machine.changes(after: version, limit: limit, now: now, store: turn.store)
+    }
+
+    func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
+
+    /// Returns whether the finding is new.
+    func markDamaged(_ key: Key) -> Bool { turn.store.damaged.insert(key) }
+    func takeStoreFailure() -> StorageError? { turn.store.failure.take() }
+    func clearQuarantine() { turn.store.save(quarantine: nil) }
+}
