@@ -1,4 +1,5 @@
 public import KVProtocols
+import KVSystem
 
 #if canImport(Glibc)
 import Glibc
@@ -53,7 +54,8 @@ public enum FolderMarker {
 
     private static func check(folder: String, type: String, partitions: Int) throws(StorageError) {
         guard let found = try contents(folder), try !isEmpty(folder) else {
-            return try replace(folder, "format \(format)\ntype \(type)\npartitions \(partitions)\n")
+            let text = "format \(format)\ntype \(type)\npartitions \(partitions)\n"
+            return try FileReplacement.write(Array(text.utf8), to: "\(folder)/\(fileName)")
         }
         guard found.type == type else {
             throw StorageError(
@@ -115,23 +117,6 @@ public enum FolderMarker {
                 return false
             }
         }
-    }
-
-    private static func replace(_ folder: String, _ text: String) throws(StorageError) {
-        let path = "\(folder)/\(fileName)"
-        let temporary = path + ".new"
-        let bytes = Array(text.utf8)
-        let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw failure("the folder's marker can't be written", path) }
-        let isWritten = write(descriptor, bytes, bytes.count) == bytes.count && fsync(descriptor) == 0
-        let error = failure("the folder's marker can't be written", path)
-        close(descriptor)
-        guard isWritten else { throw error }
-        guard rename(temporary, path) == 0 else { throw failure("the folder's marker can't be written", path) }
-        let directory = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard directory >= 0 else { throw failure("the folder can't be opened", folder) }
-        defer { close(directory) }
-        guard fsync(directory) == 0 else { throw failure("the folder can't be synced", folder) }
     }
 
     private static func failure(_ doing: String, _ path: String) -> StorageError {

@@ -1,12 +1,6 @@
 import KVConformance
 import KVProtocols
 
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
-
 /// Threads that read at the same time.
 enum BenchThreads {
     /// Runs `body` on `count` threads, with their numbers from 0, and waits for all; a single one is this thread.
@@ -16,12 +10,12 @@ enum BenchThreads {
     ) throws(StorageError) -> [Value] {
         if count == 1 { return [try body(0)] }
         let results: [Result<Value, StorageError>]
-        do throws(Threads.Failure) {
+        do throws(StorageError) {
             results = try Threads.results(count, body)
         } catch {
             throw StorageError(
                 .io, "a thread for reading can't be started; use fewer writers",
-                cause: String(cString: strerror(error.code)))
+                cause: error.cause)
         }
         var values: [Value] = []
         for result in results { values.append(try result.get()) }

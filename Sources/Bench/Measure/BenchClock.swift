@@ -1,25 +1,14 @@
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
+import KVSystem
 
 /// What takes time is measured with: clocks of the system, in nanoseconds.
 package enum BenchClock {
     /// The time of a monotonic clock.
     @inline(__always)
-    package static func now() -> UInt64 { read(CLOCK_MONOTONIC) }
+    package static func now() -> UInt64 { Clocks.monotonicNanoseconds() }
 
     /// How long the processor has worked for this thread, in the program and in the kernel.
-    package static func threadTime() -> UInt64 { read(CLOCK_THREAD_CPUTIME_ID) }
+    package static func threadTime() -> UInt64 { Clocks.threadCPUNanoseconds() }
 
     /// How long the processors have worked for this process, in the program and in the kernel.
-    package static func processTime() -> UInt64 { read(CLOCK_PROCESS_CPUTIME_ID) }
-
-    @inline(__always)
-    private static func read(_ clock: clockid_t) -> UInt64 {
-        var time = timespec()
-        clock_gettime(clock, &time)
-        return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
-    }
+    package static func processTime() -> UInt64 { Clocks.processCPUNanoseconds() }
 }

@@ -183,12 +183,3 @@ public final class Ballast: Sendable {
         return bytes
     }
 }
-
-/// The free room on a disk.
-struct DiskRoom {
-    var total: UInt64
-    /// The bytes that this user may still write.
-    var bytes: UInt64
-    /// The number of files that this user may still create; `.max` where files are not counted.
-    var files: UInt64
-}

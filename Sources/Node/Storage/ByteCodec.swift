@@ -35,3 +35,9 @@ struct ByteWriter {
 
     mutating func bytes(_ more: [UInt8]) { bytes += more }
 }
+
+/// `number` as 16 hexadecimal digits.
+func hexadecimal(_ number: UInt64) -> String {
+    let digits = String(number, radix: 16)
+    return String(repeating: "0", count: 16 - digits.count) + digits
+}

@@ -88,7 +88,7 @@ public final class DataFolder: Sendable {
     /// Creates the folder if it is missing, and makes its name durable in either case, as an earlier creator may not
     /// have done so.
     static func makeDurable(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        let above = parent(of: path)
+        let above = parentFolder(of: path)
         switch try disk.makeFolder(path) {
         case .made:
             try disk.syncFolder(above)
@@ -104,13 +104,6 @@ public final class DataFolder: Sendable {
             try makeDurable(above, disk)
             try makeDurable(path, disk)
         }
-    }
-
-    private static func parent(of path: String) -> String {
-        var trimmed = path[...]
-        while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed = trimmed.dropLast() }
-        guard let slash = trimmed.lastIndex(of: "/") else { return "." }
-        return slash == trimmed.startIndex ? "/" : String(trimmed[..<slash])
     }
 
     static func checkPermissions(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
@@ -152,16 +145,7 @@ public final class DataFolder: Sendable {
     static func writeText(
         _ text: String, _ folder: String, _ name: String, _ disk: any StorageDisk
     ) throws(StorageError) {
-        let text = Array(text.utf8)
-        let temporary = "\(folder)/\(name).new"
-        // A crash may have left this file.
-        if try disk.names(in: folder).contains("\(name).new") { try disk.remove(temporary) }
-        let file = try disk.create(temporary, length: text.count)
-        defer { file.close() }
-        try file.write(text, at: 0)
-        try file.sync()
-        try disk.rename(temporary, to: "\(folder)/\(name)")
-        try disk.syncFolder(folder)
+        try FileReplacement.write(Array(text.utf8), to: "\(folder)/\(name)", on: disk)
     }
 
     private static func readMarker(

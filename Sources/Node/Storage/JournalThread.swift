@@ -85,7 +85,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
 
     /// To be called now and then by the thread that submits frames: its load determines how long they gather. O(1).
     func pace() {
-        guard thread != nil, case let now = ThreadOccupancy.now(), monitor.look({ $0.pacing.isDue(at: now) }),
+        guard thread != nil, case let now = Clocks.monotonicNanoseconds(), monitor.look({ $0.pacing.isDue(at: now) }),
             let occupied = ThreadOccupancy.nanoseconds()
         else { return }
         monitor.look { $0.pacing.looked(occupied: occupied, at: now) }

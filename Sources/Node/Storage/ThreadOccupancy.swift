@@ -27,11 +27,4 @@ enum ThreadOccupancy {
         let (sum, overflow) = numbers[0].addingReportingOverflow(numbers[1])
         return overflow ? nil : sum
     }
-
-    /// The time of a monotonic clock, in nanoseconds.
-    static func now() -> UInt64 {
-        var time = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &time)
-        return UInt64(max(0, time.tv_sec)) * 1_000_000_000 + UInt64(max(0, time.tv_nsec))
-    }
 }

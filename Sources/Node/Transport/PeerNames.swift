@@ -1,4 +1,5 @@
 internal import NIOCore
+internal import KVSystem
 internal import NIOPosix
 internal import Synchronization
 
@@ -58,13 +59,16 @@ final class PeerNames: @unchecked Sendable {
         while underWay.count < Self.maximumThreads, !waiting.isEmpty {
             let host = waiting.removeFirst()
             underWay.insert(host)
-            let error = DetachedThread.start { [self, lookUp] in
-                let answer = lookUp(host)
-                isOpen.withLock { isOpen in
-                    if isOpen { loop.execute { self.take(answer, of: host) } }
+            do {
+                try WorkerThread.detach("kv-resolver") { [self, lookUp] in
+                    let answer = lookUp(host)
+                    isOpen.withLock { isOpen in
+                        if isOpen { loop.execute { self.take(answer, of: host) } }
+                    }
                 }
+            } catch {
+                loop.execute { self.take(.failed("the system has no thread to look it up"), of: host) }
             }
-            if error != 0 { loop.execute { self.take(.failed("the system has no thread to look it up"), of: host) } }
         }
     }
 

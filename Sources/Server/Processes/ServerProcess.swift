@@ -79,8 +79,8 @@ enum ServerProcess {
     }
 
     /// Calls `atEnd` when the other end of standard input is closed, which also happens when the parent dies.
-    private static func watchStandardInput(_ atEnd: @escaping @Sendable () -> Void) throws(BlockingThread.Failure) {
-        try BlockingThread.start(name: "kv-stdin") {
+    private static func watchStandardInput(_ atEnd: @escaping @Sendable () -> Void) throws(StorageError) {
+        try WorkerThread.detach("kv-stdin") {
             var byte: UInt8 = 0
             while true {
                 let count = read(STDIN_FILENO, &byte, 1)

@@ -6,5 +6,5 @@ package enum WallClock {
     static func now() -> String { ControllerClock.text(ofWall: ControllerClock.system.wall()) }
 
     /// The time since 1970.
-    package static func milliseconds() -> UInt64 { UInt64(max(0, ControllerClock.system.wall())) }
+    package static func milliseconds() -> UInt64 { Clocks.wallMilliseconds() }
 }

@@ -1,4 +1,6 @@
 internal import Foundation
+internal import KVProtocols
+internal import KVSystem
 
 #if canImport(Glibc)
 internal import Glibc
@@ -11,45 +13,10 @@ enum SecretFile {
     /// Replaces `path` by a new file, so that readers see either the old content or the new. Durable on return.
     /// The new file keeps the old one's owner, group and mode, so a server can still read it after root has changed it.
     static func write(_ content: Data, to path: String) throws {
-        let new = path + ".new"
-        // An interrupted process may have left this file.
-        if FileManager.default.fileExists(atPath: new) { try FileManager.default.removeItem(atPath: new) }
-        // O_EXCL does not follow links: root may be writing in a directory that another user controls.
-        let descriptor = open(new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw SecurityError(path: new, String(cString: strerror(errno))) }
-        let file = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
         do {
-            try copyPermissions(of: path, to: descriptor)
+            try FileReplacement.write(Array(content), to: path, keepingPermissions: true)
         } catch {
-            unlink(new)
-            throw error
-        }
-        try file.write(contentsOf: content)
-        try file.synchronize()
-        try file.close()
-        guard rename(new, path) == 0 else { throw CocoaError(.fileWriteUnknown) }
-        let folder = open(
-            URL(fileURLWithPath: path).deletingLastPathComponent().path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard folder >= 0 else { throw CocoaError(.fileWriteUnknown) }
-        defer { close(folder) }
-        guard fsync(folder) == 0 else { throw CocoaError(.fileWriteUnknown) }
-    }
-
-    private static func copyPermissions(of path: String, to descriptor: Int32) throws(SecurityError) {
-        var old = stat()
-        guard stat(path, &old) == 0 else {
-            if errno == ENOENT { return }
-            throw SecurityError(path: path, String(cString: strerror(errno)))
-        }
-        // An owner cannot assign a group that it is not in. That is harmless if the group has no permissions.
-        let isPrivate = old.st_uid == geteuid() && old.st_mode & 0o070 == 0
-        guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || isPrivate, fchmod(descriptor, old.st_mode & 0o777) == 0
-        else {
-            let reason = String(cString: strerror(errno))
-            throw SecurityError(
-                path: path,
-                "cannot keep its owner \(old.st_uid), group \(old.st_gid) and mode (\(reason)); run the command as that user or as root"
-            )
+            throw SecurityError(path: error.path, error.message)
         }
     }
 

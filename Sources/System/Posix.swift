@@ -6,7 +6,7 @@ internal import Darwin
 internal import KVProtocols
 
 /// The storage's system calls, with their errors as `StorageError`.
-enum Posix {
+package enum Posix {
     /// The error that `errno` (or `number`) describes. `doing` completes "could not ...".
     static func error(_ doing: String, path: String, number: Int32 = errno) -> StorageError {
         let code: StorageError.Code
@@ -23,13 +23,13 @@ enum Posix {
             advice = "the folder can't be written; check its owner, its mode and the mount"
         default:
             code = .io
-            advice = "the operating system refused"
+            advice = String(cString: strerror(number))
         }
         return StorageError(code, "could not \(doing): \(advice)", cause: name(of: number), path: path)
     }
 
     /// Repeats a call for as long as a signal interrupts it.
-    static func retrying(_ call: () -> Int) -> Int {
+    package static func retrying(_ call: () -> Int) -> Int {
         while true {
             let result = call()
             if result != -1 || errno != EINTR { return result }
@@ -44,7 +44,7 @@ enum Posix {
     }
 
     /// An error here has no consequences: everything that had to be durable was synced before.
-    static func close(_ descriptor: Int32) -> Int32 {
+    package static func close(_ descriptor: Int32) -> Int32 {
         #if canImport(Glibc)
         return Glibc.close(descriptor)
         #else
@@ -110,15 +110,10 @@ enum Posix {
         case EPERM: "EPERM"
         case EIO: "EIO"
         case ENOENT: "ENOENT"
+        case EEXIST: "EEXIST"
         case ENOTDIR: "ENOTDIR"
         case EMFILE: "EMFILE"
-        default: "errno \(number): \(String(cString: strerror(number)))"
+        default: "errno \(number)"
         }
     }
-}
-
-/// `number` as 16 hexadecimal digits.
-func hexadecimal(_ number: UInt64) -> String {
-    let digits = String(number, radix: 16)
-    return String(repeating: "0", count: 16 - digits.count) + digits
 }

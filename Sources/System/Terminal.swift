@@ -1,5 +1,3 @@
-import Foundation
-
 #if canImport(Glibc)
 import Glibc
 #else
@@ -17,8 +15,8 @@ package enum Terminal {
 
         /// Whether to use colours: only on a terminal, and not if the user has turned them off (https://no-color.org).
         package var hasColour: Bool {
-            let environment = ProcessInfo.processInfo.environment
-            return isTerminal && (environment["NO_COLOR"] ?? "").isEmpty && environment["TERM"] != "dumb"
+            func variable(_ name: String) -> String { getenv(name).map { String(cString: $0) } ?? "" }
+            return isTerminal && variable("NO_COLOR").isEmpty && variable("TERM") != "dumb"
         }
     }
 

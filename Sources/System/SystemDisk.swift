@@ -6,11 +6,17 @@ internal import Glibc
 #else
 internal import Darwin
 #endif
-internal import KVProtocols
+package import KVProtocols
 
 /// The machine's own file system.
-struct SystemDisk: StorageDisk {
-    func makeFolder(_ path: String) throws(StorageError) -> FolderCreation {
+package struct SystemDisk: StorageDisk {
+    private let followsFolderLinks: Bool
+
+    /// - Parameter followsFolderLinks: whether `syncFolder` accepts a symbolic link to a directory. A path from a user
+    ///   may be one; a path inside a data directory must not be.
+    package init(followsFolderLinks: Bool = false) { self.followsFolderLinks = followsFolderLinks }
+
+    package func makeFolder(_ path: String) throws(StorageError) -> FolderCreation {
         defer { WritingInPlace.begin(in: path) }
         if mkdir(path, 0o700) == 0 { return .made }
         switch errno {
@@ -24,13 +30,13 @@ struct SystemDisk: StorageDisk {
         }
     }
 
-    func permissions(ofFolder path: String) throws(StorageError) -> UInt32? {
+    package func permissions(ofFolder path: String) throws(StorageError) -> UInt32? {
         var status = stat()
         guard stat(path, &status) == 0 else { throw Posix.error("inspect the folder", path: path) }
         return status.st_mode & S_IFMT == S_IFDIR ? UInt32(status.st_mode & 0o777) : nil
     }
 
-    func names(in folder: String) throws(StorageError) -> [String] {
+    package func names(in folder: String) throws(StorageError) -> [String] {
         guard let stream = opendir(folder) else { throw Posix.error("list the folder", path: folder) }
         defer { closedir(stream) }
         var names: [String] = []
@@ -46,7 +52,7 @@ struct SystemDisk: StorageDisk {
         return names
     }
 
-    func open(_ path: String) throws(StorageError) -> any StorageFile {
+    package func open(_ path: String) throws(StorageError) -> any StorageFile {
         let descriptor = try Posix.open(path, O_RDWR, "open the file")
         var status = stat()
         guard fstat(descriptor, &status) == 0 else {
@@ -57,9 +63,9 @@ struct SystemDisk: StorageDisk {
         return SystemFile(descriptor, length: Int(status.st_size), path: path)
     }
 
-    func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile {
+    package func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile {
         let descriptor = try Posix.open(path, O_RDWR | O_CREAT | O_EXCL, "create the file")
-        let result = Posix.allocate(descriptor, length: length)
+        let result = length == 0 ? 0 : Posix.allocate(descriptor, length: length)
         guard result == 0 else {
             _ = Posix.close(descriptor)
             _ = unlink(path)
@@ -68,7 +74,7 @@ struct SystemDisk: StorageDisk {
         return SystemFile(descriptor, length: length, path: path)
     }
 
-    func rename(_ path: String, to new: String) throws(StorageError) {
+    package func rename(_ path: String, to new: String) throws(StorageError) {
         #if canImport(Glibc)
         let result = Glibc.rename(path, new)
         #else
@@ -77,13 +83,15 @@ struct SystemDisk: StorageDisk {
         guard result == 0 else { throw Posix.error("rename the file", path: path) }
     }
 
-    func remove(_ path: String) throws(StorageError) {
+    package func remove(_ path: String) throws(StorageError) {
         guard unlink(path) == 0 else { throw Posix.error("remove the file", path: path) }
     }
 
-    func syncFolder(_ path: String) throws(StorageError) { try Posix.syncFolder(path) }
+    package func syncFolder(_ path: String) throws(StorageError) {
+        try Posix.syncFolder(followsFolderLinks ? path + "/." : path)
+    }
 
-    func room(in folder: String) throws(StorageError) -> DiskRoom {
+    package func room(in folder: String) throws(StorageError) -> DiskRoom {
         var disk = statvfs()
         guard statvfs(folder, &disk) == 0 else { throw Posix.error("look at the disk", path: folder) }
         let block = UInt64(disk.f_frsize)
@@ -92,7 +100,9 @@ struct SystemDisk: StorageDisk {
             files: disk.f_files == 0 ? .max : UInt64(disk.f_favail))
     }
 
-    func lock(_ path: String) throws(StorageError) -> any StorageLock { try SystemLock(path) }
+    package func lock(_ path: String) throws(StorageError) -> any StorageLock {
+        try FileLock(path) { "the data directory is in use by process \($0); stop that process first" }
+    }
 }
 
 /// `@unchecked Sendable`: one thread at a time uses it, first the one that opens the journal, then the journal's own.
@@ -153,6 +163,26 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
         #endif
     }
 
+    func copyPermissions(of other: String) throws(StorageError) {
+        var old = stat()
+        guard stat(other, &old) == 0 else {
+            if errno == ENOENT { return }
+            throw Posix.error("inspect the file", path: other)
+        }
+        // An owner cannot assign a group that it is not in. That is harmless if the group has no permissions.
+        let isPrivate = old.st_uid == geteuid() && old.st_mode & 0o070 == 0
+        guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || isPrivate, fchmod(descriptor, old.st_mode & 0o777) == 0
+        else {
+            let reason = String(cString: strerror(errno))
+            throw StorageError(
+                .readOnly,
+                "cannot keep its owner \(old.st_uid), group \(old.st_gid) and mode (\(reason)); "
+                    + "run the command as that user or as root", path: other)
+        }
+        // `sync` uses fdatasync, which does not cover the owner or the mode.
+        guard fsync(descriptor) == 0 else { throw Posix.error("sync the file", path: path) }
+    }
+
     func close() {
         guard descriptor >= 0 else { return }
         _ = Posix.close(descriptor)
@@ -172,56 +202,5 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
             vectors[index].iov_len -= left
         }
         return index
-    }
-}
-
-/// A file locked with `flock` that contains the holder's process id.
-///
-/// `@unchecked Sendable`: `descriptor` changes only in `release`. Its calls can't overlap: one comes when the storage
-/// stops, the other from `deinit`, when nobody else has the object. Calls after the first do nothing.
-private final class SystemLock: StorageLock, @unchecked Sendable {
-    private var descriptor: Int32
-
-    init(_ path: String) throws(StorageError) {
-        descriptor = try Posix.open(path, O_RDWR | O_CREAT, "open the lock")
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            let number = errno
-            guard number == EWOULDBLOCK else { throw Posix.error("lock the data folder", path: path, number: number) }
-            let holder = try SystemLock.holder(descriptor, path: path)
-            throw StorageError(
-                .inUse, "process \(holder.isEmpty ? "(unknown)" : holder) uses the data folder; stop it first",
-                path: path)
-        }
-        try noteHolder(path)
-    }
-
-    /// Overwrites the previous content and then truncates it, because a full disk has no room for a file's first bytes.
-    /// Without room, or with a bad block there, the file names no holder, but the lock still works.
-    private func noteHolder(_ path: String) throws(StorageError) {
-        let text = Array("\(getpid())\n".utf8)
-        let isWritten = pwrite(descriptor, text, text.count, 0) == text.count
-        guard isWritten || [ENOSPC, EDQUOT, EIO].contains(errno) else {
-            throw Posix.error("write the lock", path: path)
-        }
-        guard ftruncate(descriptor, isWritten ? off_t(text.count) : 0) == 0 else {
-            throw Posix.error("write the lock", path: path)
-        }
-    }
-
-    deinit { release() }
-
-    func release() {
-        guard descriptor >= 0 else { return }
-        // A process that another thread is just starting has a copy of the descriptor, which would keep the lock.
-        _ = flock(descriptor, LOCK_UN)
-        _ = Posix.close(descriptor)
-        descriptor = -1
-    }
-
-    private static func holder(_ descriptor: Int32, path: String) throws(StorageError) -> String {
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64, alignment: 1)
-        defer { buffer.deallocate() }
-        let count = try Posix.read(descriptor, at: 0, into: buffer, path: path)
-        return String(decoding: buffer[..<count], as: UTF8.self).filter { $0.isNumber }
     }
 }

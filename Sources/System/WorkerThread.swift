@@ -5,7 +5,7 @@ internal import Darwin
 #endif
 package import KVProtocols
 
-/// One thread of the operating system, for calls that block: the journal's and the flusher's. Never one of Swift's
+/// One thread of the operating system, for calls that block, such as the journal's. Never one of Swift's
 /// cooperative pool, which a waiting `fdatasync` would starve.
 ///
 /// `@unchecked Sendable`: `handle` is set before the initialiser returns and cleared by `join`, which one thread calls.
@@ -45,6 +45,11 @@ package final class WorkerThread: @unchecked Sendable {
             throw Posix.error("start a thread", path: "", number: result)
         }
         handle = thread
+    }
+
+    /// Starts `run` on a thread that is never joined.
+    package static func detach(_ name: StaticString, _ run: @escaping @Sendable () -> Void) throws(StorageError) {
+        if let handle = try WorkerThread(name, run).handle { pthread_detach(handle) }
     }
 
     /// Names the thread in `top` and debuggers. It works as well without a name.

@@ -82,11 +82,8 @@ package final class Monitor<State>: @unchecked Sendable {
         let (seconds, attoseconds) = duration.components
         let nanoseconds = Int(attoseconds / 1_000_000_000)
         #if canImport(Glibc)
-        var until = timespec()
-        clock_gettime(CLOCK_MONOTONIC, &until)
-        let sum = until.tv_nsec + nanoseconds
-        until.tv_sec += Int(seconds) + sum / 1_000_000_000
-        until.tv_nsec = sum % 1_000_000_000
+        let sum = Int(Clocks.monotonicNanoseconds()) + nanoseconds
+        var until = timespec(tv_sec: Int(seconds) + sum / 1_000_000_000, tv_nsec: sum % 1_000_000_000)
         pthread_cond_timedwait(changed, mutex, &until)
         #else
         var interval = timespec(tv_sec: Int(seconds), tv_nsec: nanoseconds)

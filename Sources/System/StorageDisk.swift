@@ -1,4 +1,4 @@
-internal import KVProtocols
+package import KVProtocols
 
 /// The part of the file system that the storage uses: one node's data folder with the journal in it. It is a protocol
 /// so that tests can run the same code over a disk that loses unsynced writes, tears them, fills up, and fails at any
@@ -7,7 +7,7 @@ internal import KVProtocols
 /// Paths are plain strings; a folder's own name lives in the folder above. **Durability:** content is durable after the
 /// file's `sync`; a created, changed or removed name after `syncFolder` of its folder. Neither implies the other. A
 /// `rename` is atomic: after a crash the file has the old name or the new one.
-protocol StorageDisk: Sendable {
+package protocol StorageDisk: Sendable {
     /// Creates one folder (mode 0700); not durable before `syncFolder` of its parent.
     func makeFolder(_ path: String) throws(StorageError) -> FolderCreation
     /// The permission bits of a folder; `nil` when something else has the name. Follows links.
@@ -30,7 +30,7 @@ protocol StorageDisk: Sendable {
 }
 
 /// The result of `StorageDisk.makeFolder`.
-enum FolderCreation {
+package enum FolderCreation {
     case made
     /// The name exists already.
     case existed
@@ -39,7 +39,7 @@ enum FolderCreation {
 }
 
 /// An open file.
-protocol StorageFile: AnyObject, Sendable {
+package protocol StorageFile: AnyObject, Sendable {
     var length: Int { get }
     /// Returns the number of bytes read, fewer than requested only at the end of the file.
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int
@@ -52,11 +52,17 @@ protocol StorageFile: AnyObject, Sendable {
     /// Frees the space after `offset`, where the system can; the length stays, and zeros are read there.
     /// - Returns: whether it did.
     func free(from offset: Int) -> Bool
+    /// Durably gives this file the owner, group and mode of the file at `path`, if there is one. Follows links.
+    func copyPermissions(of path: String) throws(StorageError)
     func close()
 }
 
 extension StorageFile {
-    func write(_ bytes: [UInt8], at offset: Int) throws(StorageError) {
+    package func copyPermissions(of path: String) throws(StorageError) {
+        throw StorageError(.unsupported, "this disk does not support file ownership", path: path)
+    }
+
+    package func write(_ bytes: [UInt8], at offset: Int) throws(StorageError) {
         // Some closure-taking calls of the library don't pass typed errors through.
         let result = bytes.withUnsafeBytes { part in
             Result { () throws(StorageError) in try write([part], at: offset) }
@@ -66,29 +72,28 @@ extension StorageFile {
 }
 
 /// The lock of a folder.
-protocol StorageLock: AnyObject, Sendable {
+package protocol StorageLock: AnyObject, Sendable {
     /// Releases the lock for other processes. Repeating it is harmless.
     func release()
 }
 
-/// The folder in which the journal keeps its segments.
-struct JournalFolder: Sendable {
-    let disk: any StorageDisk
-    let path: String
+/// The free room on a disk.
+package struct DiskRoom: Sendable {
+    package var total: UInt64
+    /// The bytes that this user may still write.
+    package var bytes: UInt64
+    /// The number of files that this user may still create; `.max` where files are not counted.
+    package var files: UInt64
 
-    func names() throws(StorageError) -> [String] { try disk.names(in: path) }
-
-    func open(_ name: String) throws(StorageError) -> any StorageFile { try disk.open("\(path)/\(name)") }
-
-    func create(_ name: String, length: Int) throws(StorageError) -> any StorageFile {
-        try disk.create("\(path)/\(name)", length: length)
+    package init(total: UInt64, bytes: UInt64, files: UInt64) {
+        (self.total, self.bytes, self.files) = (total, bytes, files)
     }
+}
 
-    func rename(_ name: String, to new: String) throws(StorageError) {
-        try disk.rename("\(path)/\(name)", to: "\(path)/\(new)")
-    }
-
-    func remove(_ name: String) throws(StorageError) { try disk.remove("\(path)/\(name)") }
-
-    func sync() throws(StorageError) { try disk.syncFolder(path) }
+/// The directory that contains `path`, without resolving links.
+package func parentFolder(of path: String) -> String {
+    var trimmed = path[...]
+    while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed = trimmed.dropLast() }
+    guard let slash = trimmed.lastIndex(of: "/") else { return "." }
+    return slash == trimmed.startIndex ? "/" : String(trimmed[..<slash])
 }

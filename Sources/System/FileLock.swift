@@ -1,0 +1,57 @@
+#if canImport(Glibc)
+internal import Glibc
+#else
+internal import Darwin
+#endif
+package import KVProtocols
+
+/// A file locked with `flock` that contains the holder's process id.
+///
+/// `@unchecked Sendable`: `descriptor` changes only in `release`. Its calls can't overlap: one comes when the storage
+/// stops, the other from `deinit`, when nobody else has the object. Calls after the first do nothing.
+package final class FileLock: StorageLock, @unchecked Sendable {
+    private var descriptor: Int32
+
+    /// Takes the lock without waiting, and creates the file (mode 0600) if it is missing.
+    /// - Parameter conflict: builds the message of the `.inUse` error from the holder's process ID.
+    package init(_ path: String, conflict: (String) -> String) throws(StorageError) {
+        descriptor = try Posix.open(path, O_RDWR | O_CREAT, "open the lock")
+        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
+            let number = errno
+            guard number == EWOULDBLOCK else { throw Posix.error("lock the file", path: path, number: number) }
+            let holder = try FileLock.holder(descriptor, path: path)
+            throw StorageError(.inUse, conflict(holder.isEmpty ? "(unknown)" : holder), path: path)
+        }
+        try noteHolder(path)
+    }
+
+    /// Overwrites the previous content and then truncates it, because a full disk has no room for a file's first bytes.
+    /// Without room, or with a bad block there, the file names no holder, but the lock still works.
+    private func noteHolder(_ path: String) throws(StorageError) {
+        let text = Array("\(getpid())\n".utf8)
+        let isWritten = pwrite(descriptor, text, text.count, 0) == text.count
+        guard isWritten || [ENOSPC, EDQUOT, EIO].contains(errno) else {
+            throw Posix.error("write the lock", path: path)
+        }
+        guard ftruncate(descriptor, isWritten ? off_t(text.count) : 0) == 0 else {
+            throw Posix.error("write the lock", path: path)
+        }
+    }
+
+    deinit { release() }
+
+    package func release() {
+        guard descriptor >= 0 else { return }
+        // A process that another thread is just starting has a copy of the descriptor, which would keep the lock.
+        _ = flock(descriptor, LOCK_UN)
+        _ = Posix.close(descriptor)
+        descriptor = -1
+    }
+
+    private static func holder(_ descriptor: Int32, path: String) throws(StorageError) -> String {
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64, alignment: 1)
+        defer { buffer.deallocate() }
+        let count = try Posix.read(descriptor, at: 0, into: buffer, path: path)
+        return String(decoding: buffer[..<count], as: UTF8.self).filter { $0.isNumber }
+    }
+}

@@ -1,0 +1,79 @@
+package import KVProtocols
+
+/// Creates or replaces a file atomically: a reader, also after a power cut, sees the old content or all of the new.
+///
+/// The content goes to a temporary file (mode 0600) next to the target. A symbolic link under either name is replaced,
+/// never written through, because root may be writing in a directory that another user controls. Only one replacement
+/// of a path may be in progress at a time.
+package final class FileReplacement {
+    private let disk: any StorageDisk
+    private let file: any StorageFile
+    private let path: String
+    private let temporary: String
+    private var offset = 0
+
+    /// Starts a replacement, which must end with `commit` or `abandon`.
+    /// - Parameters:
+    ///   - suffix: appended to `path` to name the temporary file.
+    ///   - length: the exact length of the content in bytes, which is then allocated in advance, or 0 if unknown.
+    package init(
+        _ path: String, suffix: String = ".new", length: Int = 0,
+        on disk: any StorageDisk = SystemDisk(followsFolderLinks: true)
+    ) throws(StorageError) {
+        file = try Self.create(path + suffix, length: length, on: disk)
+        (self.disk, self.path, temporary) = (disk, path, path + suffix)
+    }
+
+    /// Replaces the file with `bytes`. Durable on return; after an error the file has the old or the new content.
+    /// - Parameter keepingPermissions: whether the new file gets the owner, group and mode of the old one.
+    package static func write(
+        _ bytes: [UInt8], to path: String, keepingPermissions: Bool = false,
+        on disk: any StorageDisk = SystemDisk(followsFolderLinks: true)
+    ) throws(StorageError) {
+        let replacement = try FileReplacement(path, length: bytes.count, on: disk)
+        do {
+            if keepingPermissions { try replacement.file.copyPermissions(of: path) }
+            try replacement.append(bytes)
+            try replacement.commit()
+        } catch {
+            replacement.abandon()
+            throw error
+        }
+    }
+
+    package func append(_ bytes: [UInt8]) throws(StorageError) {
+        try file.write(bytes, at: offset)
+        offset += bytes.count
+    }
+
+    /// Publishes the content under the target's name. Durable on return.
+    package func commit() throws(StorageError) {
+        defer { file.close() }
+        try file.sync()
+        try disk.rename(temporary, to: path)
+        try disk.syncFolder(parentFolder(of: path))
+    }
+
+    /// Deletes the temporary file. May follow a failed `commit`.
+    package func abandon() {
+        file.close()
+        do {
+            try disk.remove(temporary)
+        } catch {
+            // The caller reports the original failure, and the next replacement deletes a leftover.
+        }
+    }
+
+    private static func create(
+        _ path: String, length: Int, on disk: any StorageDisk
+    ) throws(StorageError) -> any StorageFile {
+        do {
+            return try disk.create(path, length: length)
+        } catch {
+            guard error.cause == "EEXIST" else { throw error }
+            // An interrupted replacement left this file.
+            try disk.remove(path)
+            return try disk.create(path, length: length)
+        }
+    }
+}
