@@ -79,8 +79,11 @@ let package = Package(
         room("KVProtocols", "KVProtocols/Contracts", ["CChecksum"]),
         room("KVConfiguration", "KVProtocols/Configuration", ["KVProtocols"], resources: [.embedInCode("Assets")]),
         .systemLibrary(name: "CTrace", path: "Sources/KVProtocols/CTrace"),
-        room("KVConformance", "KVProtocols/Conformance", ["KVProtocols", "CTrace"]),
+        room("KVConformance", "KVProtocols/Conformance", ["KVProtocols", "KVSystem", "CTrace"]),
         room("KVDocuments", "KVProtocols/Documents"),
+
+        // Files, locks, threads, clocks and the terminal
+        room("KVSystem", "System", ["KVProtocols", "CFileSystem"]),
 
         // Backends
         .systemLibrary(
@@ -106,13 +109,13 @@ let package = Package(
         room(
             "KVBackends", "Backends/Registry",
             [
-                "KVProtocols", "KVMemoryBackend", "KVFileBackend", "KVPluginBackend",
+                "KVProtocols", "KVSystem", "KVMemoryBackend", "KVFileBackend", "KVPluginBackend",
                 .target(name: "KVSQLiteBackend", condition: .when(traits: ["SQLite"])),
                 .target(name: "KVLMDBBackend", condition: .when(traits: ["LMDB"])),
             ]),
 
         // Benchmarks
-        room("KVMeasure", "Bench/Measure"),
+        room("KVMeasure", "Bench/Measure", ["KVSystem"]),
         room("KVBackendBench", "Bench/Engines", ["KVProtocols", "KVConformance", "KVMeasure"]),
         room(
             "KVBackendBaselines", "Bench/Baselines",
@@ -124,21 +127,25 @@ let package = Package(
         room("KVLoad", "Bench/Load", ["KVProtocols", "KVMeasure", nioCore, nioPosix]),
 
         // What both kinds of server share
-        room("KVSecurity", "Server/Security", ["KVProtocols", logging, nioCore, nioSSL]),
+        room("KVSecurity", "Server/Security", ["KVProtocols", "KVSystem", logging, nioCore, nioSSL]),
         room(
             "KVHTTP", "Server/HTTP",
             [
-                "KVProtocols", "KVDocuments", "KVSecurity", hummingbirdCore, httpTypes, lifecycle, logging, nioCore,
+                "KVProtocols", "KVSystem", "KVDocuments", "KVSecurity", hummingbirdCore, httpTypes, lifecycle, logging,
+                nioCore,
                 nioHTTP1,
             ],
             resources: [.embedInCode("Assets")]),
 
         // Node
         room("KVReplication", "Node/Replication", ["KVProtocols"]),
-        room("KVStorage", "Node/Storage", ["KVProtocols", "CFileSystem"]),
+        room("KVStorage", "Node/Storage", ["KVProtocols", "KVSystem"]),
         room(
-            "KVTransport", "Node/Transport", ["KVProtocols", "KVReplication", "KVSecurity", nioCore, nioPosix, logging]),
-        room("KVNode", "Node/Core", ["KVProtocols", "KVReplication", "KVStorage", "KVTransport", logging, nioCore]),
+            "KVTransport", "Node/Transport",
+            ["KVProtocols", "KVSystem", "KVReplication", "KVSecurity", nioCore, nioPosix, logging]),
+        room(
+            "KVNode", "Node/Core",
+            ["KVProtocols", "KVSystem", "KVReplication", "KVStorage", "KVTransport", logging, nioCore]),
         room(
             "KVNodeHTTP", "Node/HTTP",
             [
@@ -149,7 +156,7 @@ let package = Package(
 
         // Controller
         room("KVPlacement", "Controller/Placement", ["KVProtocols"]),
-        room("KVController", "Controller/Core", ["KVProtocols", "KVDocuments", "KVPlacement", logging]),
+        room("KVController", "Controller/Core", ["KVProtocols", "KVSystem", "KVDocuments", "KVPlacement", logging]),
         room("KVWebUI", "Controller/WebUI", resources: [.embedInCode("Assets")]),
         room(
             "KVControllerHTTP", "Controller/HTTP",
@@ -170,7 +177,8 @@ let package = Package(
         room(
             "KVServer", "Server/Processes",
             [
-                "KVProtocols", "KVDocuments", "KVConfiguration", "KVBackends", "KVClient", "KVStorage", "KVTransport",
+                "KVProtocols", "KVSystem", "KVDocuments", "KVConfiguration", "KVBackends", "KVClient", "KVStorage",
+                "KVTransport",
                 "KVNode", "KVSecurity", "KVHTTP", "KVNodeHTTP", "KVController", "KVControllerHTTP", asyncHTTPClient,
                 lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults",
             ]),
@@ -181,7 +189,7 @@ let package = Package(
         .executableTarget(
             name: "kv",
             dependencies: [
-                "CArguments",
+                "CArguments", "KVSystem",
                 "KVProtocols", "KVConfiguration", "KVConformance", "KVBackends", "KVBackendBench", "KVBackendBaselines",
                 "KVLoad", "KVClient", "KVDocuments", "KVServer", "KVReplication", "KVStorage", "KVSnapshot",
                 "KVTransport",
