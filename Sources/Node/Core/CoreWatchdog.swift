@@ -1,4 +1,5 @@
 import Logging
+import KVSystem
 import Synchronization
 
 /// Reports on behalf of a core that does not respond. Backend reads run on the core's event loop, so a hung read blocks

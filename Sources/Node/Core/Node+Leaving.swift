@@ -1,4 +1,5 @@
 import KVProtocols
+import KVSystem
 import KVTransport
 import Synchronization
 

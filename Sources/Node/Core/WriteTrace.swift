@@ -1,4 +1,5 @@
 import KVProtocols
+import KVSystem
 public import KVReplication
 import Synchronization
 
