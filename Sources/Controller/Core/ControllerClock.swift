@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
+import KVSystem
 
 /// The controller's source of time; tests pass their own.
 public struct ControllerClock: Sendable {
@@ -18,14 +14,8 @@ public struct ControllerClock: Sendable {
 
     /// The clocks of the operating system.
     public static let system = ControllerClock(
-        monotonic: { read(CLOCK_MONOTONIC) },
-        wall: { read(CLOCK_REALTIME) })
-
-    private static func read(_ clock: clockid_t) -> Int {
-        var time = timespec()
-        clock_gettime(clock, &time)
-        return Int(time.tv_sec) * 1000 + Int(time.tv_nsec) / 1_000_000
-    }
+        monotonic: { Int(Clocks.monotonicMilliseconds()) },
+        wall: { Int(Clocks.wallMilliseconds()) })
 
     /// `2026-01-31T12:34:56.789Z`; the year has four digits up to 9999.
     package static func text(ofWall milliseconds: Int) -> String {
