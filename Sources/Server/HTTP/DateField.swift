@@ -1,4 +1,5 @@
 internal import HTTPTypes
+internal import KVSystem
 internal import Synchronization
 
 #if canImport(Glibc)
@@ -49,8 +50,4 @@ final class DateField: Sendable {
 }
 
 /// The wall-clock time in milliseconds since 1970; used for expiry only.
-package func wallMilliseconds() -> UInt64 {
-    var time = timespec()
-    clock_gettime(CLOCK_REALTIME, &time)
-    return UInt64(clamping: time.tv_sec) * 1_000 + UInt64(clamping: time.tv_nsec) / 1_000_000
-}
+package func wallMilliseconds() -> UInt64 { Clocks.wallMilliseconds() }
