@@ -1,4 +1,5 @@
-import KVServer
+import KVProtocols
+import KVSystem
 
 #if canImport(Glibc)
 import Glibc
@@ -20,7 +21,7 @@ struct SnapshotInput {
         name = path
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
-            throw CommandFailure(.error, "\(path) can't be opened: \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
         }
     }
 
@@ -41,7 +42,7 @@ struct SnapshotInput {
             filled = max(0, result)
         }
         guard failure == 0 else {
-            throw CommandFailure(.error, "\(name) can't be read: \(String(cString: strerror(failure)))")
+            throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(failure)))")
         }
         return bytes
     }
@@ -49,51 +50,42 @@ struct SnapshotInput {
 
 /// The target of a snapshot: a file that gets its name only when it is complete and durable.
 struct SnapshotOutput {
-    private let path: String?
-    private let temporary: String
-    private let descriptor: Int32
+    /// `nil` for standard output.
+    private let file: FileReplacement?
 
     /// A file that does not exist yet, or standard output for `-`.
     init(_ path: String, replacing: Bool) throws(CommandFailure) {
         guard path != "-" else {
-            (self.path, temporary, descriptor) = (nil, "", STDOUT_FILENO)
+            file = nil
             return
         }
-        self.path = path
-        temporary = path + ".part"
         if !replacing, access(path, F_OK) == 0 {
-            throw CommandFailure(.error, "\(path) exists already; choose another name, or say --replace")
+            throw CommandFailure(.error, "\(path) already exists; choose another name or pass --replace")
         }
-        descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw SnapshotOutput.failure(temporary) }
+        do throws(StorageError) {
+            file = try FileReplacement(path, suffix: ".part")
+        } catch {
+            throw SnapshotOutput.failure(error)
+        }
     }
 
     func write(_ bytes: [UInt8]) throws {
-        guard Terminal.writeAll(bytes, to: descriptor) else { throw SnapshotOutput.failure(path ?? "standard output") }
+        guard let file else {
+            if Terminal.writeAll(bytes, to: STDOUT_FILENO) { return }
+            throw CommandFailure(.error, "cannot write standard output: \(String(cString: strerror(errno)))")
+        }
+        do throws(StorageError) { try file.append(bytes) } catch { throw SnapshotOutput.failure(error) }
     }
 
     /// Makes the file durable and gives it its name.
     func finish() throws(CommandFailure) {
-        guard let path else { return }
-        guard fsync(descriptor) == 0, close(descriptor) == 0, rename(temporary, path) == 0 else {
-            throw SnapshotOutput.failure(path)
-        }
-        let slash = path.lastIndex(of: "/")
-        let folder = open(
-            slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? ".", O_RDONLY | O_DIRECTORY)
-        guard folder >= 0 else { throw SnapshotOutput.failure(path) }
-        defer { close(folder) }
-        guard fsync(folder) == 0 else { throw SnapshotOutput.failure(path) }
+        do throws(StorageError) { try file?.commit() } catch { throw SnapshotOutput.failure(error) }
     }
 
     /// Removes the partial file.
-    func abandon() {
-        guard path != nil else { return }
-        close(descriptor)
-        unlink(temporary)
-    }
+    func abandon() { file?.abandon() }
 
-    private static func failure(_ path: String) -> CommandFailure {
-        CommandFailure(.error, "\(path) can't be written: \(String(cString: strerror(errno)))")
+    private static func failure(_ error: StorageError) -> CommandFailure {
+        CommandFailure(.error, "\(error.path): \(error.message)")
     }
 }

@@ -1,4 +1,5 @@
 import Foundation
+import KVProtocols
 import KVServer
 import Synchronization
 
@@ -49,8 +50,8 @@ final class ChildProcess: Sendable {
         let output = started.output
         processID = started.process
         state = Mutex(State(process: started.process, input: started.input))
-        do throws(BlockingThread.Failure) {
-            try BlockingThread.start(name: "kv-child") { [self] in
+        do {
+            try WorkerThread.detach("kv-child") { [self] in
                 ChildProcess.readLines(output, onLine)
                 close(output)
                 reap()
@@ -60,7 +61,7 @@ final class ChildProcess: Sendable {
             destroy()
             close(output)
             reap()
-            throw CommandFailure(.error, error.description)
+            throw CommandFailure(.error, error.message)
         }
     }
 
