@@ -134,7 +134,8 @@ let package = Package(
             resources: [.embedInCode("Assets")]),
 
         // Node
-        room("KVReplication", "Node/Replication", ["KVProtocols"]),
+        room("KVOperations", "Node/Operations", ["KVProtocols"]),
+        room("KVReplication", "Node/Replication", ["KVProtocols", "KVOperations"]),
         room("KVStorage", "Node/Storage", ["KVProtocols", "CFileSystem"]),
         room(
             "KVTransport", "Node/Transport", ["KVProtocols", "KVReplication", "KVSecurity", nioCore, nioPosix, logging]),

@@ -1,4 +1,4 @@
-public import KVProtocols
+import KVProtocols
 
 /// The result of an operation, judged against the newest record of its key.
 enum Decision {
@@ -50,18 +50,6 @@ extension Decision {
         case .put(_, let value, let expiresAt, .none): self = .write(value, expiresAt: expiresAt, number: nil)
         case .delete(_, .none): self = .write(nil, expiresAt: 0, number: nil)
         default: return nil
-        }
-    }
-}
-
-extension Condition {
-    /// - Parameter version: that of the key's value; `nil` when it has none, or an expired one.
-    public func holds(for version: Version?) -> Bool {
-        switch self {
-        case .none: true
-        case .present: version != nil
-        case .absent: version == nil
-        case .version(let wanted): version.map(wanted.contains) ?? false
         }
     }
 }

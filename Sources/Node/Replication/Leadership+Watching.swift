@@ -12,20 +12,6 @@ public enum Changes: Hashable, Sendable {
     case notLeading
 }
 
-/// A change as watchers hear of it.
-public struct ChosenChange: Hashable, Sendable {
-    public var key: Key
-    public var record: Record
-    /// The same for all changes of one transaction, which stand together: the version of the first.
-    public var transaction: Version?
-
-    public init(key: Key, record: Record, transaction: Version? = nil) {
-        self.key = key
-        self.record = record
-        self.transaction = transaction
-    }
-}
-
 /// Watching. Versions of one partition are ordered as its changes are: a leader begins when it knows what was chosen
 /// before, and numbers its writes. So the version of the last change reported is a position in the history of all
 /// leaders, and any of them can continue from there, as far as it remembers.

@@ -16,7 +16,7 @@ public struct Transaction: Hashable, Sendable {
         public init(_ key: Key, _ expectation: Expectation) { (self.key, self.expectation) = (key, expectation) }
 
         /// - Parameter live: the key's record; `nil` when it has no value, or an expired one.
-        func holds(for live: Record?) -> Bool {
+        @inlinable public func holds(for live: Record?) -> Bool {
             switch expectation {
             case .value(let value): live?.value == value
             case .version(let version): live?.version == version
@@ -44,10 +44,11 @@ public struct Transaction: Hashable, Sendable {
         keys = Set(tests.map(\.key) + (then + otherwise).compactMap(\.key)).sorted()
     }
 
-    var isWrite: Bool { (then + otherwise).contains(where: \.isWrite) }
+    /// Whether either branch writes.
+    @inlinable public var isWrite: Bool { (then + otherwise).contains(where: \.isWrite) }
 
     /// Whether every write of both branches is a delete.
-    var onlyDeletes: Bool {
+    @usableFromInline var onlyDeletes: Bool {
         then.allSatisfy { $0.freesSpace || !$0.isWrite } && otherwise.allSatisfy { $0.freesSpace || !$0.isWrite }
     }
 }

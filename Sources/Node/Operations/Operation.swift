@@ -16,7 +16,7 @@ public enum Operation: Hashable, Sendable {
     case barrier
 
     /// Whether the operation may change something: a lost answer then makes its outcome unknown.
-    public var isWrite: Bool {
+    @inlinable public var isWrite: Bool {
         switch self {
         case .get, .barrier: false
         case .put, .delete, .increment: true
@@ -25,7 +25,7 @@ public enum Operation: Hashable, Sendable {
     }
 
     /// Whether the operation frees space, so that it is accepted when little is left.
-    public var freesSpace: Bool {
+    @inlinable public var freesSpace: Bool {
         switch self {
         case .delete: true
         case .transaction(let transaction): transaction.onlyDeletes
@@ -34,7 +34,7 @@ public enum Operation: Hashable, Sendable {
     }
 
     /// The operation's key, or the first of a transaction's; `nil` for a barrier.
-    public var key: Key? {
+    @inlinable public var key: Key? {
         switch self {
         case .get(let key), .put(let key, _, _, _), .delete(let key, _), .increment(let key, _, _): key
         case .transaction(let transaction): transaction.keys.first
@@ -43,7 +43,7 @@ public enum Operation: Hashable, Sendable {
     }
 
     /// All keys that the operation names.
-    public var keys: [Key] {
+    @inlinable public var keys: [Key] {
         if case .transaction(let transaction) = self { transaction.keys } else { key.map { [$0] } ?? [] }
     }
 }
@@ -57,6 +57,18 @@ public enum Condition: Hashable, Sendable {
     case absent
     /// The key has a value of one of these versions (`If-Match: "…"`).
     case version([Version])
+}
+
+extension Condition {
+    /// - Parameter version: that of the key's value; `nil` when it has none, or an expired one.
+    @inlinable public func holds(for version: Version?) -> Bool {
+        switch self {
+        case .none: true
+        case .present: version != nil
+        case .absent: version == nil
+        case .version(let wanted): version.map(wanted.contains) ?? false
+        }
+    }
 }
 
 /// The outcome of an operation. For writes, only `.written` and `.absent` promise that the result is durable on a write
@@ -84,7 +96,7 @@ public enum Outcome: Hashable, Sendable {
 
 extension Outcome {
     /// The total length of the values that the outcome returns.
-    public var valueBytes: Int {
+    @inlinable public var valueBytes: Int {
         switch self {
         case .value(let record): record.value?.count ?? 0
         case .transacted(_, let outcomes): outcomes.reduce(0) { $0 + $1.valueBytes }
@@ -94,7 +106,7 @@ extension Outcome {
 
     /// Whether the outcome holds more than 16 KiB of values and wrote nothing, so that a node short of memory may
     /// replace it with a refusal.
-    public var isLargeRead: Bool {
+    @inlinable public var isLargeRead: Bool {
         guard valueBytes > 16 << 10 else { return false }
         guard case .transacted(_, let outcomes) = self else { return true }
         return !outcomes.contains { if case .written = $0 { true } else { false } }
