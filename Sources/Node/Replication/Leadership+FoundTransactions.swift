@@ -26,7 +26,7 @@ extension Leadership {
         let newest = shown.values.compactMap { $0 }.max { $0.version < $1.version }
         guard let newest else {
             transactions.legacy = .settled
-            return wake(parked.keys.sorted(), of: &replica, in: &turn)
+            return wake(waiters.parkedKeys, of: &replica, in: &turn)
         }
         replica.recent.forget(upTo: newest.version)
         let holders = shown.filter { $0.value?.version == newest.version }.keys.reduce(0) {
@@ -42,7 +42,7 @@ extension Leadership {
             transactions.lock(keys)
             decideIfFound(of: &replica, in: &turn)
         }
-        wake(parked.keys.sorted(), of: &replica, in: &turn)
+        wake(waiters.parkedKeys, of: &replica, in: &turn)
     }
 
     /// A read quorum told what it holds of a locked key.
@@ -65,7 +65,7 @@ extension Leadership {
         transactions.legacy = .decided
         carryOut(register, found, of: &replica, in: &turn)
         _ = transactions.unlock(keys.sorted())
-        wake(parked.keys.sorted(), of: &replica, in: &turn)
+        wake(waiters.parkedKeys, of: &replica, in: &turn)
     }
 
     /// Each listed transaction may have been chosen, unless a key of it was written by a leader that came later, or
@@ -94,7 +94,7 @@ extension Leadership {
         }
         guard !written.isEmpty else { return writeRegister(of: &replica, in: &turn) }
         let writes = written.sorted().enumerated().map { offset, key in
-            let version = Version(ballot: ballot, sequence: nextSequence + UInt64(offset))
+            let version = Version(ballot: ballot, sequence: proposals.next + UInt64(offset))
             // What was written after the transaction goes along.
             return KeyRecord(
                 key: key,

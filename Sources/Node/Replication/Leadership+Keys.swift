@@ -22,15 +22,14 @@ struct KeyCopy: Sendable {
 /// Rule 3: learning a key's chosen record and settling what is not chosen; and the copies of rule 8.
 extension Leadership {
     func isKnown(_ key: Key) -> Bool {
-        if isComplete { return damagedKeys.isEmpty || !damagedKeys.contains(key) }
+        if isComplete { return knownKeys.contains(key) }
         // A key that this leader wrote is settled by its newest write, for which every reader waits.
-        return newestInFlight[key] != nil || knownKeys.contains(key)
+        return proposals.isInFlight(key) || knownKeys.contains(key)
     }
 
     /// The key's newest record is chosen, and this leader's store has it.
     mutating func becameKnown(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        if !isComplete { knownKeys.insert(key) }
-        if !damagedKeys.isEmpty { damagedKeys.remove(key) }
+        knownKeys.insert(key)
         if !queries.isEmpty { queries[key] = nil }
         wake(key, of: &replica, in: &turn)
         settledInSync(key, of: &replica, in: &turn)
@@ -38,8 +37,7 @@ extension Leadership {
 
     /// The record in this node's store fails verification: the other members are asked for theirs.
     mutating func foundDamaged(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        damagedKeys.insert(key)
-        knownKeys.remove(key)
+        knownKeys.markDamaged(key)
         query(key, of: &replica, in: &turn)
     }
 
@@ -88,7 +86,7 @@ extension Leadership {
     ) {
         queries[key] = nil
         // A write of this leader overtook the query; once chosen, it makes the key known.
-        guard newestInFlight[key] == nil else { return }
+        guard !proposals.isInFlight(key) else { return }
         guard !isLocked(key) else {
             let newest = query.records.values.max { $0.version < $1.version }
             return found(newest, of: key, replica: &replica, in: &turn)
@@ -160,7 +158,7 @@ extension Leadership {
         guard let acks = copies[key]?.acks, replica.electorate.isWriteQuorum(acks) else { return }
         copies[key] = nil
         markMayLack(key, of: replica.electorate.everyone & ~acks)
-        guard newestInFlight[key] == nil else { return }
+        guard !proposals.isInFlight(key) else { return }
         becameKnown(key, of: &replica, in: &turn)
     }
 

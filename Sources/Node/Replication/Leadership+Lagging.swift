@@ -24,9 +24,9 @@ extension Leadership {
         for index in peers.indices where peers[index].resendWindow.isSilent { silent |= Electorate.bit(at: index) }
         silent &= everyone
         var owing: Electorate.Set = 0
-        for flight in flights[head...] where flight.isChosen {
+        for sequence in proposals.retained where proposals.isChosen(sequence) {
             guard owing != silent else { break }
-            owing |= silent & ~flight.acks
+            owing |= silent & ~proposals.acks(of: sequence)
         }
         return owing
     }
@@ -34,11 +34,9 @@ extension Leadership {
     /// Records how long the oldest proposal that is not durable here has been the oldest. The leader resends nothing to
     /// itself, so resends can't reveal a slow disk of its own. O(1) per proposal.
     mutating func watchOwnDisk(now: UInt64) {
-        var position = head
-        if ownDisk.sequence > firstSequence { position = max(head, Int(ownDisk.sequence - firstSequence)) }
-        while position < flights.count, flights[position].acks & mine != 0 { position += 1 }
-        let sequence = firstSequence + UInt64(position)
-        if sequence != ownDisk.sequence || position == flights.count {
+        var sequence = max(proposals.retained.lowerBound, ownDisk.sequence)
+        while sequence < proposals.next, proposals.acks(of: sequence) & mine != 0 { sequence += 1 }
+        if sequence != ownDisk.sequence || sequence == proposals.next {
             ownDisk.since = now
             ownDisk.sequence = sequence
         }

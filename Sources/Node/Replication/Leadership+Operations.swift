@@ -2,19 +2,6 @@ import KVProtocols
 
 /// Rules 3 to 6 as they apply to a client's operation: when it may be decided, and how it is answered.
 extension Leadership {
-    /// An operation that waits for its key to be known, for writes of its key to be chosen, or for a confirmation.
-    struct Waiting: Sendable {
-        let id: UInt64
-        let operation: Operation
-        let wall: UInt64
-        /// Leadership must be confirmed by this round or a later one, sent after the operation arrived.
-        var round: UInt64?
-        /// A barrier waits for all proposals up to this one.
-        var upTo: UInt64 = 0
-        /// The round for which the versions of its keys were claimed; 0 before that.
-        var claimedIn: UInt64 = 0
-    }
-
     mutating func submit(
         _ id: UInt64, _ operation: Operation, wall: UInt64, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
@@ -32,13 +19,12 @@ extension Leadership {
             guard !replica.integrity.isQuarantined else {
                 return turn.answer(id, .refused(replica.isAlone ? .failed : .electing))
             }
-            barriers.append(
-                Waiting(id: id, operation: operation, wall: wall, round: roundToCome(), upTo: nextSequence - 1))
-            waitingCount += 1
+            waiters.addBarrier(
+                Waiting(
+                    id: id, operation: operation, wall: wall, round: confirmation.request(), upTo: proposals.next - 1))
         case .get, .put, .delete, .increment, .transaction:
             var waiting = Waiting(id: id, operation: operation, wall: wall)
-            if case .get = operation { waiting.round = roundToCome() }
-            waitingCount += 1
+            if case .get = operation { waiting.round = confirmation.request() }
             proceed(waiting, of: &replica, in: &turn)
         }
     }
@@ -46,7 +32,7 @@ extension Leadership {
     private func refusal(of operation: Operation, replica: inout Replica) -> Refusal? {
         if closing != nil { return .electing }
         if let refusal = replica.quorumRefusal(isWrite: operation.isWrite) { return refusal }
-        return waitingCount + unchosen >= replica.settings.maximumWaiting ? .overloaded : nil
+        return waiters.count + proposals.unchosen >= replica.settings.maximumWaiting ? .overloaded : nil
     }
 
     /// Advances a waiting operation as far as possible: decides it, or lets it wait for its key or a confirmation.
@@ -60,7 +46,7 @@ extension Leadership {
         var waiting = waiting
         let isWrite = waiting.operation.isWrite
         guard isWrite ? !mustYield(key) : !isLocked(key) || transactions.isSettled && isKnown(key) else {
-            return park(waiting, key)
+            return waiters.park(waiting, on: key)
         }
         if let blind = Decision(unconditional: waiting.operation) {
             if replica.claims.delaysWrites(of: key), awaitsClaim(&waiting, CollectionOfOne(key), of: &replica) {
@@ -69,11 +55,11 @@ extension Leadership {
             return apply(blind, to: waiting, key, current: nil, of: &replica, in: &turn)
         }
         guard isKnown(key) else {
-            park(waiting, key)
+            waiters.park(waiting, on: key)
             return query(key, of: &replica, in: &turn)
         }
         guard !awaitsClaim(&waiting, CollectionOfOne(key), of: &replica) else { return }
-        guard isWrite || isConfirmed(waiting) else { return confirming.append(waiting) }
+        guard isWrite || isConfirmed(waiting) else { return waiters.awaitConfirmation(waiting) }
         let found = transactions.held[key].map { .verified($0) } ?? lookUp(key, for: waiting, of: &replica, in: &turn)
         guard case .verified(let current) = found else { return }
         let decision = Decision(waiting.operation, current: current, wall: waiting.wall)
@@ -82,8 +68,7 @@ extension Leadership {
 
     /// Whether a single-key write has to wait: for a transaction, or behind operations that need the key to be idle.
     private func mustYield(_ key: Key) -> Bool {
-        isLocked(key) || reservation.contains(key)
-            || !parked.isEmpty && parked[key] != nil && newestInFlight[key] != nil
+        isLocked(key) || reservation.contains(key) || waiters.hasParked(on: key) && proposals.isInFlight(key)
     }
 
     private mutating func apply(
@@ -95,13 +80,12 @@ extension Leadership {
             if let refusal = closing != nil ? .electing : replica.quorumRefusal(isWrite: true) {
                 return finish(waiting, .refused(refusal), in: &turn)
             }
-            waitingCount -= 1
             propose(
                 key, value: value, expiresAt: expiresAt, operation: waiting.id, number: number, of: &replica, in: &turn)
         case .answer(let outcome):
             if isConfirmed(waiting), expireIfDue(waiting, key, current, of: &replica, in: &turn) { return }
             // A failed condition reveals the value as a read does, so it needs the same confirmation.
-            let isUnchosen = newestInFlight[key] != nil || transactions.held[key] != nil
+            let isUnchosen = proposals.isInFlight(key) || transactions.held[key] != nil
             show(outcome, to: waiting, unchosen: isUnchosen ? key : nil, in: &turn)
         }
     }
@@ -111,11 +95,11 @@ extension Leadership {
     mutating func show(_ outcome: Outcome, to waiting: Waiting, unchosen: Key?, in turn: inout Turn<some ReplicaStore>)
     {
         var waiting = waiting
-        if waiting.round == nil { waiting.round = roundToCome() }
-        guard isConfirmed(waiting) else { return confirming.append(waiting) }
+        if waiting.round == nil { waiting.round = confirmation.request() }
+        guard isConfirmed(waiting) else { return waiters.awaitConfirmation(waiting) }
         guard let unchosen else { return finish(waiting, outcome, in: &turn) }
-        if !pendingReads.add(.init(id: waiting.id, outcome: outcome, upTo: nextSequence - 1)) {
-            park(waiting, unchosen)
+        if !waiters.addRead(.init(id: waiting.id, outcome: outcome, upTo: proposals.next - 1)) {
+            waiters.park(waiting, on: unchosen)
         }
     }
 
@@ -130,27 +114,24 @@ extension Leadership {
         if closing != nil || replica.quorumRefusal(isWrite: true) != nil {
             finish(waiting, .refused(.electing), in: &turn)
         } else {
-            park(waiting, key)
-            guard !isLocked(key), newestInFlight[key] == nil else { return true }
+            waiters.park(waiting, on: key)
+            guard !isLocked(key), !proposals.isInFlight(key) else { return true }
             // The tombstone keeps the expiry, which tells watchers why the value is gone.
             propose(key, value: nil, expiresAt: current.expiresAt, of: &replica, in: &turn)
         }
         return true
     }
 
-    mutating func finish(_ waiting: Waiting, _ outcome: Outcome, in turn: inout Turn<some ReplicaStore>) {
-        waitingCount -= 1
+    func finish(_ waiting: Waiting, _ outcome: Outcome, in turn: inout Turn<some ReplicaStore>) {
         turn.answer(waiting.id, outcome)
     }
 
-    mutating func park(_ waiting: Waiting, _ key: Key) { parked[key, default: []].append(waiting) }
-
     /// Resumes the operations that waited for this key.
     mutating func wake(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard !parked.isEmpty, let parked = parked.removeValue(forKey: key) else { return }
+        guard let parked = waiters.takeParked(on: key) else { return }
         // Transactions and single-key writes block each other, so they take turns in groups. In order of arrival, each
         // change between the two kinds would cost a sync.
-        let isIdle = newestInFlight[key] == nil && !isLocked(key)
+        let isIdle = !proposals.isInFlight(key) && !isLocked(key)
         var second: [Waiting] = []
         for waiting in parked {
             let isTransaction = if case .transaction = waiting.operation { true } else { false }
@@ -169,61 +150,32 @@ extension Leadership {
 
     // MARK: - Letting go
 
-    /// The waiting operations, sorted only so that runs repeat exactly.
-    var allWaiting: [UInt64] {
-        let undecided: [Waiting] = parked.values.flatMap { $0 } + confirming.dropFirst(confirmingHead) + barriers
-        return (undecided.map(\.id) + pendingReads.reads.map(\.id)).sorted()
-    }
-
     /// Refuses all waiting operations at once, as too few members are left to answer them. Proposed writes stay
     /// undecided until their timeout, because a lost member may come back.
     mutating func refuseWaiting(_ refusal: Refusal, in turn: inout Turn<some ReplicaStore>) {
-        for id in allWaiting { turn.answer(id, .refused(refusal)) }
-        parked = [:]
-        confirming = []
-        confirmingHead = 0
-        barriers = []
-        pendingReads = PendingReads()
+        for id in waiters.ids { turn.answer(id, .refused(refusal)) }
+        waiters = WaitingOperations()
         reservation = KeyReservation()
-        waitingCount = 0
     }
 
     /// Answers the operations whose timeout has passed. Proposals and transactions continue without their clients.
     mutating func cancel(_ ids: Set<UInt64>, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
-        for position in Int(firstUnchosen - firstSequence)..<flights.count {
-            guard let id = flights[position].operation, !flights[position].isChosen, ids.contains(id) else { continue }
-            flights[position].operation = nil
-            turn.answer(id, .unknown(acked: electorate.count(flights[position].acks), required: electorate.writeQuorum))
+        for (id, acks) in proposals.abandon(ids) {
+            turn.answer(id, .unknown(acked: electorate.count(acks), required: electorate.writeQuorum))
         }
         for id in transactions.abandon(ids) { turn.answer(id, .unknown(acked: 0, required: electorate.writeQuorum)) }
         if let owner = reservation.owner, ids.contains(owner) { reservation.release() }
-        for (id, refusal) in remove(ids).sorted(by: { $0.id < $1.id }) {
-            waitingCount -= 1
-            turn.answer(id, .refused(refusal))
+        for (id, key) in waiters.remove(ids) {
+            let isDamaged = key.map { knownKeys.isDamaged($0) } ?? false
+            turn.answer(id, .refused(isDamaged ? .failed : .timeout))
+            if let key, !waiters.hasParked(on: key) { forgetQuery(key) }
         }
-    }
-
-    /// Removes those of the operations that wait, and returns each with the reason to give its client.
-    private mutating func remove(_ ids: Set<UInt64>) -> [(id: UInt64, refusal: Refusal)] {
-        var removed = pendingReads.remove(ids).map { (id: $0, refusal: Refusal.timeout) }
-        func remaining(_ queue: ArraySlice<Waiting>, _ refusal: Refusal = .timeout) -> [Waiting] {
-            for waiting in queue where ids.contains(waiting.id) { removed.append((waiting.id, refusal)) }
-            return queue.filter { !ids.contains($0.id) }
-        }
-        (confirming, confirmingHead) = (remaining(confirming[confirmingHead...]), 0)
-        barriers = remaining(barriers[...])
-        for (key, queue) in parked where queue.contains(where: { ids.contains($0.id) }) {
-            let left = remaining(queue[...], damagedKeys.contains(key) ? .failed : .timeout)
-            parked[key] = left.isEmpty ? nil : left
-            if left.isEmpty { forgetQuery(key) }
-        }
-        return removed
     }
 
     /// Drops the query of a key that no operation waits for any more: otherwise a member that can't answer would be
     /// asked for ever.
     private mutating func forgetQuery(_ key: Key) {
-        guard !damagedKeys.contains(key), sync?.unsettled.contains(key) != true else { return }
+        guard !knownKeys.isDamaged(key), sync?.unsettled.contains(key) != true else { return }
         queries[key] = nil
     }
 }

@@ -196,7 +196,7 @@ extension Leadership {
     private mutating func repairKey(
         _ key: Key, their: Version?, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) -> KeyRepair {
-        guard let member = repair?.member, newestInFlight[key] == nil else { return .nothing }
+        guard let member = repair?.member, !proposals.isInFlight(key) else { return .nothing }
         guard !isLocked(key) else {
             markMayLack(key, of: Electorate.bit(at: member))
             return .nothing
@@ -232,13 +232,13 @@ extension Leadership {
     private mutating func compareDigests(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard isQuiet, turn.now >= comparedAt + 16 * replica.settings.electionTimeout else { return }
         comparedAt = turn.now
-        replica.sendToOthers(.digest(round: nextSequence), in: &turn)
+        replica.sendToOthers(.digest(round: proposals.next), in: &turn)
     }
 
-    private var isQuiet: Bool { head == flights.count && copies.isEmpty && repair == nil && isComplete }
+    private var isQuiet: Bool { proposals.retained.isEmpty && copies.isEmpty && repair == nil && isComplete }
 
     mutating func digested(_ round: UInt64, _ digest: PartitionDigest, by index: Int, store: some ReplicaStore) {
-        guard isQuiet, nextSequence == round, peers[index].hasPromised else { return }
+        guard isQuiet, proposals.next == round, peers[index].hasPromised else { return }
         peers[index].lackingBuckets |= store.digest.differing(from: digest)
     }
 }

@@ -162,7 +162,7 @@ extension Leadership {
         guard let participants = sync?.participants, let best = held.map(\.1).max(), !knownKeys.contains(key) else {
             return
         }
-        if newestInFlight[key] != nil || isLocked(key) {
+        if proposals.isInFlight(key) || isLocked(key) {
             sync?.unsettled.insert(key)
             return
         }
@@ -205,9 +205,8 @@ extension Leadership {
 
     private mutating func complete(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard !isComplete else { return }
-        isComplete = true
+        knownKeys.complete()
         replica.recent.complete()
-        knownKeys = []
         turn.output.statusChanged = true
         releaseReads(in: &turn)
     }
@@ -223,7 +222,7 @@ extension Leadership {
         guard isDue || sync.isWalked else { return }
         // A key whose settling was given up, after a refused write or a lost query, is queried again.
         for key in sync.unsettled.sorted().prefix(replica.settings.syncWindow)
-        where newestInFlight[key] == nil && copies[key] == nil && !isLocked(key) {
+        where !proposals.isInFlight(key) && copies[key] == nil && !isLocked(key) {
             query(key, of: &replica, in: &turn)
         }
     }

@@ -1,14 +1,5 @@
 import KVProtocols
 
-/// The search through the leader's records for tombstones that earlier leaders left.
-struct TombstoneSearch: Sendable {
-    var after: Key?
-    /// When the last page was read.
-    var pageAt: UInt64 = 0
-    /// Whether that page had tombstones, so that more are likely to follow.
-    var isFinding = false
-}
-
 /// Rule 9: a tombstone is forgotten only when all members of a stable membership hold exactly it.
 extension Leadership {
     /// The most candidates examined per tick.
@@ -19,7 +10,7 @@ extension Leadership {
         let dueAt = now + replica.settings.electionTimeout / 2
         // While a member is down, candidates would pile up in every partition.
         let isPilingUp = !mayCollect(of: replica) && tombstones.hasDue(256, now: now)
-        if isPilingUp || !tombstones.add(.init(key: key, version: version), dueAt: dueAt) { hasMissedTombstones = true }
+        if isPilingUp || !tombstones.add(.init(key: key, version: version), dueAt: dueAt) { search.requestPass() }
     }
 
     /// Whether all members can be asked now, and stay the members.
@@ -37,20 +28,11 @@ extension Leadership {
         guard mayCollect(of: replica), repair == nil, tombstones.hasRoomForSearch, turn.store.hasTimeForScans else {
             return
         }
-        guard var search else {
-            guard hasMissedTombstones else { return }
-            hasMissedTombstones = false
-            self.search = TombstoneSearch(pageAt: turn.now)
-            return
-        }
-        guard search.isFinding || turn.now >= search.pageAt + replica.settings.electionTimeout else { return }
-        let limit = replica.settings.rangeKeys * (search.isFinding || hasMissedTombstones || replica.isCalm ? 8 : 1)
+        guard search.poll(now: turn.now, interval: replica.settings.electionTimeout) else { return }
+        let limit = replica.settings.rangeKeys * (search.expectsTombstones || replica.isCalm ? 8 : 1)
         let page = turn.store.tombstones(after: search.after, limit: limit)
         for entry in page?.entries ?? [] { collectLater(entry.key, entry.version, of: replica, now: turn.now) }
-        search.after = page?.next
-        search.pageAt = turn.now
-        search.isFinding = page?.entries.isEmpty == false
-        self.search = search.after == nil ? nil : search
+        search.advance(past: page, now: turn.now)
     }
 
     /// Asks the members about the candidates that are due, and purges those that all hold. Each purge costs the members
@@ -69,7 +51,7 @@ extension Leadership {
         var ready: [(Key, Version)] = []
         for var candidate in tombstones.takeDue(limit: Self.tombstoneBatch, now: turn.now) {
             let (key, version) = (candidate.key, candidate.version)
-            guard newestInFlight[key] == nil, turn.store.version(of: key) == .found(version) else { continue }
+            guard !proposals.isInFlight(key), turn.store.version(of: key) == .found(version) else { continue }
             if candidate.holders & mine == 0, replica.mayPurge(key, version, store: turn.store) {
                 candidate.holders |= mine
             }

@@ -16,21 +16,23 @@ extension Leadership {
         let hasReserved = reservation.owner == waiting.id
         if hasReserved { reservation.release() }
         // Its register would replace the one that this leader has not decided about.
-        guard transactions.isDecided else { return park(waiting, first) }
-        guard !transactions.isFull || !transaction.isWrite else { return park(waiting, .register) }
+        guard transactions.isDecided else { return waiters.park(waiting, on: first) }
+        guard !transactions.isFull || !transaction.isWrite else { return waiters.park(waiting, on: .register) }
         var waiting = waiting
         guard !awaitsClaim(&waiting, transaction.keys, of: &replica) else { return }
         let isWrite = transaction.isWrite
         for key in transaction.keys {
             // Others that have waited longer would never have their turn.
-            guard !isWrite || hasReserved || !isBuiltOn(key) || parked[key] == nil else { return park(waiting, key) }
+            guard !isWrite || hasReserved || !isBuiltOn(key) || !waiters.hasParked(on: key) else {
+                return waiters.park(waiting, on: key)
+            }
             guard transactions.held[key] == nil else { continue }
-            if isWrite, let sequence = newestInFlight[key], flights[Int(sequence - firstSequence)].part != .released {
+            if isWrite, let sequence = proposals.newestInFlight(key), proposals[sequence].part != .released {
                 reservation.reserve(transaction.keys, for: waiting.id)
-                return park(waiting, key)
+                return waiters.park(waiting, on: key)
             }
             guard isKnown(key) else {
-                park(waiting, key)
+                waiters.park(waiting, on: key)
                 // One round trip learns all keys.
                 for key in transaction.keys where !isKnown(key) && transactions.held[key] == nil {
                     query(key, of: &replica, in: &turn)
@@ -43,7 +45,7 @@ extension Leadership {
         var unchosen: Key?
         for key in transaction.keys where !loader.isOverLimit {
             let held = transactions.held[key]
-            if held != nil || newestInFlight[key] != nil { unchosen = key }
+            if held != nil || proposals.isInFlight(key) { unchosen = key }
             let found = held.map { .verified($0) } ?? lookUp(key, for: waiting, of: &replica, in: &turn)
             guard case .verified(let record) = found else { return }
             if let record { records[key] = loader.load(record, of: key) }
@@ -67,8 +69,8 @@ extension Leadership {
         guard closing == nil, replica.quorumRefusal(isWrite: true) == nil else {
             return finish(waiting, .refused(.electing), in: &turn)
         }
-        park(waiting, key)
-        guard !isLocked(key), newestInFlight[key] == nil else { return }
+        waiters.park(waiting, on: key)
+        guard !isLocked(key), !proposals.isInFlight(key) else { return }
         propose(key, value: nil, expiresAt: record.expiresAt, of: &replica, in: &turn)
     }
 
@@ -85,7 +87,7 @@ extension Leadership {
             guard let key = operation.key else { continue }
             switch Decision(operation, current: records[key], wall: waiting.wall) {
             case .write(let value, let expiresAt, let number):
-                let version = Version(ballot: ballot, sequence: nextSequence + UInt64(writes.count))
+                let version = Version(ballot: ballot, sequence: proposals.next + UInt64(writes.count))
                 let record = Record(key: key, version: version, value: value, expiresAt: expiresAt)
                 writes.append(KeyRecord(key: key, record: record))
                 outcomes.append(.written(version, acks: 0, required: 0, value: number))
@@ -99,7 +101,6 @@ extension Leadership {
         if let refusal = closing != nil ? .electing : replica.quorumRefusal(isWrite: true) {
             return finish(waiting, .refused(refusal), in: &turn)
         }
-        waitingCount -= 1
         let expected = transaction.keys.map { key in
             // A tombstone may be forgotten at any time, so it is expected as nothing: unless it is that of a
             // transaction that is not chosen, on which this one builds.
@@ -117,19 +118,18 @@ extension Leadership {
         _ entry: Register.Entry, _ outcome: Outcome, operation: UInt64?, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        let first = nextSequence
+        let first = proposals.next
         for (index, write) in entry.writes.enumerated() {
-            flights.append(
-                Flight(
+            proposals.append(
+                Proposals.Flight(
                     key: write.key, record: write.record, acks: 0, operation: nil, number: nil,
                     bytes: write.record.value?.count ?? 0, part: .held,
                     together: UInt16(clamping: entry.writes.count - index), sentAt: turn.now))
             transactions.held[write.key] = write.record
         }
-        unchosen += entry.writes.count
         transactions.lock(entry.expected.map(\.key))
         transactions.add(
-            Transactions.Open(entry: entry, operation: operation, outcome: outcome, writes: first..<nextSequence))
+            Transactions.Open(entry: entry, operation: operation, outcome: outcome, writes: first..<proposals.next))
         writeRegister(of: &replica, in: &turn)
     }
 
@@ -140,17 +140,16 @@ extension Leadership {
         transactions.outdated = 0
         transactions.listAll()
         // Who lacks the one before gets this one.
-        if let former = transactions.register?.version.sequence, former >= firstSequence + UInt64(head) {
-            flights[Int(former - firstSequence)].acks = replica.electorate.everyone
+        if let former = transactions.register?.version.sequence, proposals.retained.contains(former) {
+            proposals.acknowledge(former, by: replica.electorate.everyone)
         }
         let register = Register(
-            version: Version(ballot: ballot, sequence: nextSequence), entries: transactions.open.map(\.entry))
+            version: Version(ballot: ballot, sequence: proposals.next), entries: transactions.open.map(\.entry))
         transactions.register = register
-        flights.append(
-            Flight(
+        proposals.append(
+            Proposals.Flight(
                 key: .register, record: nil, acks: 0, operation: nil, number: nil, bytes: transactions.bytes,
                 sentAt: turn.now))
-        unchosen += 1
         replica.sendToOthers(.register(register), in: &turn)
         replica.save(register, store: &turn.store)
         turn.sendWhenDurable(.accepted(sequence: register.version.sequence), to: replica.me, replica.header)
@@ -170,7 +169,7 @@ extension Leadership {
         where transactions.open[index].isListed && !transactions.open[index].isChosen {
             let open = transactions.open[index]
             transactions.choose(index)
-            for sequence in open.writes { release(Int(sequence - firstSequence), of: &replica, in: &turn) }
+            for sequence in open.writes { release(sequence, of: &replica, in: &turn) }
             if let operation = open.operation {
                 turn.answer(operation, open.outcome.stored(on: acks, replica.electorate))
             }
@@ -181,18 +180,18 @@ extension Leadership {
     }
 
     /// Proposes a write of a chosen transaction.
-    private mutating func release(_ position: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        guard let record = flights[position].record else { return }
-        let key = flights[position].key
+    private mutating func release(_ sequence: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>)
+    {
+        guard let record = proposals[sequence].record else { return }
+        let key = proposals[sequence].key
         if transactions.held[key]?.version == record.version { transactions.held[key] = nil }
-        flights[position].part = .released
-        flights[position].sentAt = turn.now
+        proposals.release(sequence, now: turn.now)
         sendOut(key, record, .written, of: &replica, in: &turn)
     }
 
     mutating func wake(_ keys: [Key], of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         for key in keys where !isLocked(key) {
-            if damagedKeys.contains(key), newestInFlight[key] == nil { query(key, of: &replica, in: &turn) }
+            if knownKeys.isDamaged(key), !proposals.isInFlight(key) { query(key, of: &replica, in: &turn) }
             wake(key, of: &replica, in: &turn)
         }
     }
@@ -204,14 +203,14 @@ extension Leadership {
         guard transactions.finishWrite(sequence) else { return }
         transactions.restedAt = turn.now
         // Others wait for room in the register. Only as many are woken as fit.
-        guard !transactions.isFull, var queue = parked.removeValue(forKey: .register) else { return }
+        guard !transactions.isFull, var queue = waiters.takeParked(on: .register) else { return }
         var woken = 0
         while woken < queue.count, !transactions.isFull {
             proceed(queue[woken], of: &replica, in: &turn)
             woken += 1
         }
         queue.removeFirst(woken)
-        if !queue.isEmpty { parked[.register] = queue }
+        waiters.restore(queue, on: .register)
     }
 
     /// An empty register frees the tombstones that the last one names, and spares the next leader its questions.

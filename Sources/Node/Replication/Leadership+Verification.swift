@@ -19,16 +19,17 @@ extension Leadership {
         _ waiting: inout Waiting, _ keys: some Sequence<Key>, of replica: inout Replica
     ) -> Bool {
         guard waiting.claimedIn == 0, asksPeers(replica) else { return false }
-        waiting.claimedIn = round + 1
+        let round = confirmation.nextRound
+        waiting.claimedIn = round
         let isWrite = waiting.operation.isWrite
         var isVerified = true
         for key in keys {
-            let written = newestInFlight[key].map { Version(ballot: ballot, sequence: $0) }
-            if !replica.claims.want(key, in: round + 1, written: written, isForWrite: isWrite) { isVerified = false }
+            let written = proposals.newestInFlight(key).map { Version(ballot: ballot, sequence: $0) }
+            if !replica.claims.want(key, in: round, written: written, isForWrite: isWrite) { isVerified = false }
         }
         guard !isVerified else { return false }
-        waiting.round = roundToCome()
-        confirming.append(waiting)
+        waiting.round = confirmation.request()
+        waiters.awaitConfirmation(waiting)
         return true
     }
 
@@ -38,7 +39,7 @@ extension Leadership {
     ) -> Lookup {
         let found = turn.store.record(of: key)
         guard found.isTold else {
-            park(waiting, key)
+            waiters.park(waiting, on: key)
             foundDamaged(key, of: &replica, in: &turn)
             return .deferred
         }
@@ -52,7 +53,7 @@ extension Leadership {
         case .pending:
             var waiting = waiting
             waiting.claimedIn = 0
-            park(waiting, .nextTick)
+            waiters.park(waiting, on: .nextTick)
         case .corrupt:
             // `electing` is retried, and reaches the replica that takes over.
             finish(waiting, .refused(replica.isAlone ? .failed : .electing), in: &turn)
@@ -63,24 +64,19 @@ extension Leadership {
     /// The last round that every replica that could confirm a claim has answered.
     func roundAnsweredByAll(of replica: borrowing Replica) -> UInt64 {
         let others = replica.reachable & ~mine
-        var lowest = confirmedRound
+        var lowest = confirmation.confirmedRound
         for index in peers.indices where others & Electorate.bit(at: index) != 0 && isInSync(index) {
-            lowest = min(lowest, answeredRounds[index])
+            lowest = min(lowest, confirmation.lastRound(answeredBy: index))
         }
         return lowest
     }
 
     /// Stops waiting for slow replicas, and retries the operations that waited for a scan.
     mutating func tickVerification(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        replica.claims.close(abandoningUpTo: confirmedRound)
+        replica.claims.close(abandoningUpTo: confirmation.confirmedRound)
         releaseConfirmed(of: &replica, in: &turn)
         wake(.nextTick, of: &replica, in: &turn)
         guard !replica.claims.isEmpty else { return }
-        var oldest = round + 1
-        for waiting in confirming[confirmingHead...] where waiting.claimedIn != 0 {
-            oldest = min(oldest, waiting.claimedIn)
-        }
-        for waiting in parked.values.joined() where waiting.claimedIn != 0 { oldest = min(oldest, waiting.claimedIn) }
-        replica.claims.forget(before: oldest)
+        replica.claims.forget(before: waiters.oldestClaim ?? confirmation.nextRound)
     }
 }

@@ -49,13 +49,13 @@ extension Leadership {
     /// up, or dates from before the members' folders were restored to an earlier state. The latter is proven once R
     /// members still accept this leader after the question; the result is then `nil`.
     private mutating func doubt(_ version: Version, beacon: UInt64, now: UInt64) -> Changes? {
-        guard now < confirmedAt + 4 * beacon else { return .notLeading }
+        guard now < confirmation.confirmedAt + 4 * beacon else { return .notLeading }
         if let round = log?.doubted[version] {
-            guard confirmedRound >= round else { return .notYet }
+            guard confirmation.confirmedRound >= round else { return .notYet }
             log?.endDoubt(of: version)
             return nil
         }
-        let round = roundToCome()
+        let round = confirmation.request()
         log?.doubt(version, until: round)
         return .notYet
     }
@@ -148,7 +148,9 @@ extension Leadership {
     // MARK: - The log
 
     private mutating func beginLog(now: UInt64) {
-        if log == nil { log = ChangeLog(ballot: ballot, next: firstUnchosen, proposed: nextSequence - 1, now: now) }
+        if log == nil {
+            log = ChangeLog(ballot: ballot, next: proposals.firstUnchosen, proposed: proposals.next - 1, now: now)
+        }
         log?.askedAt = now
     }
 
@@ -156,20 +158,20 @@ extension Leadership {
     /// Returns whether there were any.
     mutating func tellOfChosen() -> Bool {
         guard let first = log?.next else { return false }
-        var position = Int(first - firstSequence)
-        while position < flights.count, flights[position].isChosen {
-            let end = position + Int(flights[position].together)
-            guard firstSequence + UInt64(end) <= firstUnchosen else { break }
-            let transaction = flights[position].part == .none ? nil : flights[position].record?.version
-            for index in position..<end {
-                let flight = flights[index]
+        var start = first
+        while start < proposals.firstUnchosen {
+            let end = start + UInt64(proposals[start].together)
+            guard end <= proposals.firstUnchosen else { break }
+            let transaction = proposals[start].part == .none ? nil : proposals[start].record?.version
+            for sequence in start..<end {
+                let flight = proposals[sequence]
                 log?.tell(
                     flight.record.map { ChosenChange(key: flight.key, record: $0, transaction: transaction) })
-                flights[index].record = nil
+                proposals.dropRecord(sequence)
             }
-            position = end
+            start = end
         }
-        return firstSequence + UInt64(position) > first
+        return start > first
     }
 
     mutating func forgetLogIfUnwatched(now: UInt64) {

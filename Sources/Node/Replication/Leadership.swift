@@ -15,45 +15,15 @@ struct Leadership: Sendable {
     /// The confirmation round that shows which members could take over from this node, and when it was requested.
     var succession: (round: UInt64, at: UInt64)?
 
-    // The proposals.
-    /// Proposals in order of their sequence numbers: `flights[i]` has number `firstSequence + i`.
-    var flights: [Flight] = []
-    /// The number of entries at the front of `flights` that are done.
-    var head = 0
-    var firstSequence: UInt64 = 1
-    var unchosen = 0
-    /// All proposals before this one are chosen.
-    var firstUnchosen: UInt64 = 1
-    /// The newest proposal of each key that has one that is not chosen.
-    var newestInFlight: [Key: UInt64] = [:]
-
-    // Waiting operations.
-    var parked: [Key: [Waiting]] = [:]
-    var confirming: [Waiting] = []
-    var confirmingHead = 0
-    var barriers: [Waiting] = []
-    var pendingReads = PendingReads()
+    var proposals = Proposals()
+    var waiters = WaitingOperations()
     var reservation = KeyReservation()
-    var waitingCount = 0
-
-    // Confirmation that the members still follow.
-    /// The last confirmation round that was sent; below, the last round that each member answered.
-    var round: UInt64 = 0
-    var answeredRounds: [UInt64]
-    var wantsConfirm = false
-    var confirmedRound: UInt64 = 0
-    var confirmedAt: UInt64
-    var beaconAt: UInt64
+    var confirmation: Confirmation
 
     // What is known.
     /// The digest of what this node held when it promised itself, before any write of this ballot.
     let digestBefore: PartitionDigest
-    /// Every key is known to be chosen in every member set in force.
-    var isComplete = false
-    /// The keys that are known so far, until all are.
-    var knownKeys: Set<Key> = []
-    /// The keys whose record here is damaged: unknown although the partition is complete.
-    var damagedKeys: Set<Key> = []
+    var knownKeys = KnownKeys()
     var queries: [Key: KeyQuery] = [:]
     var copies: [Key: KeyCopy] = [:]
     var sync: Sync?
@@ -71,10 +41,7 @@ struct Leadership: Sendable {
     /// No tombstone with a higher version has been purged.
     var purgedUpTo: Version
     var tombstonesAskedAt: UInt64
-    /// The search for tombstones of earlier leaders, until it is over.
-    var search: TombstoneSearch? = TombstoneSearch()
-    /// There was no room for a tombstone in `tombstones`: another search will find it.
-    var hasMissedTombstones = false
+    var search = TombstoneSearch()
 
     /// The log of changes, while somebody watches the partition.
     var log: ChangeLog?
@@ -88,10 +55,8 @@ struct Leadership: Sendable {
         digestBefore =
             replica.electorate.index(of: replica.me).flatMap { candidacy.digests[$0] } ?? turn.store.digest
         since = turn.now
-        answeredRounds = [UInt64](repeating: 0, count: members)
+        confirmation = Confirmation(members: members, now: turn.now)
         peers = [PeerProgress](repeating: PeerProgress(), count: members)
-        confirmedAt = turn.now
-        beaconAt = turn.now
         tombstonesAskedAt = turn.now
         comparedAt = turn.now
         for (index, digest) in candidacy.digests {
@@ -112,7 +77,9 @@ struct Leadership: Sendable {
     }
 
     /// Whether this leader is to end and all its proposals are chosen: from then on it sends nothing more.
-    var isDrained: Bool { closing != nil && unchosen == 0 }
+    var isDrained: Bool { closing != nil && proposals.unchosen == 0 }
+
+    var isComplete: Bool { knownKeys.isComplete }
 
     // MARK: - What happens to a leader
 
@@ -165,8 +132,8 @@ struct Leadership: Sendable {
 
     /// Resends unanswered requests, and does a bounded part of the work that is not urgent.
     mutating func tick(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        if turn.now >= beaconAt + replica.settings.beacon {
-            wantsConfirm = true
+        if confirmation.isDue(now: turn.now, interval: replica.settings.beacon) {
+            confirmation.request()
             sendConfirmIfWanted(of: &replica, in: &turn)
         }
         trimFlights(everyone: replica.electorate.everyone, maximumTail: replica.settings.maximumTail)
@@ -194,11 +161,37 @@ struct Leadership: Sendable {
 
     /// Answers every open operation: with `unknown` if something was proposed for it, otherwise with `refusal`.
     func end(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
-        for flight in flights.dropFirst(head) where !flight.isChosen {
+        for sequence in proposals.retained where !proposals.isChosen(sequence) {
+            let flight = proposals[sequence]
             guard let id = flight.operation else { continue }
             turn.answer(id, .unknown(acked: electorate.count(flight.acks), required: electorate.writeQuorum))
         }
         endTransactions(refusal, electorate: electorate, in: &turn)
-        for id in allWaiting { turn.answer(id, .refused(refusal)) }
+        for id in waiters.ids { turn.answer(id, .refused(refusal)) }
+    }
+
+    // MARK: - Invariants
+
+    /// Checks each part, and then that the parts agree with each other.
+    func checkInvariants(electorate: Electorate) -> [String] {
+        let violations = proposals.checkInvariants(electorate: electorate)
+        // The remaining checks index into the proposals.
+        guard violations.isEmpty else { return violations }
+        var check = Invariants()
+        check.include(confirmation.checkInvariants(electorate: electorate))
+        check.include(knownKeys.checkInvariants())
+        check.include(transactions.checkInvariants(proposals: proposals))
+        check.include(
+            waiters.checkInvariants(confirmation: confirmation, unchosen: proposals.firstUnchosen..<proposals.next))
+        check.require(!isComplete || sync == nil, else: "a sync is running although every key is known")
+        check.require(isComplete || repair == nil, else: "a repair is running before every key is known")
+        if let owner = reservation.owner {
+            check.require(waiters.ids.contains(owner), else: "operation \(owner) reserves keys but is not waiting")
+        }
+        if let next = log?.next {
+            check.require(next >= proposals.retained.lowerBound, else: "a proposal was trimmed before it was logged")
+            check.require(next <= proposals.firstUnchosen, else: "the change log contains an unchosen proposal")
+        }
+        return check.violations
     }
 }

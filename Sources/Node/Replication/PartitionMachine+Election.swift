@@ -165,7 +165,7 @@ extension PartitionMachine {
         for (index, register) in candidacy.registers.sorted(by: { $0.key < $1.key }) {
             leadership?.shown(register, by: index, of: &replica, in: &turn)
         }
-        leadership?.wantsConfirm = true
+        leadership?.confirmation.request()
         leadership?.sendConfirmIfWanted(of: &replica, in: &turn)
         leadership?.startSyncIfPossible(of: &replica, in: &turn)
     }

@@ -59,13 +59,13 @@ extension Leadership {
         // A stopping node has the time to wait for members that are busy.
         let timeout = isLeaving ? 2 * settings.electionTimeout : 2 * settings.beacon
         guard let asked = succession, now < asked.at + timeout else {
-            succession = (roundToCome(), at: now)
+            succession = (confirmation.request(), at: now)
             return
         }
         let electorate = replica.electorate
         var others: Electorate.Set = 0
-        for (index, round) in answeredRounds.enumerated()
-        where round >= asked.round && !replica.leavers.contains(electorate.nodes[index]) {
+        for (index, node) in electorate.nodes.enumerated()
+        where confirmation.lastRound(answeredBy: index) >= asked.round && !replica.leavers.contains(node) {
             others |= Electorate.bit(at: index)
         }
         others &= ~mine

@@ -228,7 +228,7 @@ extension PartitionMachine {
     /// Whether a leader other than the candidate was heard recently, and its connection is still open.
     func hasLiveLeader(besides candidate: NodeID, now: UInt64) -> Bool {
         let timeout = replica.settings.electionTimeout / 2
-        if let leadership { return now < leadership.confirmedAt + timeout }
+        if let leadership { return now < leadership.confirmation.confirmedAt + timeout }
         guard let leader, leader != candidate, !replica.lost.contains(leader) else { return false }
         return now < heardAt + timeout
     }

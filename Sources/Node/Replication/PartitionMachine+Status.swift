@@ -23,7 +23,7 @@ extension PartitionMachine {
 
     /// The number of keys that this leader can't answer for: its record is damaged, and no other member has supplied an
     /// intact one.
-    public var damagedCount: Int { leadership?.damagedKeys.count ?? 0 }
+    public var damagedCount: Int { leadership?.knownKeys.damagedCount ?? 0 }
 
     /// Members that are not known to hold everything; empty unless this machine leads. A member that is only a moment
     /// behind is not listed: one that has not confirmed something chosen is, once two resends went unanswered, and this
@@ -51,6 +51,12 @@ extension PartitionMachine {
             WalkPosition(buckets: repair.walking, after: repair.after, isOver: repair.isWalked)
         }
     }
+
+    /// Describes each violated invariant of the leader's state. The result is empty if the state is consistent, or if
+    /// this machine does not lead.
+    ///
+    /// For simulators and tests, between steps. Servers do not call it, because it visits every pending operation.
+    public func checkInvariants() -> [String] { leadership?.checkInvariants(electorate: replica.electorate) ?? [] }
 
     /// The changes after `version`, for watchers. With `nil` the answer is the version from which changes can be
     /// reported; whatever is acknowledged from then on will be.

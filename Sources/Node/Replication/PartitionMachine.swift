@@ -114,7 +114,7 @@ public struct PartitionMachine: Sendable {
         }
         adoptAnnounced(in: &turn)
         tickElection(in: &turn)
-        guard let confirmedAt = leadership?.confirmedAt else { return }
+        guard let confirmedAt = leadership?.confirmation.confirmedAt else { return }
         if turn.now >= confirmedAt + 2 * replica.settings.electionTimeout {
             // No quorum follows this leader. It resigns, so that clients are told and a better connected member may
             // try.

@@ -40,7 +40,7 @@ extension Leadership {
 
     /// Makes every unanswered request due for resending.
     mutating func resendSoon() {
-        for index in flights.indices.dropFirst(head) { flights[index].sentAt = 0 }
+        proposals.resendSoon()
         for key in queries.keys { queries[key]?.sentAt = 0 }
         for key in copies.keys { copies[key]?.sentAt = 0 }
         for index in peers.indices {
@@ -49,7 +49,7 @@ extension Leadership {
         }
         sync?.sentAt = 0
         repair?.sentAt = 0
-        beaconAt = 0
+        confirmation.resendSoon()
     }
 
     /// Asks the members again that have not promised this leader's ballot, as they don't count towards a quorum.

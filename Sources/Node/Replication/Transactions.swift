@@ -142,4 +142,29 @@ struct Transactions: Sendable {
             return left <= 0
         }
     }
+
+    func checkInvariants(proposals: Proposals) -> [String] {
+        var check = Invariants()
+        let last = register?.version.sequence ?? 0
+        check.require(
+            isInFlight == (last >= proposals.firstUnchosen && last < proposals.next && !proposals.isChosen(last)),
+            else: "the register and its proposal disagree on whether it is in flight")
+        if open.isEmpty, locks.isEmpty, held.isEmpty, keys == 0, bytes == 0 { return check.violations }
+        var (named, size, locked) = (0, 0, 0)
+        for transaction in open {
+            named += transaction.entry.expected.count
+            size += transaction.entry.bytes
+            guard !transaction.isChosen else { continue }
+            locked += transaction.entry.expected.count
+            check.require(isInFlight, else: "a transaction waits although no register is in flight")
+            check.require(
+                transaction.writes.allSatisfy { proposals.retained.contains($0) && proposals[$0].part == .held },
+                else: "a write was released before its transaction was chosen")
+        }
+        check.require(named == keys && size == bytes, else: "the register's size does not match its transactions")
+        check.require(
+            !isDecided || locks.values.reduce(0, +) == locked, else: "the locks do not match the unchosen transactions")
+        check.require(held.keys.allSatisfy { locks[$0] != nil }, else: "the key of a held write is not locked")
+        return check.violations
+    }
 }

@@ -17,6 +17,8 @@ public struct Violation: Hashable, Sendable, CustomStringConvertible {
         case digests
         /// Watchers hear of chosen records only, in order, and of every one, or that some are lost.
         case watching
+        /// A leader's internal state is consistent after every step.
+        case invariants
         /// When faults end, all members converge to the same, undamaged records, and other nodes to none.
         case convergence
         /// When faults end, there is a leader, moves end, and operations are answered within a limit.

@@ -17,6 +17,8 @@ final class SimulatedProcess {
         leadingBallot = Self.step(&machine, input, in: &turn)
     }
 
+    func checkInvariants() -> [String] { leadingBallot == nil ? [] : machine.checkInvariants() }
+
     func changes(after version: Version?, limit: Int, now: UInt64, store: SimulatedStore) -> Changes {
         machine.changes(after: version, limit: limit, now: now, store: store)
     }
@@ -131,6 +133,7 @@ extension World {
         swap(&node.turn.output, &output)
         process.step(input, in: &node.turn)
         swap(&node.turn.output, &output)
+        if let text = process.checkInvariants().first { violation(.invariants, "\(id): \(text)") }
         if case .turnEnd = input {} else { openTurn(node) }
         hash.add(UInt64(id.rawValue))
         let ballot = process.leadingBallot

@@ -1,0 +1,79 @@
+/// The numbered rounds in which members confirm that they still accept a leader's ballot (rule 4). The rounds are also
+/// the leader's heartbeats. Times are in milliseconds.
+struct Confirmation: Sendable {
+    private var sentRound: UInt64 = 0
+    private var sentAt: UInt64
+    /// The last round that each member answered.
+    private var answeredRounds: [UInt64]
+    /// Whether the next round has been requested.
+    private(set) var isWanted = false
+    /// The last round that a read quorum confirmed.
+    private(set) var confirmedRound: UInt64 = 0
+    private(set) var confirmedAt: UInt64
+
+    init(members: Int, now: UInt64) {
+        answeredRounds = [UInt64](repeating: 0, count: members)
+        sentAt = now
+        confirmedAt = now
+    }
+
+    var nextRound: UInt64 { sentRound + 1 }
+
+    func isDue(now: UInt64, interval: UInt64) -> Bool { now >= sentAt + interval }
+
+    func lastRound(answeredBy member: Int) -> UInt64 { answeredRounds[member] }
+
+    /// Whether the round has been sent or requested, so that waiting for it can end.
+    func isScheduled(_ round: UInt64) -> Bool { round <= (isWanted ? nextRound : sentRound) }
+
+    /// Requests a round that starts after this call, and returns its number.
+    @discardableResult
+    mutating func request() -> UInt64 {
+        isWanted = true
+        return nextRound
+    }
+
+    mutating func resendSoon() { sentAt = 0 }
+
+    /// Starts the next round, counts the leader's own answer, and returns the round's number.
+    mutating func begin(leader: Int?, now: UInt64) -> UInt64 {
+        isWanted = false
+        sentRound += 1
+        sentAt = now
+        if let leader { answeredRounds[leader] = sentRound }
+        return sentRound
+    }
+
+    /// Records a member's answer. Returns `false`, and ignores the answer, if the round was never sent.
+    mutating func record(_ round: UInt64, by member: Int, electorate: Electorate, now: UInt64) -> Bool {
+        guard round <= sentRound else { return false }
+        answeredRounds[member] = max(answeredRounds[member], round)
+        if round > confirmedRound, electorate.isReadQuorum(members(thatAnswered: round)) {
+            confirmedRound = round
+            confirmedAt = now
+        }
+        return true
+    }
+
+    /// The members that answered this round or a later one.
+    private func members(thatAnswered round: UInt64) -> Electorate.Set {
+        var set: Electorate.Set = 0
+        for (index, answered) in answeredRounds.enumerated() where answered >= round {
+            set |= Electorate.bit(at: index)
+        }
+        return set
+    }
+
+    func checkInvariants(electorate: Electorate) -> [String] {
+        var check = Invariants()
+        check.require(answeredRounds.count == electorate.nodes.count, else: "the membership changed under a leader")
+        var confirming: Electorate.Set = 0
+        for index in answeredRounds.indices {
+            check.require(answeredRounds[index] <= sentRound, else: "member \(index) answered an unsent round")
+            if answeredRounds[index] >= confirmedRound { confirming |= Electorate.bit(at: index) }
+        }
+        check.require(
+            electorate.isReadQuorum(confirming), else: "round \(confirmedRound) is confirmed without a quorum")
+        return check.violations
+    }
+}

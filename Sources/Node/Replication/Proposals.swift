@@ -1,0 +1,189 @@
+import KVProtocols
+
+/// A leader's proposals and their acknowledgements, indexed by sequence number.
+///
+/// A proposal is appended, sent, chosen and finally trimmed. Proposals can be chosen in any order, but are trimmed in
+/// sequence. Unless stated otherwise, a sequence number passed to a method must be in `retained`.
+struct Proposals: Sendable {
+    /// A record proposed under this ballot, kept until every member has it.
+    struct Flight: Sendable {
+        let key: Key
+        /// The proposed record. It is released once it is chosen and, if anybody watches, reported; from then on the
+        /// store has it.
+        var record: Record?
+        var acks: Electorate.Set
+        /// The client's operation that waits for this proposal.
+        var operation: UInt64?
+        /// The result of an increment.
+        let number: Int64?
+        /// The length of the record's value.
+        let bytes: Int
+        var part = Part.none
+        /// How many proposals, from this one on, watchers hear of together: those of one transaction.
+        var together: UInt16 = 1
+        var isChosen = false
+        var sentAt: UInt64
+    }
+
+    /// What a proposal has to do with a transaction.
+    enum Part: Sendable {
+        case none
+        /// A write that nobody has heard of, as its transaction is not chosen.
+        case held
+        case released
+    }
+
+    /// `flights[i]` has the sequence number `firstSequence + i`.
+    private var flights: [Flight] = []
+    private var firstSequence: UInt64 = 1
+    /// The number of trimmed entries at the front of `flights`. They are removed in batches.
+    private var head = 0
+    /// For each key, the newest proposal that was sent, until that proposal is chosen.
+    private var newest: [Key: UInt64] = [:]
+    private(set) var unchosen = 0
+    /// All proposals before this one are chosen.
+    private(set) var firstUnchosen: UInt64 = 1
+
+    /// The sequence number of the next proposal.
+    var next: UInt64 { firstSequence + UInt64(flights.count) }
+
+    /// The proposals that have not been trimmed.
+    var retained: Range<UInt64> { firstSequence + UInt64(head)..<next }
+
+    subscript(sequence: UInt64) -> Flight { flights[position(sequence)] }
+
+    private func position(_ sequence: UInt64) -> Int { Int(sequence - firstSequence) }
+
+    func isChosen(_ sequence: UInt64) -> Bool { flights[position(sequence)].isChosen }
+
+    func acks(of sequence: UInt64) -> Electorate.Set { flights[position(sequence)].acks }
+
+    /// The key's newest sent proposal, or `nil` if that proposal is chosen.
+    func newestInFlight(_ key: Key) -> UInt64? { newest[key] }
+
+    func isInFlight(_ key: Key) -> Bool { newest[key] != nil }
+
+    /// The last retained proposal of each key, excluding held writes. O(retained).
+    var lastOfEachKey: [Key: UInt64] {
+        var last: [Key: UInt64] = [:]
+        for position in head..<flights.count where flights[position].part != .held {
+            last[flights[position].key] = firstSequence + UInt64(position)
+        }
+        return last
+    }
+
+    // MARK: - Sending
+
+    mutating func append(_ flight: consuming Flight) {
+        flights.append(flight)
+        unchosen += 1
+    }
+
+    /// Records that a write was sent for the first time.
+    mutating func markInFlight(_ key: Key, _ sequence: UInt64) { newest[key] = sequence }
+
+    /// Allows a held write to be sent, because its transaction is chosen.
+    mutating func release(_ sequence: UInt64, now: UInt64) {
+        flights[position(sequence)].part = .released
+        flights[position(sequence)].sentAt = now
+    }
+
+    mutating func markResent(_ sequence: UInt64, now: UInt64) { flights[position(sequence)].sentAt = now }
+
+    mutating func resendSoon() {
+        for position in head..<flights.count { flights[position].sentAt = 0 }
+    }
+
+    // MARK: - Choosing
+
+    /// Adds acknowledgements. Accepts any sequence number, because it may come from a peer.
+    /// - Returns: all acknowledgements of the proposal, or `nil` if none is new or the proposal is unknown.
+    @discardableResult
+    mutating func acknowledge(_ sequence: UInt64, by members: Electorate.Set) -> Electorate.Set? {
+        guard sequence >= firstSequence, sequence < next else { return nil }
+        let position = position(sequence)
+        let acks = flights[position].acks | members
+        guard acks != flights[position].acks else { return nil }
+        flights[position].acks = acks
+        return acks
+    }
+
+    /// Must be called only once for a proposal.
+    mutating func choose(_ sequence: UInt64) {
+        flights[position(sequence)].isChosen = true
+        unchosen -= 1
+        while firstUnchosen < next, isChosen(firstUnchosen) { firstUnchosen += 1 }
+    }
+
+    /// Returns whether this chosen proposal is the key's newest, in which case the key is no longer in flight.
+    mutating func settle(_ key: Key, chosen sequence: UInt64) -> Bool {
+        guard newest[key] == sequence else { return false }
+        newest[key] = nil
+        return true
+    }
+
+    /// Frees the record of a chosen proposal.
+    mutating func dropRecord(_ sequence: UInt64) { flights[position(sequence)].record = nil }
+
+    /// Detaches these operations from their unchosen proposals, and returns the ones it found.
+    mutating func abandon(_ ids: Set<UInt64>) -> [(id: UInt64, acks: Electorate.Set)] {
+        var abandoned: [(id: UInt64, acks: Electorate.Set)] = []
+        for position in position(firstUnchosen)..<flights.count {
+            guard let id = flights[position].operation, !flights[position].isChosen, ids.contains(id) else { continue }
+            flights[position].operation = nil
+            abandoned.append((id, flights[position].acks))
+        }
+        return abandoned
+    }
+
+    /// Trims chosen proposals before `limit` from the front. A proposal that some members have not acknowledged is
+    /// trimmed only while more than `maximumTail` are retained.
+    /// - Returns: the next such proposal's key and the members that need repair. Call again until the result is `nil`.
+    mutating func trim(
+        before limit: UInt64, everyone: Electorate.Set, maximumTail: Int
+    ) -> (key: Key, missing: Electorate.Set)? {
+        while head < flights.count, flights[head].isChosen, firstSequence + UInt64(head) < limit {
+            let missing = everyone & ~flights[head].acks
+            guard missing == 0 || flights.count - head > maximumTail else { break }
+            head += 1
+            if missing != 0 { return (flights[head - 1].key, missing) }
+        }
+        if head >= 256, head * 2 >= flights.count {
+            flights.removeFirst(head)
+            firstSequence += UInt64(head)
+            head = 0
+        }
+        return nil
+    }
+
+    /// O(proposals from `firstUnchosen` on). Of the chosen prefix, which grows long while a member is down, only the
+    /// last proposal is checked.
+    func checkInvariants(electorate: Electorate) -> [String] {
+        guard firstSequence + UInt64(head) <= firstUnchosen, firstUnchosen <= next else {
+            return ["the first unchosen proposal \(firstUnchosen) is out of range"]
+        }
+        if head == flights.count, unchosen == 0, newest.isEmpty { return [] }
+        var check = Invariants()
+        var (open, inFlight) = (0, 0)
+        for sequence in max(firstSequence, firstUnchosen - 1)..<next {
+            let flight = self[sequence]
+            check.require(
+                flight.isChosen == electorate.isWriteQuorum(flight.acks),
+                else: "proposal \(sequence) \(flight.isChosen ? "is chosen without" : "is unchosen despite") a quorum")
+            check.require(
+                sequence > firstUnchosen || flight.isChosen == (sequence < firstUnchosen),
+                else: "proposal \(firstUnchosen) is not the first unchosen proposal")
+            check.require(flight.part != .held || flight.acks == 0, else: "held write \(sequence) is acknowledged")
+            guard !flight.isChosen else { continue }
+            open += 1
+            guard !flight.key.isRegister else { continue }
+            check.require(flight.record?.version.sequence == sequence, else: "proposal \(sequence) lacks its record")
+            guard flight.part != .held, let newest = newest[flight.key] else { continue }
+            check.require(sequence <= newest, else: "proposal \(sequence) is newer than its key's newest proposal")
+            if sequence == newest { inFlight += 1 }
+        }
+        check.require(open == unchosen, else: "the unchosen count is \(unchosen) instead of \(open)")
+        check.require(inFlight == newest.count, else: "a key is in flight without an unchosen proposal")
+        return check.violations
+    }
+}

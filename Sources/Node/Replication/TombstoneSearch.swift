@@ -1,0 +1,36 @@
+import KVProtocols
+
+/// The progress of a leader's scan for tombstones that are not in its `TombstoneQueue`. The first pass finds those of
+/// earlier leaders. Another pass follows whenever a tombstone could not be queued.
+struct TombstoneSearch: Sendable {
+    /// The next page starts after this key.
+    private(set) var after: Key?
+    private var isRunning = true
+    /// When the last page was read.
+    private var pageAt: UInt64 = 0
+    /// Whether that page had tombstones, so that more are likely to follow.
+    private var isFinding = false
+    private var needsAnotherPass = false
+
+    var expectsTombstones: Bool { isFinding || needsAnotherPass }
+
+    mutating func requestPass() { needsAnotherPass = true }
+
+    /// Starts a requested pass if none is running. Returns whether a page should be read now.
+    mutating func poll(now: UInt64, interval: UInt64) -> Bool {
+        if isRunning { return isFinding || now >= pageAt + interval }
+        if needsAnotherPass {
+            self = TombstoneSearch()
+            pageAt = now
+        }
+        return false
+    }
+
+    /// The last page ends the pass, and so does a page that could not be read (`nil`).
+    mutating func advance(past page: WalkPage?, now: UInt64) {
+        after = page?.next
+        isRunning = after != nil
+        pageAt = now
+        isFinding = page?.entries.isEmpty == false
+    }
+}

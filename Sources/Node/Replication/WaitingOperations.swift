@@ -1,0 +1,161 @@
+import KVProtocols
+
+/// An operation that waits for its key to be known, for writes of its key to be chosen, or for a confirmation.
+struct Waiting: Sendable {
+    let id: UInt64
+    let operation: Operation
+    let wall: UInt64
+    /// Leadership must be confirmed by this round or a later one, sent after the operation arrived.
+    var round: UInt64?
+    /// A barrier waits for all proposals up to this one.
+    var upTo: UInt64 = 0
+    /// The round for which the versions of its keys were claimed; 0 before that.
+    var claimedIn: UInt64 = 0
+}
+
+/// The client operations that a leader has neither answered nor proposed.
+///
+/// Between steps, each of them is in exactly one queue. A caller that takes an operation must answer it, propose it or
+/// queue it again. The leader limits `count` to `MachineSettings.maximumWaiting`.
+struct WaitingOperations: Sendable {
+    private var parked: [Key: [Waiting]] = [:]
+    private var parkedCount = 0
+    private var confirming: [Waiting] = []
+    /// The number of entries already taken from the front of `confirming`. They are removed in batches.
+    private var confirmingHead = 0
+    private var barriers: [Waiting] = []
+    private var pendingReads = PendingReads()
+
+    /// O(1).
+    var count: Int { parkedCount + confirming.count - confirmingHead + barriers.count + pendingReads.reads.count }
+
+    /// Sorted, so that runs are reproducible.
+    var ids: [UInt64] {
+        var ids = pendingReads.reads.map { $0.id }
+        forEachUndecided { ids.append($0.id) }
+        return ids.sorted()
+    }
+
+    /// The oldest round in which a waiting operation claimed versions. O(count).
+    var oldestClaim: UInt64? {
+        var oldest: UInt64?
+        forEachUndecided { if $0.claimedIn != 0 { oldest = min(oldest ?? .max, $0.claimedIn) } }
+        return oldest
+    }
+
+    private func forEachUndecided(_ body: (Waiting) -> Void) {
+        for queue in parked.values {
+            for waiting in queue { body(waiting) }
+        }
+        for waiting in confirming[confirmingHead...] { body(waiting) }
+        for waiting in barriers { body(waiting) }
+    }
+
+    // MARK: - Waiting for a key
+
+    /// In ascending order.
+    var parkedKeys: [Key] { parked.keys.sorted() }
+
+    func hasParked(on key: Key) -> Bool { parkedCount != 0 && parked[key] != nil }
+
+    mutating func park(_ waiting: Waiting, on key: Key) {
+        parked[key, default: []].append(waiting)
+        parkedCount += 1
+    }
+
+    /// Takes all operations that wait for the key, in the order in which they were parked.
+    mutating func takeParked(on key: Key) -> [Waiting]? {
+        guard parkedCount != 0, let queue = parked.removeValue(forKey: key) else { return nil }
+        parkedCount -= queue.count
+        return queue
+    }
+
+    /// Returns taken operations to the front of the key's queue.
+    mutating func restore(_ queue: [Waiting], on key: Key) {
+        guard !queue.isEmpty else { return }
+        parkedCount += queue.count
+        if let later = parked.updateValue(queue, forKey: key) { parked[key]?.append(contentsOf: later) }
+    }
+
+    // MARK: - Waiting for a confirmation
+
+    mutating func awaitConfirmation(_ waiting: Waiting) { confirming.append(waiting) }
+
+    /// Takes the first operation if it waits for `round` or an earlier one. Call again until the result is `nil`.
+    mutating func takeConfirmed(upTo round: UInt64) -> Waiting? {
+        if confirmingHead == confirming.count {
+            confirming.removeAll(keepingCapacity: true)
+            confirmingHead = 0
+        } else if confirming[confirmingHead].round ?? 0 <= round {
+            confirmingHead += 1
+            return confirming[confirmingHead - 1]
+        } else if confirmingHead >= 1_024 {
+            confirming.removeFirst(confirmingHead)
+            confirmingHead = 0
+        }
+        return nil
+    }
+
+    // MARK: - Waiting for proposals
+
+    /// Returns `false` if the pending reads have reached their memory limit.
+    mutating func addRead(_ read: PendingReads.Read) -> Bool { pendingReads.add(read) }
+
+    /// Takes the next read that depends only on proposals before `sequence`.
+    mutating func takeRead(before sequence: UInt64) -> PendingReads.Read? { pendingReads.take(before: sequence) }
+
+    var hasBarriers: Bool { !barriers.isEmpty }
+
+    mutating func addBarrier(_ waiting: Waiting) { barriers.append(waiting) }
+
+    /// Takes the barriers that are confirmed and depend only on proposals before `sequence`, and returns their IDs.
+    mutating func takeBarriers(confirmedUpTo round: UInt64, before sequence: UInt64) -> [UInt64] {
+        let passed = barriers.prefix { $0.round ?? .max <= round && $0.upTo < sequence }.map(\.id)
+        barriers.removeFirst(passed.count)
+        return passed
+    }
+
+    // MARK: - All queues
+
+    /// Removes these operations. Returns the ones it found, sorted by ID, each with the key it was parked on, if any.
+    mutating func remove(_ ids: Set<UInt64>) -> [(id: UInt64, key: Key?)] {
+        var removed = pendingReads.remove(ids).map { (id: $0, key: Key?.none) }
+        func remaining(_ queue: ArraySlice<Waiting>, on key: Key? = nil) -> [Waiting] {
+            for waiting in queue where ids.contains(waiting.id) { removed.append((waiting.id, key)) }
+            return queue.filter { !ids.contains($0.id) }
+        }
+        (confirming, confirmingHead) = (remaining(confirming[confirmingHead...]), 0)
+        barriers = remaining(barriers[...])
+        for (key, queue) in parked where queue.contains(where: { ids.contains($0.id) }) {
+            let left = remaining(queue[...], on: key)
+            parked[key] = left.isEmpty ? nil : left
+            parkedCount -= queue.count - left.count
+        }
+        return removed.sorted { $0.id < $1.id }
+    }
+
+    /// - Parameter unchosen: the sequence numbers from the first unchosen proposal to the last proposal.
+    func checkInvariants(confirmation: Confirmation, unchosen: Range<UInt64>) -> [String] {
+        if count == 0, parked.isEmpty { return [] }
+        var check = Invariants()
+        let ids = ids
+        check.require(ids.count == count, else: "the waiting count is \(count) instead of \(ids.count)")
+        var previous: UInt64?
+        for id in ids {
+            check.require(id != previous, else: "operation \(id) is queued twice")
+            previous = id
+        }
+        for queue in parked.values { check.require(!queue.isEmpty, else: "a key has an empty queue") }
+        func checkRound(of waiting: Waiting) {
+            check.require(
+                confirmation.isScheduled(waiting.round ?? .max),
+                else: "operation \(waiting.id) waits for a round that was not requested")
+        }
+        for waiting in confirming[confirmingHead...] { checkRound(of: waiting) }
+        for waiting in barriers { checkRound(of: waiting) }
+        for read in pendingReads.reads {
+            check.require(unchosen.contains(read.upTo), else: "read \(read.id) does not wait for an unchosen proposal")
+        }
+        return check.violations
+    }
+}
