@@ -138,8 +138,9 @@ let package = Package(
             resources: [.embedInCode("Assets")]),
 
         // Node
-        room("KVReplication", "Node/Replication", ["KVProtocols"]),
         room("KVStorage", "Node/Storage", ["KVProtocols", "KVSystem"]),
+        room("KVOperations", "Node/Operations", ["KVProtocols"]),
+        room("KVReplication", "Node/Replication", ["KVProtocols", "KVOperations"]),
         room(
             "KVTransport", "Node/Transport",
             ["KVProtocols", "KVSystem", "KVReplication", "KVSecurity", nioCore, nioPosix, logging]),
