@@ -46,7 +46,8 @@ struct PageMerge {
                 missedValues < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
             else { break }
             if let found = entry.record {
-                if found.isLive(at: wall), let record = request.values ? value(partition, entry.key) : found {
+                let isLive = !found.isTombstone && (found.expiresAt == 0 || found.expiresAt > wall)
+                if isLive, let record = request.values ? value(partition, entry.key) : found {
                     valueBytes += record.value?.count ?? 0
                     if valueBytes > PageBounds.valueBytes, !entries.isEmpty { return }
                     entries.append(KeyRecord(key: entry.key, record: record))

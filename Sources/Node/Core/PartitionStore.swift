@@ -132,7 +132,7 @@ struct PartitionStore: ReplicaStore {
     var hasTimeForScans: Bool { budget.hasTime && storage.prefetcher.queuedScans < Self.maximumDeferrableScans }
     var isPrefetching: Bool { storage.prefetcher.hasMisses }
 
-    func prefetch(_ key: Key) -> Bool { storage.prefetch(partition, key, value: true, lane: .bulk) }
+    func prefetch(_ key: Key, value: Bool) -> Bool { storage.prefetch(partition, key, value: value, lane: .bulk) }
 
     func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage> {
         let began = budget.now

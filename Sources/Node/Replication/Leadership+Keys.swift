@@ -52,7 +52,11 @@ extension Leadership {
     private mutating func ask(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard let query = queries[key] else { return }
         replica.sendToOthers(.query(round: query.round, key), among: ~query.answered, in: &turn)
-        guard !query.hasOwnAnswer else { return }
+        answerOwnQuery(key, of: &replica, in: &turn)
+    }
+
+    mutating func answerOwnQuery(_ key: Key, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+        guard let query = queries[key], !query.hasOwnAnswer, turn.store.prefetch(key, value: true) else { return }
         let own: Record?
         switch replica.attestedRecord(of: key, store: turn.store) {
         case .found(let record): own = record

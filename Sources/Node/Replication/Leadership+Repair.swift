@@ -165,16 +165,25 @@ extension Leadership {
     ) {
         guard let member = repair?.member else { return }
         var proposed = 0
-        while repair?.isHalfEmpty(window) == true, repair?.listed.isEmpty == false, proposed <= window.bytes {
+        var isFetching = false
+        while !isFetching, repair?.isHalfEmpty(window) == true, repair?.listed.isEmpty == false,
+            proposed <= window.bytes
+        {
             var page = Repair.Page(round: replica.newWalkRound())
             var records: [KeyRecord] = []
-            while !page.isFull(window), proposed <= window.bytes, let entry = repair?.listed.popLast() {
+            while !isFetching, !page.isFull(window), proposed <= window.bytes, let entry = repair?.listed.popLast() {
                 switch repairKey(entry.key, their: entry.version, of: &replica, in: &turn) {
                 case .copy(let record):
                     page.append(entry.key, record)
                     records.append(KeyRecord(key: entry.key, record: record))
                 case .proposed(let bytes): proposed += bytes
                 case .nothing: break
+                case .fetching:
+                    isFetching = true
+                    for next in repair?.listed.suffix(31).reversed() ?? [] {
+                        _ = turn.store.prefetch(next.key, value: true)
+                    }
+                    repair?.listed.append(entry)
                 }
             }
             guard !records.isEmpty else { continue }
@@ -189,6 +198,8 @@ extension Leadership {
         case copy(Record)
         /// Only the member has its record, which was never chosen: it is overwritten, with a value of this many bytes.
         case proposed(bytes: Int)
+        /// A slow read has to finish first.
+        case fetching
         case nothing
     }
 
@@ -201,6 +212,7 @@ extension Leadership {
             markMayLack(key, of: Electorate.bit(at: member))
             return .nothing
         }
+        guard turn.store.prefetch(key, value: true) else { return .fetching }
         // Such a copy is safe unattested: it replaces only older records, and can't resurrect a purged key.
         if case .found(let own) = turn.store.record(of: key), own.version > max(their ?? .zero, purgedUpTo) {
             return .copy(own)
@@ -209,6 +221,7 @@ extension Leadership {
         switch replica.attestedRecord(of: key, store: turn.store) {
         case .found(let record): own = record
         case .absent: own = nil
+        case .unreadable where turn.store.isPrefetching: return .fetching
         case .unreadable:
             markMayLack(key, of: Electorate.bit(at: member))
             return .nothing

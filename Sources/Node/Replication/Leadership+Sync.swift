@@ -98,11 +98,13 @@ extension Leadership {
         if buckets != 0 { askForPages(of: &replica, in: &turn) }
     }
 
-    private mutating func askForPages(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+    mutating func askForPages(
+        among members: Electorate.Set = .max, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+    ) {
         guard let sync else { return }
         let question = Message.walk(round: sync.round, buckets: sync.walking, after: sync.after)
         for (index, node) in replica.electorate.nodes.enumerated()
-        where sync.participants & Electorate.bit(at: index) != 0 && sync.pages[index] == nil {
+        where sync.participants & members & Electorate.bit(at: index) != 0 && sync.pages[index] == nil {
             if node == replica.me {
                 guard sync.ownRound != sync.round,
                     case .intact(let page) = replica.integrity.walk(
@@ -180,7 +182,8 @@ extension Leadership {
             return markMayLack(key, of: replica.electorate.everyone & ~holders)
         }
         sync?.unsettled.insert(key)
-        if case .found(let own) = turn.store.record(of: key), own.version == best {
+        if turn.store.prefetch(key, value: true), case .found(let own) = turn.store.record(of: key), own.version == best
+        {
             settle(key, own, holders: holders, of: &replica, in: &turn)
         } else {
             query(key, of: &replica, in: &turn)

@@ -31,6 +31,7 @@ extension Leadership {
         guard search.poll(now: turn.now, interval: replica.settings.electionTimeout) else { return }
         let limit = replica.settings.rangeKeys * (search.expectsTombstones || replica.isCalm ? 8 : 1)
         let page = turn.store.tombstones(after: search.after, limit: limit)
+        if page == nil, turn.store.isPrefetching { return }
         for entry in page?.entries ?? [] { collectLater(entry.key, entry.version, of: replica, now: turn.now) }
         search.advance(past: page, now: turn.now)
     }
@@ -51,6 +52,10 @@ extension Leadership {
         var ready: [(Key, Version)] = []
         for var candidate in tombstones.takeDue(limit: Self.tombstoneBatch, now: turn.now) {
             let (key, version) = (candidate.key, candidate.version)
+            guard turn.store.prefetch(key, value: candidate.holders & mine == 0) else {
+                tombstones.add(candidate, dueAt: turn.now + interval / 2)
+                continue
+            }
             guard !proposals.isInFlight(key), turn.store.version(of: key) == .found(version) else { continue }
             if candidate.holders & mine == 0, replica.mayPurge(key, version, store: turn.store) {
                 candidate.holders |= mine

@@ -153,6 +153,17 @@ struct Leadership: Sendable {
         forgetLogIfUnwatched(now: turn.now)
     }
 
+    /// Continues the work that waited for prefetched reads. Ticks would do the same, only later.
+    mutating func resumeReads(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+        guard closing == nil else { return }
+        wake(.nextTick, of: &replica, in: &turn)
+        for key in queries.compactMap({ $0.value.hasOwnAnswer ? nil : $0.key }).sorted().prefix(256) {
+            answerOwnQuery(key, of: &replica, in: &turn)
+        }
+        if sync?.isWalking == true, sync?.isWalked == false { askForPages(among: mine, of: &replica, in: &turn) }
+        continueRepair(of: &replica, in: &turn)
+    }
+
     /// The connection to a member closed.
     mutating func lost(_ node: NodeID, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         if let refusal = replica.quorumRefusal(isWrite: false) { refuseWaiting(refusal, in: &turn) }

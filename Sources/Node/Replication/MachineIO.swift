@@ -25,6 +25,8 @@ public enum Input: Sendable {
     case beginAudit(isUrgent: Bool)
     /// There is time for one scan of at most 16 times `MachineSettings.rangeKeys` keys.
     case continueAudit
+    /// Reads that an earlier step had to skip are ready: see `ReplicaStore.prefetch`.
+    case prefetched
     /// The node's disk is full, or has room again: a node that can't store leads only when no other can.
     case disk(isFull: Bool)
     /// The nodes that were told to stop, perhaps including this one: a stopping node leads only when no other can.

@@ -84,6 +84,8 @@ public struct PartitionMachine: Sendable {
             replica.integrity.beginAudit(isUrgent: isUrgent)
         case .continueAudit:
             replica.integrity.step(store: turn.store)
+        case .prefetched:
+            leadership?.resumeReads(of: &replica, in: &turn)
         case .disk(let isFull):
             replica.diskIsFull = isFull
         case .leaving(let nodes):

@@ -42,6 +42,13 @@ public protocol ReplicaStore {
     /// latest last. The list may be incomplete where it would be costly: what is missing costs a walk.
     func lastChanges(limit: Int) -> [RecentVersions.Entry]
 
+    /// Whether the key's version, or with `value` its record, can be read without waiting for a slow disk. If not, the
+    /// store fetches it, and `Input.prefetched` follows. Reading it anyway is correct, but blocks the node.
+    func prefetch(_ key: Key, value: Bool) -> Bool
+
+    /// Whether this step has started or met a fetch. Scans that need one report the store as unreadable.
+    var isPrefetching: Bool { get }
+
     /// Whether scans that no request waits for may run now.
     var hasTimeForScans: Bool { get }
 
@@ -58,6 +65,9 @@ public protocol ReplicaStore {
 }
 
 extension ReplicaStore {
+    public func prefetch(_ key: Key, value: Bool) -> Bool { true }
+    public var isPrefetching: Bool { false }
+
     /// Whether there are records without a state. The replica has forgotten its promises and must not be started: it
     /// would take the partition for new and wipe it.
     public var hasLostState: Bool { state == .empty && digest != PartitionDigest() }
