@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVController
 internal import KVHTTP
+internal import KVLimits
 internal import NIOCore
 internal import Synchronization
 

@@ -1,8 +1,8 @@
 internal import HTTPTypes
 internal import KVHTTP
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
 internal import NIOCore
 
 /// Answers to requests for a key, as documents.

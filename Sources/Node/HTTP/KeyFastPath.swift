@@ -1,15 +1,16 @@
 internal import KVHTTP
+internal import KVLimits
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
+internal import KVService
 internal import NIOCore
 
 /// The hot path of `/kv/{key}`: get, head, put or delete without parameters and with a short body. It leads from the
 /// connection's bytes to the node's core and back without a task.
 struct KeyFastPath: FastPath {
-    let service: any NodeService
+    let service: KeyService
     let bounds: BodyBounds
-    let responses: ResponseBudget
 
     /// The maximum length of a body on this path. The general path handles longer ones, and keeps no more of them in
     /// memory than it must.
@@ -25,37 +26,46 @@ struct KeyFastPath: FastPath {
             if let limit = request.bodyLimit(bounds), body.readableBytes > limit {
                 throw .bodyTooLarge(limit: limit)
             }
-            let (operation, keepsExpiry) = try request.call(body, bounds)
-            let finish = { @Sendable (answer: Answer) in
-                var document: Document
-                do throws(Problem) {
-                    let bytes = answer.outcome.valueBytes
-                    let isSmall = bytes * JSONWriter.maximumExpansion < ResponseBudget.exemptBytes
-                    let lease = isSmall ? nil : ResponseLease(responses)
-                    try lease?.require(bytes)
-                    document = try request.document(of: answer, to: operation)
-                    // Escapes can make a small value a large response.
-                    if bytes <= ResponseBudget.exemptBytes { try lease?.require(document.body.count) }
-                    lease?.settle(at: document.body.count)
-                    document.lease = lease
-                } catch {
-                    document = error.document(requestID: requestID)
-                }
-                document.server = service.name
-                completion(document)
+            let (operation, keepsExpiry) = try request.call(body)
+            let responder = Responder(
+                service: service, request: request, operation: operation, requestID: requestID, completion: completion)
+            do throws(ServiceError) {
+                try service.submit(
+                    operation, keepsExpiry: keepsExpiry, timeout: request.timeout, as: head.grant, to: responder)
+            } catch {
+                throw Problem(error)
             }
-            guard !keepsExpiry else {
-                let write = KeyWrite(
-                    service: service, operation: operation, keepsExpiry: true, isTraced: false, timeout: request.timeout
-                )
-                Task { finish(await write.run().answer) }
-                return
-            }
-            service.submit(operation, timeoutMilliseconds: request.timeout, completion: finish)
         } catch {
             var document = error.document(requestID: requestID)
             document.server = service.name
             completion(document)
         }
+    }
+}
+
+private struct Responder: AnswerReceiver {
+    let service: KeyService
+    let request: KeyRequest
+    let operation: Operation
+    let requestID: String
+    let completion: @Sendable (Document) -> Void
+
+    func receive(_ answer: Answer, lease: ResponseLease?) {
+        var document: Document
+        do throws(Problem) {
+            document = try request.document(of: answer, to: operation)
+            lease?.settle(at: document.body.count)
+            document.lease = lease
+            // Escapes can make a small value a large response.
+            if lease == nil, document.body.count > ResponseBudget.exemptBytes {
+                let lease = ResponseLease(service.responses)
+                try lease.require(document.body.count)
+                document.lease = lease
+            }
+        } catch {
+            document = error.document(requestID: requestID)
+        }
+        document.server = service.name
+        completion(document)
     }
 }

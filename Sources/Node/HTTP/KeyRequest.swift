@@ -1,16 +1,13 @@
 internal import HTTPTypes
 internal import KVHTTP
-internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
-internal import NIOCore
 internal import KVSecurity
+internal import KVService
+internal import NIOCore
 
 /// A parsed request to `/kv/{key}`, from either parser.
 struct KeyRequest {
-    /// The default timeout of an operation in milliseconds.
-    static let defaultTimeout = 5_000
-    static let timeouts = 1...60_000
     private static let path: StaticString = "/kv/"
     private static let increment: StaticString = "/increment"
 
@@ -32,11 +29,10 @@ struct KeyRequest {
     /// Whether the answer to a write tells its way through the members.
     let isTraced: Bool
     private let verb: Verb
-    private let level: Int
     private let ttl: [UInt8]?
 
     /// - Throws: 400 for an invalid key or parameter, 405 for a method that this path doesn't support.
-    init(_ head: borrowing RequestHead, service: any NodeService) throws(Problem) {
+    init(_ head: borrowing RequestHead, service: KeyService) throws(Problem) {
         // Works on bytes, because finding the end of a character takes long.
         let rest = head.path.utf8.dropFirst(KeyRequest.path.utf8CodeUnitCount)
         switch head.method {
@@ -50,11 +46,11 @@ struct KeyRequest {
         (accept, ifMatch, ifNoneMatch) = (head.accept, head.ifMatch, head.ifNoneMatch)
         mediaType = verb == .put ? head.mediaType : nil
         key = try KeyPath.key(verb == .increment ? rest.dropLast(KeyRequest.increment.utf8CodeUnitCount) : rest)
-        try head.grant.check(key.bytes)
-        level = service.level
-        formsHaveTags = level >= ClusterLevel.formTags
+        // The service checks this too, but only after the body has been read.
+        do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
+        formsHaveTags = service.level >= ClusterLevel.formTags
         guard head.query != nil else {
-            (timeout, isLocal, isTraced, ttl) = (KeyRequest.defaultTimeout, false, false, nil)
+            (timeout, isLocal, isTraced, ttl) = (ServiceLimits.defaultTimeout, false, false, nil)
             return
         }
         let own =
@@ -84,22 +80,17 @@ struct KeyRequest {
     }
 
     /// The operation, and whether its value keeps the expiry of the one before.
-    /// - Throws: 400 or 413 for an invalid body or condition.
-    func call(
-        _ body: ByteBuffer, _ bounds: BodyBounds
-    ) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
+    /// - Throws: 400 or 415 for an invalid body or condition.
+    func call(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
         switch verb {
         case .get: return (.get(key), false)
         case .delete: return (.delete(key, try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)), false)
         case .put:
             let condition = try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)
-            let body = try ValueBody(body, type: mediaType, queryTTL: ttl, bounds)
+            let body = try ValueBody(body, type: mediaType, queryTTL: ttl)
             let put = Operation.put(key, value: body.value, expiresAt: ValueBody.expiry(body.ttl), condition)
             return (put, body.keepsExpiry)
-        case .increment:
-            let operation = try parseIncrement(body)
-            try operation.requireSupport(level: level)
-            return (operation, false)
+        case .increment: return (try parseIncrement(body), false)
         }
     }
 
@@ -126,11 +117,11 @@ struct KeyRequest {
 
 extension QueryParameters {
     func timeout() throws(Problem) -> Int {
-        try integer("timeout", in: KeyRequest.timeouts) ?? KeyRequest.defaultTimeout
+        try integer("timeout", in: ServiceLimits.timeouts) ?? ServiceLimits.defaultTimeout
     }
 
     /// Whether only this node's own data is requested.
-    func isLocal(_ service: any NodeService) throws(Problem) -> Bool {
+    func isLocal(_ service: KeyService) throws(Problem) -> Bool {
         try checkNode(service)
         switch try text("consistency") {
         case nil, "linearizable": return false
@@ -140,7 +131,7 @@ extension QueryParameters {
     }
 
     /// Checks that the request names no other node.
-    func checkNode(_ service: any NodeService) throws(Problem) {
+    func checkNode(_ service: KeyService) throws(Problem) {
         guard let node = try text("node"), node != service.name else { return }
         throw .badRequest(
             "another_node", "this is \(service.name); ask \(node.prefix(64)) itself, or the controller with ?node=")

@@ -1,21 +1,14 @@
 internal import HTTPTypes
 internal import KVHTTP
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
-internal import KVSecurity
 
 /// An operation as clients write it in the lists of `/batch` and `/txn`.
 struct NamedOperation: Sendable {
     let name: String
     let key: Key
     let operation: Operation
-
-    /// - Throws: 403 when the grant does not allow it.
-    func check(_ grant: Grant) throws(Problem) {
-        if operation.isWrite { try grant.check(.write) }
-        try grant.check(key.bytes)
-    }
 
     static func list(
         _ json: inout JSONScanner, upTo limit: Int, _ bounds: BodyBounds
@@ -66,18 +59,6 @@ struct NamedOperation: Sendable {
         case ("get", _), ("delete", _), ("increment", _): throw json.error("\"\(name)\" takes no value", at: start)
         default: throw json.error("op must be \"get\", \"put\", \"delete\" or \"increment\"", at: start)
         }
-    }
-}
-
-extension Operation {
-    /// - Throws: 503 if some nodes at this cluster level could not parse the operation.
-    func requireSupport(level: Int) throws(Problem) {
-        guard level < ClusterLevel.expiringIncrements, case .increment(_, _, let expiresAt) = self, expiresAt != 0
-        else { return }
-        throw .serviceUnavailable(
-            "upgrade_unfinished",
-            "an increment cannot have a ttl until the cluster upgrade is finished; `kv upgrade` lists the remaining steps"
-        )
     }
 }
 

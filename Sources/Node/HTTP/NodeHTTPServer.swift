@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 public import KVHTTP
 public import KVNode
+package import KVService
 public import Logging
 public import NIOCore
 public import ServiceLifecycle
@@ -11,7 +12,7 @@ public import ServiceLifecycle
 /// HTTP/1.1 only. It keeps no state beyond metrics, and queries the service for everything.
 public struct NodeHTTPServer: Service {
     private let server: HTTPServer
-    private let streams: EventStreams
+    private let service: KeyService
 
     /// - Parameters:
     ///   - port: 0 takes any free port.
@@ -28,14 +29,26 @@ public struct NodeHTTPServer: Service {
         maximumStreams: Int = 128, usesFastPath: Bool = true,
         eventLoopGroup: any EventLoopGroup, logger: Logger, onBound: @escaping @Sendable (Int) async -> Void = { _ in }
     ) {
-        streams = EventStreams(limit: maximumStreams)
-        let responses = ResponseBudget(limit: limits.maximumResponseBytes)
-        let routes = Routes(
-            service, maximumBodyLength: maximumBodyLength, streams: streams, responses: responses,
-            usesFastPath: usesFastPath)
+        let service = KeyService(
+            node: service, maximumWatches: maximumStreams, maximumResponseBytes: limits.maximumResponseBytes,
+            now: wallMilliseconds)
+        self.init(
+            sharing: service, host: host, port: port, limits: limits, hosts: hosts, security: security,
+            maximumBodyLength: maximumBodyLength, usesFastPath: usesFastPath, eventLoopGroup: eventLoopGroup,
+            logger: logger, onBound: onBound)
+    }
+
+    /// A listener for a service that other listeners may share. The service's limits on watches and responses apply.
+    package init(
+        sharing service: KeyService, host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts,
+        security: ServerSecurity, maximumBodyLength: Int?, usesFastPath: Bool = true,
+        eventLoopGroup: any EventLoopGroup, logger: Logger, onBound: @escaping @Sendable (Int) async -> Void
+    ) {
+        self.service = service
+        let routes = Routes(service, maximumBodyLength: maximumBodyLength, usesFastPath: usesFastPath)
         server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security, routes: routes,
-            responses: responses,
+            responses: service.responses,
             eventLoopGroup: eventLoopGroup, logger: logger, onBound: onBound)
     }
 
@@ -48,8 +61,8 @@ public struct NodeHTTPServer: Service {
     public func run() async throws {
         try await withGracefulShutdownHandler {
             try await server.run()
-        } onGracefulShutdown: { [streams] in
-            streams.end()
+        } onGracefulShutdown: { [service] in
+            service.endWatches()
         }
     }
 }

@@ -1,33 +1,30 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
-internal import KVNode
 internal import KVSecurity
+internal import KVService
 
 extension Routes {
     /// The routes of a node.
     /// - Parameter usesFastPath: `false` sends every request the general way, with the same answers for more processor
     ///   time.
-    init(
-        _ service: any NodeService, maximumBodyLength: Int?, streams: EventStreams, responses: ResponseBudget,
-        usesFastPath: Bool
-    ) {
+    init(_ service: KeyService, maximumBodyLength: Int?, usesFastPath: Bool) {
         let bounds = BodyBounds(maximumValueLength: service.maximumValueLength, maximumBodyLength: maximumBodyLength)
         let key = KeyEndpoint(service: service, bounds: bounds)
         let keys = KeysEndpoint(service: service)
         let batch = BatchEndpoint(service: service, bounds: bounds)
-        let transaction = TransactionEndpoint(service: service, bounds: bounds, responses: responses)
+        let transaction = TransactionEndpoint(service: service, bounds: bounds)
         let replicas = ReplicasEndpoint(service: service)
-        let watch = WatchEndpoint(service: service, streams: streams)
+        let watch = WatchEndpoint(service: service)
         let status = StatusEndpoints(service: service)
         let writing = RequiredAccess.reading(orChanging: .write)
         let routes: [Route] = [
             Route(
                 "/kv/*", label: "kv", access: writing, inputs: RouteInputs.key,
-                fastPath: usesFastPath ? KeyFastPath(service: service, bounds: bounds, responses: responses) : nil,
+                fastPath: usesFastPath ? KeyFastPath(service: service, bounds: bounds) : nil,
                 respond: key.respond),
             Route("/keys", label: "keys", access: writing, respond: keys.respond),
-            // Lists of gets are reads; their endpoints check the rights for each operation.
+            // Lists of gets are reads; the service checks the rights for each operation.
             Route(
                 "/batch", label: "batch", access: .reading(orChanging: .read), inputs: [.post: .body],
                 respond: batch.respond),
@@ -48,7 +45,7 @@ extension Routes {
 }
 
 extension Route {
-    /// The same route, with the node's name in its answers.
+    /// The same route, with the node's name in its answers and the service's errors as problem documents.
     fileprivate func named(_ node: String) -> Route {
         let servedBy = HTTPField(name: .kvServedBy, value: node)
         return answering { request, respond in
@@ -56,6 +53,10 @@ extension Route {
                 var response = try await respond(request)
                 response.headers.append(servedBy)
                 return response
+            } catch let error as ServiceError {
+                var problem = Problem(error)
+                problem.headers.append(servedBy)
+                throw problem
             } catch var problem as Problem {
                 problem.headers.append(servedBy)
                 throw problem

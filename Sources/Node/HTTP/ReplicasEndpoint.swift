@@ -3,12 +3,11 @@ internal import HummingbirdCore
 internal import KVHTTP
 internal import KVNode
 internal import KVProtocols
+internal import KVService
 
 /// `GET /replicas?key=` shows what each member of the key's partition holds.
 struct ReplicasEndpoint {
-    let service: any NodeService
-    /// Each replica sends its whole value.
-    private let queue = ReadQueue(concurrency: 32)
+    let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
@@ -18,13 +17,7 @@ struct ReplicasEndpoint {
             throw Problem.badRequest("missing_parameter", "the parameter \"key\" is missing")
         }
         let key = try KeyPath.key(bytes)
-        try request.grant.check(key.bytes)
-        try await queue.enter()
-        defer { queue.leave() }
-        let reply = await service.replicas(of: key)
-        guard !reply.replicas.isEmpty else {
-            throw Problem.serviceUnavailable("no_map", "\(service.name) knows no members of the key's partition yet")
-        }
+        let reply = try await service.replicas(of: key, as: request.grant)
         guard reply.replicas.contains(where: { $0.state != .missing }) else {
             throw Problem(.notFound, "not_found", "no member holds anything of the key")
         }

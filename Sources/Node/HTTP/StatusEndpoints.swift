@@ -4,11 +4,12 @@ internal import KVDocuments
 internal import KVHTTP
 internal import KVNode
 internal import KVProtocols
+internal import KVService
 internal import NIOCore
 
 /// A node's own status: `/readyz`, `/health`, `/metrics`.
 struct StatusEndpoints {
-    let service: any NodeService
+    let service: KeyService
 
     func ready(_ request: RequestContext) async throws -> Response {
         let status = await service.status()

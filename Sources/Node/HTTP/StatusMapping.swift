@@ -2,8 +2,9 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
+internal import KVService
 
 /// The only code that maps outcomes to HTTP statuses.
 ///
@@ -99,7 +100,7 @@ enum StatusMapping {
                 outcome: .notApplied)
         case .full:
             problem = Problem(
-                HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage"), "disk_full",
+                .insufficientStorage, "disk_full",
                 "the disk of the node that leads the key is full, or those of too many others that keep it",
                 outcome: .notApplied)
         case .failed:
@@ -110,20 +111,24 @@ enum StatusMapping {
         if !isWrite { problem.outcome = nil }
         return problem
     }
+}
 
-    /// The problem for a failed read of this node's own records.
-    static func problem(of error: StorageError, node: String) -> Problem {
+extension Problem {
+    init(_ error: ServiceError) {
+        let (code, detail) = (error.code.rawValue, error.message)
         switch error.code {
-        case .invalid:
-            Problem(.notFound, "not_a_member", "\(node) is no member of the key's partition; /map?key= names them")
-        case .full:
-            Problem(
-                HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage"), "disk_full",
-                "the disk of \(node) is full", outcome: .notApplied)
-        case .damaged:
-            .serviceUnavailable("damaged", "what \(node) holds of the key fails verification and is being repaired")
-        case .readOnly, .poisoned, .inUse, .foreign, .unsupported, .io, .closed:
-            .serviceUnavailable("storage_failed", "the storage of \(node) failed")
+        case .badParameter, .duplicateKey, .differentSlots: self = .badRequest(code, detail)
+        case .forbidden: self = .forbidden(detail)
+        case .notAMember: self.init(.notFound, code, detail + "; the controller's /map?key= lists the replicas")
+        case .valueTooLarge, .transactionTooLarge: self.init(.contentTooLarge, code, detail, outcome: .notApplied)
+        case .noPartition: self.init(.serviceUnavailable, code, detail, headers: [.retryAfter: "1"])
+        case .upgradeUnfinished, .overloaded, .tooManyStreams, .notReady, .noMap, .damaged, .storageFailed:
+            self = .serviceUnavailable(code, detail)
+        case .diskFull: self.init(.insufficientStorage, code, detail, outcome: .notApplied)
         }
     }
+}
+
+extension HTTPResponse.Status {
+    fileprivate static let insufficientStorage = Self(code: 507, reasonPhrase: "Insufficient Storage")
 }

@@ -1,18 +1,19 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
+internal import KVLimits
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
-internal import NIOCore
 internal import KVSecurity
+internal import KVService
+internal import NIOCore
 
 /// `POST /txn` compares some keys and then runs one of two lists of operations, all or nothing, at one moment. All keys
 /// have the same slot. Short requests take the fast path.
 struct TransactionEndpoint: FastPath {
-    let service: any NodeService
+    let service: KeyService
     let bounds: BodyBounds
-    let responses: ResponseBudget
 
     let maximumBodyLength = 64 << 10
     private var limit: Int { min(bounds.json, TransactionBody.maximumLength) }
@@ -30,7 +31,7 @@ struct TransactionEndpoint: FastPath {
     func answer(
         _ head: RequestHead, body: ByteBuffer, requestID: String, completion: @escaping @Sendable (Document) -> Void
     ) {
-        run(head.query, body, head.grant, ResponseLease(responses)) { result in
+        run(head.query, body, head.grant, ResponseLease(service.responses)) { result in
             var document: Document
             do throws(Problem) { document = try result.get() } catch { document = error.document(requestID: requestID) }
             document.server = service.name
@@ -47,14 +48,7 @@ struct TransactionEndpoint: FastPath {
             try query.checkNode(service)
             let timeout = try query.timeout()
             let wanted = try TransactionBody(body, bounds)
-            try wanted.check(grant)
-            let transaction = try wanted.transaction()
-            guard service.level >= ClusterLevel.transactions else {
-                throw .serviceUnavailable(
-                    "upgrade_unfinished",
-                    "some programs of the cluster know no transactions yet; `kv upgrade` says what is left to do")
-            }
-            for item in wanted.then + wanted.otherwise { try item.operation.requireSupport(level: service.level) }
+            let transaction = wanted.transaction
             let finish = { @Sendable (outcome: Outcome) in
                 completion(
                     Result { () throws(Problem) -> Document in
@@ -64,10 +58,13 @@ struct TransactionEndpoint: FastPath {
                         return document
                     })
             }
-            // With no key there is nothing to decide, and nobody who could.
-            guard !transaction.keys.isEmpty else { return finish(.transacted(true, [])) }
-            TransactionRun(service: service, transaction: transaction, lease: lease, completion: finish).start(
-                timeout: timeout)
+            do throws(ServiceError) {
+                try service.transact(
+                    transaction, timeout: timeout, as: grant, lease: lease, expansion: JSONWriter.maximumExpansion,
+                    completion: finish)
+            } catch {
+                throw Problem(error)
+            }
         } catch {
             completion(.failure(error))
         }
@@ -110,10 +107,6 @@ extension TransactionBody {
 
 /// The body of a request: `{"if": […], "then": […], "else": […]}`, each optional.
 struct TransactionBody {
-    /// The limit of each list.
-    static let maximumOperations = 128
-    /// The limit for all values together, compared ones included, in bytes.
-    static let valueBytes = 1 << 20
     /// Room for as many keys as are allowed, and for values of which every byte is escaped.
     static let maximumLength = 8 << 20
 
@@ -136,13 +129,13 @@ struct TransactionBody {
             switch name {
             case "if":
                 try json.array { (json) throws(JSONError) in
-                    guard tests.count < Self.maximumOperations else {
-                        throw json.error("more than \(Self.maximumOperations) comparisons")
+                    guard tests.count < ServiceLimits.transactionOperations else {
+                        throw json.error("more than \(ServiceLimits.transactionOperations) comparisons")
                     }
                     tests.append(try Self.test(&json))
                 }
-            case "then": then = try NamedOperation.list(&json, upTo: Self.maximumOperations, bounds)
-            case "else": otherwise = try NamedOperation.list(&json, upTo: Self.maximumOperations, bounds)
+            case "then": then = try NamedOperation.list(&json, upTo: ServiceLimits.transactionOperations, bounds)
+            case "else": otherwise = try NamedOperation.list(&json, upTo: ServiceLimits.transactionOperations, bounds)
             default: throw json.error("unknown member \"\(name)\"; if, then and else are known")
             }
         }
@@ -178,48 +171,7 @@ struct TransactionBody {
         return Transaction.Test(try json.key(bytes, at: start), expected[0])
     }
 
-    /// - Throws: 403 when the grant does not allow all of it, whichever list will run.
-    func check(_ grant: Grant) throws(Problem) {
-        for test in tests { try grant.check(test.key.bytes) }
-        for item in then + otherwise { try item.check(grant) }
-    }
-
-    /// - Throws: 400 when a branch names a key twice, or the keys have several slots; 413 when the values are too long.
-    func transaction() throws(Problem) -> Transaction {
-        for branch in [then, otherwise] {
-            var seen: Set<Key> = []
-            for item in branch where !seen.insert(item.key).inserted {
-                throw .badRequest(
-                    "duplicate_key",
-                    "\"\(item.key)\" is named twice; all operations of a transaction happen at once, so each key has one"
-                )
-            }
-        }
-        let transaction = Transaction(
-            tests: tests, then: then.map(\.operation), otherwise: otherwise.map(\.operation))
-        if let first = transaction.keys.first,
-            let other = transaction.keys.first(where: { Slot(of: $0) != Slot(of: first) })
-        {
-            throw .badRequest(
-                "different_slots",
-                "\"\(first)\" and \"\(other)\" lie in different slots, which may be on different nodes; keys that share a tag "
-                    + "in braces, such as \"{cart7}items\" and \"{cart7}total\", lie together")
-        }
-        let bytes = transaction.valueBytes
-        guard bytes <= Self.valueBytes else {
-            throw Problem(
-                .contentTooLarge, "transaction_too_large",
-                "the values have \(bytes) bytes together; \(Self.valueBytes) are allowed", outcome: .notApplied)
-        }
-        return transaction
-    }
-}
-
-extension Transaction {
-    fileprivate var valueBytes: Int {
-        let compared = tests.reduce(0) { if case .value(let value) = $1.expectation { $0 + value.count } else { $0 } }
-        return (then + otherwise).reduce(compared) {
-            if case .put(_, let value, _, _) = $1 { $0 + value.count } else { $0 }
-        }
+    var transaction: Transaction {
+        Transaction(tests: tests, then: then.map(\.operation), otherwise: otherwise.map(\.operation))
     }
 }

@@ -1,13 +1,11 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
+internal import KVService
 internal import NIOCore
 
 /// A value in a request's body, in JSON or raw.
 struct ValueBody {
-    /// The longest time to live: a hundred years.
-    static let maximumTTL = 3_153_600_000.0
-
     var value: [UInt8]
     /// The time to live in seconds.
     var ttl: Double?
@@ -21,7 +19,7 @@ struct ValueBody {
     }
 
     /// Reads a whole body: JSON with `value`, `encoding` and `ttl`, or the value itself.
-    init(_ body: ByteBuffer, type: String?, queryTTL: [UInt8]?, _ bounds: BodyBounds) throws(Problem) {
+    init(_ body: ByteBuffer, type: String?, queryTTL: [UInt8]?) throws(Problem) {
         // `curl -F` surrounds the value with boundaries and names.
         guard type != "multipart/form-data" else {
             throw Problem(
@@ -39,7 +37,6 @@ struct ValueBody {
             value = Array(body.readableBytesView)
             if let queryTTL { ttl = try ValueBody.parseTTL(queryTTL) }
         }
-        guard value.count <= bounds.value else { throw ValueBody.tooLarge(value.count, bounds) }
     }
 
     /// Refuses a document that describes a value but has no JSON type: many HTTP libraries send none by default, and
@@ -55,12 +52,6 @@ struct ValueBody {
 
     private init(value: [UInt8], ttl: Double?, keepsExpiry: Bool) {
         (self.value, self.ttl, self.keepsExpiry) = (value, ttl, keepsExpiry)
-    }
-
-    static func tooLarge(_ count: Int, _ bounds: BodyBounds) -> Problem {
-        Problem(
-            .contentTooLarge, "value_too_large", "the value has \(count) bytes; \(bounds.value) are allowed",
-            outcome: .notApplied)
     }
 
     /// The expiry of a value with this time to live, in milliseconds since 1970; 0 means never.
@@ -93,7 +84,7 @@ struct ValueBody {
     }
 
     private static func parseTTL(_ bytes: [UInt8]) throws(Problem) -> Double {
-        guard let ttl = Double(String(decoding: bytes, as: UTF8.self)), ttl > 0, ttl <= maximumTTL else {
+        guard let ttl = Double(String(decoding: bytes, as: UTF8.self)), ttl > 0, ttl <= ServiceLimits.maximumTTL else {
             throw .badRequest("bad_parameter", "ttl must be a number of seconds above 0 and below a hundred years")
         }
         return ttl
@@ -122,7 +113,7 @@ struct ValueMembers {
             let start = json.offset
             if json.acceptNull() { return true }
             let seconds = try json.double()
-            guard seconds > 0, seconds <= ValueBody.maximumTTL else {
+            guard seconds > 0, seconds <= ServiceLimits.maximumTTL else {
                 throw json.error("ttl must be above 0 and at most a hundred years of seconds", at: start)
             }
             ttl = seconds

@@ -2,8 +2,9 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
+internal import KVService
 internal import NIOCore
 
 /// `GET /watch`: every change of keys under a prefix, as server-sent events, from any node.
@@ -14,8 +15,7 @@ internal import NIOCore
 /// - `heartbeat`: once a second, and sooner after changes. Its id holds the client's position: sent back as
 ///   `Last-Event-ID` to any node, it resumes the stream there. Events after the last id are repeated.
 struct WatchEndpoint {
-    let service: any NodeService
-    let streams: EventStreams
+    let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
@@ -23,26 +23,14 @@ struct WatchEndpoint {
         let watch = WatchRequest(
             prefix: query.bytes("prefix") ?? [], values: try query.boolean("values") ?? true,
             after: try WatchEndpoint.cursor(request.headers[.lastEventID]))
-        try request.grant.check(watch.prefix)
-        let conditions = await service.status().conditions
-        if let condition = conditions.first(where: { $0.code == .isolated || $0.code == .eventLoopBlocked }) {
-            // The controller tries the next node when it receives this code.
-            throw Problem.serviceUnavailable(
-                "not_ready", "\(service.name) cannot serve watches: \(condition.message). Use another node")
-        }
-        return try streams.stream(for: request.streamClient) { [service, streams] writer in
+        let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
+        return EventStreams.response { writer in
             var script = WatchScript(values: watch.values)
-            do {
-                try await service.watch(watch) { news in
-                    if streams.isOver { throw End() }
-                    if let text = script.text(of: news) { try await writer.write(text) }
-                }
-            } catch is End {}
+            try await admitted.run { news in
+                if let text = script.text(of: news) { try await writer.write(text) }
+            }
         }
     }
-
-    /// The server stops, which ends the stream.
-    private struct End: Error {}
 
     /// The position that the client sends back, as `WatchScript` wrote it.
     private static func cursor(_ text: String?) throws(Problem) -> WatchCursor? {

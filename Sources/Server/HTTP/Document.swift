@@ -1,5 +1,6 @@
 package import HTTPTypes
 package import HummingbirdCore
+package import KVLimits
 package import KVProtocols
 internal import NIOCore
 

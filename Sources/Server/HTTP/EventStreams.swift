@@ -1,6 +1,7 @@
 internal import HTTPTypes
 package import HummingbirdCore
-package import KVSecurity
+internal import KVLimits
+internal import KVSecurity
 package import NIOCore
 internal import Synchronization
 
@@ -17,22 +18,11 @@ package final class EventStreams: Sendable {
         package static let anybody = Client(grant: .everything, isStillGranted: { true })
     }
 
-    private struct Open {
-        var all = 0
-        /// The number of streams per token, by name; admin tokens are not counted.
-        var shares: [String: Int] = [:]
-    }
-
-    private let limit: Int
-    private let open = Mutex(Open())
+    private let limit: StreamLimit
     private let isEnding = Atomic<Bool>(false)
 
-    /// - Parameter limit: how many streams may be open; more are refused. One token gets half of them at most, and an
-    ///   eighth is reserved for admins, who must be able to see the cluster when all other streams are taken.
-    package init(limit: Int = EventStreams.maximumStreams) { self.limit = limit }
-
-    private var share: Int { max(1, limit / 2) }
-    private var keptForAdmins: Int { limit / 8 }
+    /// - Parameter limit: how many streams may be open; see `StreamLimit`.
+    package init(limit: Int = EventStreams.maximumStreams) { self.limit = StreamLimit(limit) }
 
     /// Ends every stream soon, as the server stops. Connections are served by separate tasks, which a service's
     /// shutdown does not reach.
@@ -46,51 +36,29 @@ package final class EventStreams: Sendable {
     package func stream(
         for client: Client, _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
     ) throws(Problem) -> Response {
-        let place = try takePlace(for: client.grant)
-        return Response(
+        let place: StreamLimit.Place
+        do {
+            place = try limit.takePlace(for: client.grant)
+        } catch {
+            throw .serviceUnavailable("too_many_streams", error.message)
+        }
+        return EventStreams.response { writer in
+            defer { withExtendedLifetime(place) {} }
+            var granted: any ResponseBodyWriter = GrantedWriter(base: writer, isStillGranted: client.isStillGranted)
+            do { try await body(&granted) } catch is TokenTakenBack {}
+        }
+    }
+
+    /// The response for a stream that has already been admitted.
+    package static func response(
+        _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
+    ) -> Response {
+        Response(
             status: .ok, headers: [.contentType: HTTPField.eventStream.value],
             body: ResponseBody { writer in
-                defer { withExtendedLifetime(place) {} }
-                var granted: any ResponseBodyWriter = GrantedWriter(base: writer, isStillGranted: client.isStillGranted)
-                do { try await body(&granted) } catch is TokenTakenBack {}
+                try await body(&writer)
                 try await writer.finish(nil)
             })
-    }
-
-    /// - Throws: 503 when there are too many.
-    package func takePlace(for grant: Grant) throws(Problem) -> Place {
-        let owner = grant.rights == .admin ? nil : grant.name
-        let refusal = open.withLock { open -> String? in
-            let own = owner.map { open.shares[$0, default: 0] } ?? 0
-            if own >= share { return "\(own) streams are open for this token, which are as many as one may have" }
-            guard open.all < limit - (owner == nil ? 0 : keptForAdmins) else { return "\(open.all) streams are open" }
-            open.all += 1
-            if let owner { open.shares[owner] = own + 1 }
-            return nil
-        }
-        if let refusal { throw .serviceUnavailable("too_many_streams", refusal) }
-        return Place(self, owner)
-    }
-
-    /// One of the open streams. It counts from the request until its answer is released, even if the answer is never
-    /// written, as for `HEAD`.
-    package final class Place: Sendable {
-        private let streams: EventStreams
-        private let owner: String?
-
-        fileprivate init(_ streams: EventStreams, _ owner: String?) {
-            self.streams = streams
-            self.owner = owner
-        }
-
-        deinit {
-            streams.open.withLock { open in
-                open.all -= 1
-                guard let owner else { return }
-                let left = open.shares[owner, default: 1] - 1
-                open.shares[owner] = left > 0 ? left : nil
-            }
-        }
     }
 }
 

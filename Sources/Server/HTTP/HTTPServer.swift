@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+package import KVLimits
+internal import KVSecurity
 package import Logging
 package import NIOCore
-internal import KVSecurity
 internal import ServiceLifecycle
 
 /// The HTTP/1.1 server of both kinds of process: routes, request ids, origin checks, rights, limits, problem documents

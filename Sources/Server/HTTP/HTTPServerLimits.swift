@@ -1,3 +1,5 @@
+internal import KVLimits
+
 /// The limits of one HTTP server. A request that exceeds one is answered with 413, 431 or 408, or its connection is
 /// closed.
 public struct HTTPServerLimits: Hashable, Sendable {

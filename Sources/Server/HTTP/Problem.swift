@@ -1,5 +1,6 @@
 package import HTTPTypes
 package import HummingbirdCore
+package import KVLimits
 
 /// An error as clients see it: `application/problem+json` (RFC 9457) with additional members.
 package struct Problem: Error, Sendable {
@@ -121,5 +122,19 @@ extension Problem {
 
     package static func serviceUnavailable(_ code: String, _ detail: String) -> Problem {
         Problem(.serviceUnavailable, code, detail, outcome: .notApplied, headers: [.retryAfter: "1"])
+    }
+
+    package static let responsesFull = serviceUnavailable("overloaded", ResponseBudget.exhaustedMessage)
+
+    package static func forbidden(_ detail: String) -> Problem {
+        Problem(.forbidden, "forbidden", detail, outcome: .notApplied)
+    }
+}
+
+extension ResponseLease {
+    /// Reserves at least this many bytes in total.
+    /// - Throws: 503 `not_applied` if the budget is exhausted, so it must not fail a write that has been submitted.
+    package func require(_ bytes: Int) throws(Problem) {
+        guard reserve(bytes) else { throw .responsesFull }
     }
 }

@@ -1,5 +1,6 @@
 package import HTTPTypes
 internal import HummingbirdCore
+package import KVLimits
 package import KVSecurity
 
 /// One request on the general path. Confined to one task.
@@ -22,7 +23,7 @@ package struct RequestContext {
     /// The sender's rights, set before an endpoint sees the request.
     package internal(set) var grant = Grant.nothing
     /// Whether the grant is still valid: tokens may be revoked while an answer is being sent.
-    var isStillGranted: @Sendable () -> Bool = { true }
+    package internal(set) var isStillGranted: @Sendable () -> Bool = { true }
     package var streamClient: EventStreams.Client { .init(grant: grant, isStillGranted: isStillGranted) }
 
     init(_ request: Request, id: String, common: ServerCommons) {

@@ -1,4 +1,5 @@
 internal import Foundation
+internal import KVLimits
 internal import KVSecurity
 internal import Synchronization
 

@@ -1,7 +1,7 @@
 internal import HTTPTypes
 package import KVSecurity
 
-/// The rights that a route requires of a request's sender. The endpoint also checks that the sender's grant covers the
+/// The rights that a route requires of a request's sender. The service also checks that the sender's grant covers the
 /// keys of the request.
 package enum RequiredAccess: Hashable, Sendable {
     /// No token is required. Probes of container platforms have none, and learn next to nothing.
@@ -21,26 +21,14 @@ package enum RequiredAccess: Hashable, Sendable {
         case .admin: try grant.check(Grant.Rights.admin)
         case .process:
             guard !grant.isProcess else { return }
-            throw Problem(.forbidden, "forbidden", "only processes of the cluster may do that", outcome: .notApplied)
+            throw .forbidden("permission denied: this request requires the certificate of a node or the controller")
         }
     }
 }
 
 extension Grant {
     /// - Throws: 403 when this grant has fewer rights.
-    package func check(_ needed: Rights) throws(Problem) {
-        guard rights < needed else { return }
-        throw Problem(
-            .forbidden, "forbidden", "\"\(name)\" has the right to \(rights.rawValue), this needs \(needed.rawValue)",
-            outcome: .notApplied)
-    }
-
-    /// - Throws: 403 when the grant does not cover `bytes`, which are a key or a prefix of keys.
-    package func check(_ bytes: some Sequence<UInt8>) throws(Problem) {
-        guard !covers(bytes) else { return }
-        throw Problem(
-            .forbidden, "forbidden",
-            "the token \"\(name)\" is for keys that begin with \"\(String(decoding: self.prefix, as: UTF8.self))\"",
-            outcome: .notApplied)
+    fileprivate func check(_ needed: Rights) throws(Problem) {
+        do { try require(needed) } catch { throw .forbidden(error.message) }
     }
 }

@@ -1,4 +1,5 @@
 internal import HTTPTypes
+internal import KVLimits
 internal import KVSecurity
 internal import NIOCore
 

@@ -96,6 +96,7 @@ import Testing
             #expect(try await http.json("POST", "/kv/jobs/increment", "{}", jobs).status == 403)
             let batch = #"{"operations":[{"op":"get","key":"jobs/1"},{"op":"get","key":"other"}]}"#
             #expect(try await http.json("POST", "/batch", batch, jobs).status == 403)
+            #expect(try await http.json("POST", "/txn", #"{"else":[{"op":"get","key":"other"}]}"#, jobs).status == 403)
             #expect(node.operations.count == count)
         }
     }

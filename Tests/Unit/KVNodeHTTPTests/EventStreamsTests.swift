@@ -1,5 +1,6 @@
 import HTTPTypes
 import HummingbirdCore
+import KVLimits
 import KVSecurity
 import NIOCore
 import Synchronization
@@ -23,8 +24,8 @@ import Testing
     }
 
     @Test func `one token gets half of the streams, and admins find a place`() throws {
-        let streams = EventStreams(limit: 16)
-        func take(_ name: String, _ rights: Grant.Rights, _ count: Int) -> [EventStreams.Place] {
+        let streams = StreamLimit(16)
+        func take(_ name: String, _ rights: Grant.Rights, _ count: Int) -> [StreamLimit.Place] {
             (0..<count).compactMap { _ in
                 do { return try streams.takePlace(for: Grant(name: name, rights: rights)) } catch { return nil }
             }

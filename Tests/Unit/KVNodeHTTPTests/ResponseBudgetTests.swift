@@ -4,8 +4,6 @@ import KVReplication
 import Synchronization
 import Testing
 
-@testable import KVNodeHTTP
-
 @Suite(.timeLimit(.minutes(3))) struct ResponseBudgetTests {
     private static let mixed = #"{"then":[{"op":"get","key":"{a}1"},{"op":"increment","key":"{a}2"}]}"#
 
@@ -79,25 +77,5 @@ import Testing
             #expect(response.status == 400 && response.body.utf8.count < 2_500)
             #expect(response.body.contains("if, then and else are known"))
         }
-    }
-
-    @Test func `a read queue limits concurrency and releases the slot of a late read`() async throws {
-        let queue = ReadQueue(concurrency: 2, maximumWait: .seconds(180))
-        let running = Mutex(0)
-        try await withThrowingTaskGroup(of: Int.self) { tasks in
-            for _ in 0..<50 {
-                tasks.addTask { @Sendable in
-                    try await queue.enter()
-                    defer { queue.leave() }
-                    running.withLock { $0 += 1 }
-                    defer { running.withLock { $0 -= 1 } }
-                    try await Task.sleep(for: .milliseconds(1))
-                    return running.withLock { $0 }
-                }
-            }
-            for try await count in tasks { #expect(count <= 2) }
-        }
-        let late = ReadQueue(concurrency: 1, maximumWait: .zero)
-        for _ in 0..<2 { await #expect(throws: Problem.self) { try await late.enter() } }
     }
 }

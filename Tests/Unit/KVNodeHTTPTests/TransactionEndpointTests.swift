@@ -8,8 +8,6 @@ import NIOCore
 import Synchronization
 import Testing
 
-@testable import KVNodeHTTP
-
 @Suite(.timeLimit(.minutes(2))) struct TransactionEndpointTests {
     @Test func `what is written in JSON is asked and answered`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
@@ -118,24 +116,6 @@ import Testing
             #expect(answer.status == 503 && answer.body.contains("upgrade_unfinished"))
             #expect(answer.body.contains(#""outcome":"not_applied""#))
             #expect(node.operations.isEmpty)
-        }
-    }
-
-    @Test func `the rights of a token hold for every key`() async throws {
-        let reads = #"{"if":[{"key":"{jobs/1}a","absent":true}],"then":[{"op":"get","key":"{jobs/1}b"}]}"#
-        let writes = #"{"then":[{"op":"get","key":"{jobs/1}a"}],"else":[{"op":"put","key":"{jobs/1}b","value":""}]}"#
-        let jobs = Grant(name: "jobs", rights: .write, prefix: Array("{jobs/".utf8))
-        for (grant, body, isAllowed) in [
-            (Grant(name: "reader", rights: .read), reads, true), (Grant(name: "reader", rights: .read), writes, false),
-            (jobs, reads, true), (jobs, writes, true),
-            (jobs, #"{"if":[{"key":"other","absent":true}]}"#, false),
-            (jobs, #"{"else":[{"op":"get","key":"other"}]}"#, false),
-        ] {
-            let body = try TransactionBody(
-                ByteBuffer(string: body), BodyBounds(maximumValueLength: 1 << 20, maximumBodyLength: nil))
-            var isRefused = false
-            do throws(Problem) { try body.check(grant) } catch { isRefused = error.code == "forbidden" }
-            #expect(isRefused != isAllowed, "\(grant.name)")
         }
     }
 

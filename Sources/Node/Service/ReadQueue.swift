@@ -1,4 +1,3 @@
-internal import KVHTTP
 internal import Synchronization
 
 /// Limits the concurrency of reads whose size is unknown until they have been loaded. Others wait in arrival order;
@@ -18,8 +17,8 @@ final class ReadQueue: Sendable {
     }
 
     /// Waits for a slot, which the caller must release with `leave`.
-    /// - Throws: 503 if the slot became free only after `maximumWait`.
-    func enter() async throws(Problem) {
+    /// - Throws: `.overloaded` if the slot became free only after `maximumWait`.
+    func enter() async throws(ServiceError) {
         let deadline = ContinuousClock.now + maximumWait
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let isFree = state.withLock { state in
@@ -31,7 +30,7 @@ final class ReadQueue: Sendable {
         }
         guard ContinuousClock.now >= deadline else { return }
         leave()
-        throw .serviceUnavailable("overloaded", "too many reads of this kind are waiting on this node; retry later")
+        throw ServiceError(.overloaded, "too many reads of this kind are waiting on this node; retry later")
     }
 
     func leave() {

@@ -1,7 +1,7 @@
-internal import KVHTTP
+internal import KVLimits
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-import KVReplication
 
 /// Submits a transaction so that its response fits the server's response budget.
 ///
@@ -14,6 +14,8 @@ struct TransactionRun: Sendable {
     let service: any NodeService
     let transaction: Transaction
     let lease: ResponseLease
+    /// The worst ratio of a value's encoded length to its own.
+    let expansion: Int
     let completion: @Sendable (Outcome) -> Void
 
     /// - Parameter timeout: in milliseconds, for all attempts together.
@@ -35,7 +37,7 @@ struct TransactionRun: Sendable {
     private func attempt(_ limits: ArraySlice<UInt32>, timeout: Int) {
         let bytes = limits.first.map { Int($0) } ?? max(Transaction.maximumReadBytes, service.maximumValueLength)
         lease.settle(at: 0)
-        guard lease.add(bytes * JSONWriter.maximumExpansion) else { return completion(.refused(.overloaded)) }
+        guard lease.add(bytes * expansion) else { return completion(.refused(.overloaded)) }
         var limited = transaction
         limited.readLimit = limits.first
         let started = ContinuousClock.now

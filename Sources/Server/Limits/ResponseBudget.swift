@@ -8,6 +8,7 @@ package final class ResponseBudget: Sendable {
     /// This part of each response is not counted, so small requests work while large ones are rejected. The connection
     /// limit bounds its total.
     package static let exemptBytes = 64 << 10
+    package static let exhaustedMessage = "the server has reached its memory limit for responses in flight; retry later"
 
     private let limit: Int
     private let used = Mutex(0)
@@ -28,7 +29,7 @@ package final class ResponseBudget: Sendable {
 }
 
 /// One response's share of a `ResponseBudget`, released with the last reference to it.
-package final class ResponseLease: Sendable {
+public final class ResponseLease: Sendable {
     package let budget: ResponseBudget
     private let size = Mutex(0)
 
@@ -39,11 +40,8 @@ package final class ResponseLease: Sendable {
     /// Reserves additional bytes; `false` if the budget is exhausted.
     package func add(_ bytes: Int) -> Bool { resize(isForced: false) { $0 + bytes } }
 
-    /// Reserves at least this many bytes in total.
-    /// - Throws: 503 `not_applied` if the budget is exhausted, so it must not fail a write that has been submitted.
-    package func require(_ bytes: Int) throws(Problem) {
-        guard resize(isForced: false, { max($0, bytes) }) else { throw .responsesFull }
-    }
+    /// Reserves at least this many bytes in total; `false` if the budget is exhausted.
+    package func reserve(_ bytes: Int) -> Bool { resize(isForced: false) { max($0, bytes) } }
 
     /// Records the size of a response that can no longer be rejected.
     package func settle(at bytes: Int) { _ = resize(isForced: true) { _ in bytes } }
@@ -56,9 +54,4 @@ package final class ResponseLease: Sendable {
             return true
         }
     }
-}
-
-extension Problem {
-    package static let responsesFull = Problem.serviceUnavailable(
-        "overloaded", "the server has reached its memory limit for responses in flight; retry later")
 }

@@ -1,6 +1,6 @@
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
 
 /// A write that takes more than one step, or is followed on its way.
 struct KeyWrite {

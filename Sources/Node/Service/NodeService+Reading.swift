@@ -1,7 +1,7 @@
-internal import KVHTTP
+internal import KVLimits
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
 
 extension NodeService {
     /// Reads a key. `keep` runs as soon as the value arrives and can drop it, so that values do not pile up while their
@@ -17,7 +17,7 @@ extension ResponseLease {
     /// Reserves memory for the value of a get, or replaces the result with a refusal.
     func admit(_ answer: Answer) -> Answer {
         guard case .value = answer.outcome else { return answer }
-        // The other JSON fields are included, so that an admitted value is rarely rejected after it was encoded.
+        // The other fields are included, so that an admitted value is rarely rejected after it was encoded.
         return add(answer.outcome.valueBytes + 256)
             ? answer : Answer(outcome: .refused(.overloaded), leader: answer.leader)
     }

@@ -1,0 +1,24 @@
+internal import KVLimits
+package import KVNode
+
+/// A watch that `KeyService` has authorized and counted.
+package struct AdmittedWatch: Sendable {
+    private struct End: Error {}
+
+    let node: any NodeService
+    let request: WatchRequest
+    let place: StreamLimit.Place
+    let mayContinue: @Sendable () -> Bool
+
+    /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
+    /// Call it only once.
+    package func run(deliver: (WatchNews) async throws -> Void) async throws {
+        defer { withExtendedLifetime(place) {} }
+        do {
+            try await node.watch(request) { news in
+                guard mayContinue(), !Task.isCancelled else { throw End() }
+                try await deliver(news)
+            }
+        } catch is End {}
+    }
+}

@@ -1,0 +1,193 @@
+public import KVLimits
+public import KVNode
+public import KVOperations
+package import KVProtocols
+public import KVSecurity
+internal import Synchronization
+
+/// A node's key operations, for front ends of any protocol. Safe from any thread.
+///
+/// Every method that touches keys takes the client's grant and checks permissions and limits itself, and the node is
+/// private. All listeners of a node share one service, so its limits apply to them together.
+///
+/// Timeouts are in milliseconds. A method that throws has applied nothing. A `lease` must come from `responses`: the
+/// service reserves memory in it for the values that it returns, and the front end adds the cost of its encoding.
+public final class KeyService: Sendable {
+    /// The node's name in the configuration.
+    package let name: String
+    package let responses: ResponseBudget
+
+    private let node: any NodeService
+    private let rules: RequestRules
+    private let now: @Sendable () -> UInt64
+    private let watches: StreamLimit
+    private let isStopping = Atomic(false)
+    private let localReads = ReadQueue(concurrency: 64)
+    /// Each replica sends its whole value.
+    private let replicaReads = ReadQueue(concurrency: 32)
+    /// A listing with values holds up to 4 MiB from each leader until the pages are merged.
+    private let valueListings = ReadQueue(concurrency: 16)
+    private let keyListings = ReadQueue(concurrency: 128)
+
+    /// - Parameter now: the time in milliseconds since 1970, for expiry.
+    package init(
+        node: any NodeService, maximumWatches: Int, maximumResponseBytes: Int = ResponseBudget.defaultLimit,
+        now: @escaping @Sendable () -> UInt64
+    ) {
+        (self.node, self.now, name) = (node, now, node.name)
+        rules = RequestRules(node: node, now: now)
+        responses = ResponseBudget(limit: maximumResponseBytes)
+        watches = StreamLimit(maximumWatches)
+    }
+
+    /// The cluster level, as far as this node knows.
+    package var level: Int { node.level }
+    /// In bytes.
+    package var maximumValueLength: Int { rules.maximumValueLength }
+
+    /// Needs no grant, because readiness probes have none.
+    package func status() async -> NodeStatus { await node.status() }
+
+    // MARK: Single keys
+
+    /// Runs a get, put, delete or increment. Only `keepsExpiry` starts a task.
+    ///
+    /// Inlinable so that the receiver is stored in the one closure that the node needs, and is called directly.
+    /// - Parameter keepsExpiry: whether a put keeps the expiry of the value that it replaces.
+    @inlinable
+    public func submit(
+        _ operation: Operation, keepsExpiry: Bool = false, timeout: Int, as grant: Grant,
+        to receiver: some AnswerReceiver
+    ) throws(ServiceError) {
+        try start(operation, keepsExpiry, timeout, grant) { answer in
+            guard let large = self.admitIfLarge(answer) else { return receiver.receive(answer, lease: nil) }
+            receiver.receive(large.answer, lease: large.lease)
+        }
+    }
+
+    @usableFromInline
+    func start(
+        _ operation: Operation, _ keepsExpiry: Bool, _ timeout: Int, _ grant: Grant,
+        completion: @escaping @Sendable (Answer) -> Void
+    ) throws(ServiceError) {
+        try rules.check(operation, timeout: timeout, grant)
+        guard keepsExpiry else { return node.submit(operation, timeoutMilliseconds: timeout, completion: completion) }
+        let write = KeyWrite(service: node, operation: operation, keepsExpiry: true, isTraced: false, timeout: timeout)
+        Task { completion(await write.run().answer) }
+    }
+
+    @usableFromInline
+    func admitIfLarge(_ answer: Answer) -> (answer: Answer, lease: ResponseLease)? {
+        guard answer.outcome.valueBytes > ResponseBudget.exemptBytes else { return nil }
+        let lease = ResponseLease(responses)
+        return (lease.admit(answer), lease)
+    }
+
+    /// Like `submit`, for callers that can wait.
+    /// - Parameter isTraced: whether to report when each replica stored a write, which only the leader can do.
+    package func execute(
+        _ operation: Operation, keepsExpiry: Bool = false, isTraced: Bool = false, timeout: Int, as grant: Grant,
+        lease: ResponseLease
+    ) async throws(ServiceError) -> (answer: Answer, path: WritePath?) {
+        try rules.check(operation, timeout: timeout, grant)
+        if case .get(let key) = operation { return (await node.read(key, timeout: timeout) { lease.admit($0) }, nil) }
+        let write = KeyWrite(
+            service: node, operation: operation, keepsExpiry: keepsExpiry, isTraced: isTraced, timeout: timeout)
+        return await write.run()
+    }
+
+    /// Reads this node's own replica, which may be stale. Returns `nil` if the key is absent, deleted or expired.
+    package func local(_ key: Key, as grant: Grant, lease: ResponseLease) async throws(ServiceError) -> Record? {
+        try rules.authorize(key.bytes, grant)
+        try await localReads.enter()
+        defer { localReads.leave() }
+        let record: Record?
+        do { record = try await node.local(key) } catch { throw ServiceError(error, node: name) }
+        guard let record, let value = record.value, record.expiresAt == 0 || record.expiresAt > now() else {
+            return nil
+        }
+        guard lease.add(value.count) else { throw .responsesFull }
+        return record
+    }
+
+    /// Each replica's record of the key.
+    package func replicas(of key: Key, as grant: Grant) async throws(ServiceError) -> ReplicasReply {
+        try rules.authorize(key.bytes, grant)
+        try await replicaReads.enter()
+        defer { replicaReads.leave() }
+        let reply = await node.replicas(of: key)
+        guard reply.replicas.isEmpty else { return reply }
+        throw ServiceError(.noMap, "\(name) does not know the replicas of the key's partition yet; retry later")
+    }
+
+    // MARK: Several keys
+
+    /// Runs independent operations: in order for each key, and concurrently for different keys. It is not atomic.
+    /// - Returns: a result for each operation; `nil` for gets beyond `ServiceLimits.responseValueBytes`.
+    package func batch(
+        _ operations: [Operation], timeout: Int, as grant: Grant, lease: ResponseLease
+    ) async throws(ServiceError) -> [Answer?] {
+        try rules.check(batch: operations, timeout: timeout, grant)
+        // The results of writes cannot be rejected afterwards.
+        guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else { throw .responsesFull }
+        return await BatchRun(service: node, timeout: timeout, lease: lease).run(operations)
+    }
+
+    /// Runs a transaction atomically. Unless this throws, `completion` is called once, on any thread.
+    /// - Parameter expansion: the worst ratio of a value's encoded length to its own.
+    package func transact(
+        _ transaction: Transaction, timeout: Int, as grant: Grant, lease: ResponseLease, expansion: Int,
+        completion: @escaping @Sendable (Outcome) -> Void
+    ) throws(ServiceError) {
+        try rules.check(transaction: transaction, timeout: timeout, grant)
+        // Without a key there is no partition to submit it to.
+        guard !transaction.keys.isEmpty else { return completion(.transacted(true, [])) }
+        var transaction = transaction
+        // Only `TransactionRun` knows whether the other nodes can parse a limit.
+        transaction.readLimit = nil
+        TransactionRun(
+            service: node, transaction: transaction, lease: lease, expansion: max(1, expansion), completion: completion
+        ).start(timeout: timeout)
+    }
+
+    /// One page of keys in byte order. It can be short or empty although more keys follow.
+    package func list(
+        _ query: ListingQuery, as grant: Grant, lease: ResponseLease
+    ) async throws(ServiceError) -> Listing {
+        try rules.check(listing: query, grant)
+        let queue = query.values ? valueListings : keyListings
+        try await queue.enter()
+        defer { queue.leave() }
+        let listing = await Listing(query, from: node)
+        guard !listing.isEmpty || listing.incomplete.isEmpty else {
+            let count = listing.incomplete.count
+            let subject = count == 1 ? "1 partition is" : "\(count) partitions are"
+            throw ServiceError(.noPartition, "no keys were found, but \(subject) unavailable; retry later")
+        }
+        guard !query.values || lease.add(listing.valueBytes) else { throw .responsesFull }
+        return listing
+    }
+
+    // MARK: Watches
+
+    /// Admits a watch, which counts against the limit until it is released.
+    /// - Parameter isStillGranted: checked before each delivery, because the client's token may be revoked.
+    package func watch(
+        _ request: WatchRequest, as grant: Grant, isStillGranted: @escaping @Sendable () -> Bool
+    ) async throws(ServiceError) -> AdmittedWatch {
+        try rules.authorize(request.prefix, grant)
+        let conditions = await node.status().conditions
+        if let condition = conditions.first(where: { $0.code == .isolated || $0.code == .eventLoopBlocked }) {
+            // The controller tries the next node when it receives this code.
+            throw ServiceError(.notReady, "\(name) cannot serve watches: \(condition.message). Use another node")
+        }
+        let place: StreamLimit.Place
+        do { place = try watches.takePlace(for: grant) } catch { throw ServiceError(.tooManyStreams, error.message) }
+        return AdmittedWatch(node: node, request: request, place: place) {
+            !self.isStopping.load(ordering: .relaxed) && isStillGranted()
+        }
+    }
+
+    /// Ends all current and future watches at their next delivery, so that the process can stop.
+    package func endWatches() { isStopping.store(true, ordering: .relaxed) }
+}

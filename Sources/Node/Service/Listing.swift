@@ -1,0 +1,101 @@
+package import KVNode
+package import KVProtocols
+
+/// One page of keys and groups, collected from one or more of the node's pages.
+package struct Listing: Sendable {
+    /// The maximum number of the node's pages. A listing with many groups or deleted keys continues at `next`.
+    private static let maximumRounds = 32
+
+    package private(set) var entries: [ListReply.Entry] = []
+    /// The length of each entry's value before truncation, in bytes.
+    package private(set) var sizes: [Int] = []
+    /// The groups, each including its delimiter.
+    package private(set) var prefixes: [[UInt8]] = []
+    /// Unavailable partitions, whose keys are missing.
+    package private(set) var incomplete: Set<PartitionID> = []
+    private(set) var valueBytes = 0
+
+    private let prefix: [UInt8]
+    private let delimiter: [UInt8]?
+    private let preview: Int?
+    private var after: Key?
+    private var hasMore = true
+    /// Whether a group or deleted keys used up the last page, so that another one may bring more.
+    private var skipped = false
+
+    init(_ query: ListingQuery, from node: any NodeService) async {
+        (prefix, delimiter, preview, after) = (query.prefix, query.delimiter, query.preview, query.after)
+        for _ in 0..<Self.maximumRounds {
+            let request = ListRequest(
+                prefix: prefix, after: after, limit: query.limit - count, values: query.values,
+                localOnly: query.isLocal)
+            add(await node.list(request))
+            guard hasMore, count < query.limit, skipped else { return }
+        }
+    }
+
+    /// The key after which the next page starts; `nil` at the end.
+    package var next: Key? { hasMore ? after : nil }
+    var isEmpty: Bool { count == 0 }
+    private var count: Int { entries.count + prefixes.count }
+
+    private mutating func add(_ page: ListReply) {
+        incomplete.formUnion(page.incomplete)
+        hasMore = page.reach != nil
+        // Whole values fill the service's pages, where this one holds their beginnings.
+        skipped = page.entries.isEmpty || preview != nil
+        for entry in page.entries {
+            guard let group = group(of: entry.key) else {
+                let bytes = min(entry.record.value?.count ?? 0, preview ?? .max)
+                guard valueBytes + bytes <= ServiceLimits.responseValueBytes || entries.isEmpty else {
+                    hasMore = true
+                    skipped = false
+                    return
+                }
+                valueBytes += bytes
+                entries.append(cut(entry))
+                after = entry.key
+                continue
+            }
+            if prefixes.last != group { prefixes.append(group) }
+            after = Listing.last(in: group)
+            skipped = true
+        }
+        // The next page begins after everything that was examined, not only after the last entry.
+        if let reach = page.reach { after = max(after ?? reach, reach) }
+    }
+
+    private mutating func cut(_ entry: ListReply.Entry) -> ListReply.Entry {
+        sizes.append(entry.record.value?.count ?? 0)
+        guard let preview, let value = entry.record.value, value.count > preview else { return entry }
+        // Not amid a character, which has up to four bytes: the rest of a text stays text.
+        let end = (max(1, preview - 3)...preview).last { value[$0] & 0xC0 != 0x80 }
+        var entry = entry
+        entry.record.value = Array(value[..<(end ?? preview)])
+        return entry
+    }
+
+    /// The key's beginning up to the first delimiter after the prefix, which it shares with others.
+    private func group(of key: Key) -> [UInt8]? {
+        guard let delimiter, key.bytes.count >= prefix.count + delimiter.count else { return nil }
+        for start in prefix.count...(key.bytes.count - delimiter.count)
+        where key.bytes[start..<start + delimiter.count].elementsEqual(delimiter) {
+            return Array(key.bytes[..<(start + delimiter.count)])
+        }
+        return nil
+    }
+
+    /// The greatest key that starts with `group`: padded with the greatest characters of UTF-8.
+    private static func last(in group: [UInt8]) -> Key {
+        var bytes = group
+        while bytes.count < Key.maximumLength {
+            switch Key.maximumLength - bytes.count {
+            case 1: bytes.append(0x7F)
+            case 2: bytes.append(contentsOf: [0xDF, 0xBF])
+            case 3: bytes.append(contentsOf: [0xEF, 0xBF, 0xBF])
+            default: bytes.append(contentsOf: [0xF4, 0x8F, 0xBF, 0xBF])
+            }
+        }
+        return Key(unchecked: bytes)
+    }
+}

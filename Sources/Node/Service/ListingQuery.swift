@@ -1,0 +1,24 @@
+package import KVProtocols
+
+/// A request for one page of keys. `ServiceLimits` has the allowed ranges.
+package struct ListingQuery: Sendable {
+    let prefix: [UInt8]
+    /// Keys that are equal up to the first delimiter after the prefix are returned as one group.
+    let delimiter: [UInt8]?
+    let limit: Int
+    /// `Listing.next` of the previous page.
+    let after: Key?
+    let values: Bool
+    /// Values are truncated to this many bytes.
+    let preview: Int?
+    /// Whether to read only this node's replicas.
+    let isLocal: Bool
+
+    package init(
+        prefix: [UInt8] = [], delimiter: [UInt8]? = nil, limit: Int, after: Key? = nil, values: Bool = false,
+        preview: Int? = nil, isLocal: Bool = false
+    ) {
+        (self.prefix, self.delimiter, self.limit, self.after) = (prefix, delimiter, limit, after)
+        (self.values, self.preview, self.isLocal) = (values, preview, isLocal)
+    }
+}

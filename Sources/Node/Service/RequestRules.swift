@@ -1,0 +1,148 @@
+internal import KVNode
+internal import KVOperations
+internal import KVProtocols
+internal import KVSecurity
+
+/// Checks requests against permissions, limits and the cluster level, in that order.
+final class RequestRules: Sendable {
+    /// The time that the clock may step back between computing an expiry and checking it, in milliseconds.
+    private static let clockTolerance: UInt64 = 3_600_000
+
+    let maximumValueLength: Int
+    private let node: any NodeService
+    private let now: @Sendable () -> UInt64
+
+    init(node: any NodeService, now: @escaping @Sendable () -> UInt64) {
+        (self.node, self.now, maximumValueLength) = (node, now, node.maximumValueLength)
+    }
+
+    /// - Parameter bytes: a key, or a prefix of keys.
+    func authorize(_ bytes: [UInt8], isWrite: Bool = false, _ grant: Grant) throws(ServiceError) {
+        do throws(PermissionError) {
+            if isWrite { try grant.require(.write) }
+            try grant.require(covering: bytes)
+        } catch {
+            throw ServiceError(.forbidden, error.message)
+        }
+    }
+
+    func check(_ operation: Operation, timeout: Int, _ grant: Grant) throws(ServiceError) {
+        try authorize(operation, grant)
+        try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
+        try checkLimits(operation)
+    }
+
+    func check(batch: [Operation], timeout: Int, _ grant: Grant) throws(ServiceError) {
+        for operation in batch { try authorize(operation, grant) }
+        try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
+        try require(batch.count, in: 0...ServiceLimits.batchOperations, "the number of operations in a batch")
+        for operation in batch { try checkLimits(operation) }
+    }
+
+    /// Checks both branches, whichever will run.
+    func check(transaction: Transaction, timeout: Int, _ grant: Grant) throws(ServiceError) {
+        let operations = transaction.then + transaction.otherwise
+        for test in transaction.tests { try authorize(test.key.bytes, grant) }
+        for operation in operations { try authorize(operation, grant) }
+        try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
+        try require(
+            max(transaction.tests.count, transaction.then.count, transaction.otherwise.count),
+            in: 0...ServiceLimits.transactionOperations, "the length of each list in a transaction")
+        try checkBranch(transaction.then)
+        try checkBranch(transaction.otherwise)
+        try requireOneSlot(transaction.keys)
+        var bytes = 0
+        for case .put(_, let value, _, _) in operations { bytes += value.count }
+        for test in transaction.tests { if case .value(let value) = test.expectation { bytes += value.count } }
+        guard bytes <= ServiceLimits.transactionValueBytes else {
+            throw ServiceError(
+                .transactionTooLarge,
+                "the transaction is too large: its values total \(bytes) bytes, and the limit is "
+                    + "\(ServiceLimits.transactionValueBytes)")
+        }
+        try require(level: ClusterLevel.transactions, "transactions are not available")
+        for operation in operations { try checkLimits(operation) }
+    }
+
+    func check(listing: ListingQuery, _ grant: Grant) throws(ServiceError) {
+        try authorize(listing.prefix, grant)
+        try require(listing.limit, in: ServiceLimits.pageSizes, "the limit of a listing")
+        if let delimiter = listing.delimiter {
+            try require(delimiter.count, in: ServiceLimits.delimiterBytes, "the delimiter's length in bytes")
+            guard isUTF8(delimiter) else { throw ServiceError(.badParameter, "the delimiter is not valid UTF-8") }
+        }
+        guard let preview = listing.preview else { return }
+        try require(preview, in: ServiceLimits.previewBytes, "the preview's length in bytes")
+        guard listing.values else {
+            throw ServiceError(.badParameter, "preview cannot be combined with values=false; remove one of them")
+        }
+    }
+
+    private func authorize(_ operation: Operation, _ grant: Grant) throws(ServiceError) {
+        switch operation {
+        case .get(let key): try authorize(key.bytes, grant)
+        case .put(let key, _, _, _), .delete(let key, _), .increment(let key, _, _):
+            try authorize(key.bytes, isWrite: true, grant)
+        case .transaction, .barrier:
+            throw ServiceError(.badParameter, "the operation must be a get, put, delete or increment")
+        }
+    }
+
+    private func checkLimits(_ operation: Operation) throws(ServiceError) {
+        switch operation {
+        case .put(_, let value, let expiresAt, _):
+            guard value.count <= maximumValueLength else {
+                throw ServiceError(
+                    .valueTooLarge,
+                    "the value is too large: it has \(value.count) bytes, and the limit is \(maximumValueLength)")
+            }
+            if expiresAt != 0 { try checkExpiry(expiresAt) }
+        case .increment(_, _, let expiresAt) where expiresAt != 0:
+            try checkExpiry(expiresAt)
+            try require(level: ClusterLevel.expiringIncrements, "an increment cannot have a ttl")
+        case .get, .delete, .increment, .transaction, .barrier: break
+        }
+    }
+
+    private func checkExpiry(_ expiresAt: UInt64) throws(ServiceError) {
+        guard expiresAt > now() + UInt64(ServiceLimits.maximumTTL) * 1_000 + Self.clockTolerance else { return }
+        throw ServiceError(.badParameter, "the ttl must be at most 100 years")
+    }
+
+    private func checkBranch(_ operations: [Operation]) throws(ServiceError) {
+        var seen: Set<Key> = []
+        for operation in operations {
+            switch operation {
+            case .put(_, _, _, let condition) where condition != .none,
+                .delete(_, let condition) where condition != .none:
+                throw ServiceError(.badParameter, "a write in a transaction cannot have a condition; use a comparison")
+            default: break
+            }
+            guard let key = operation.key, !seen.insert(key).inserted else { continue }
+            throw ServiceError(
+                .duplicateKey,
+                "the key \"\(key)\" appears twice in one branch of the transaction; its operations take effect "
+                    + "atomically, so use one operation per key")
+        }
+    }
+
+    private func requireOneSlot(_ keys: [Key]) throws(ServiceError) {
+        guard let first = keys.first, let other = keys.first(where: { Slot(of: $0) != Slot(of: first) }) else { return }
+        throw ServiceError(
+            .differentSlots,
+            "\"\(first)\" and \"\(other)\" hash to different slots, which may be on different nodes; give all keys of "
+                + "a transaction the same hash tag, as in \"{cart7}items\" and \"{cart7}total\"")
+    }
+
+    private func require(_ number: Int, in range: ClosedRange<Int>, _ name: StaticString) throws(ServiceError) {
+        guard !range.contains(number) else { return }
+        throw ServiceError(.badParameter, "\(name) must be from \(range.lowerBound) to \(range.upperBound)")
+    }
+
+    private func require(level: Int, _ failure: StaticString) throws(ServiceError) {
+        guard node.level < level else { return }
+        throw ServiceError(
+            .upgradeUnfinished,
+            "\(failure) until the cluster upgrade is finished; `kv upgrade` lists the remaining steps")
+    }
+}

@@ -1,0 +1,44 @@
+internal import KVLimits
+internal import KVProtocols
+
+/// A request that the service rejected without applying any of it. Failures after submission are `Outcome`s instead.
+public struct ServiceError: Error, Hashable, Sendable {
+    /// The raw values are the stable error codes that clients see.
+    package enum Code: String, Sendable {
+        case forbidden
+        case badParameter = "bad_parameter"
+        case duplicateKey = "duplicate_key"
+        case differentSlots = "different_slots"
+        case valueTooLarge = "value_too_large"
+        case transactionTooLarge = "transaction_too_large"
+        case upgradeUnfinished = "upgrade_unfinished"
+        case overloaded
+        case tooManyStreams = "too_many_streams"
+        case notReady = "not_ready"
+        case noMap = "no_map"
+        case noPartition = "no_partition"
+        case notAMember = "not_a_member"
+        case diskFull = "disk_full"
+        case damaged
+        case storageFailed = "storage_failed"
+    }
+
+    package let code: Code
+    /// Can quote keys, which the front end must escape. Never contains a value.
+    package let message: String
+
+    init(_ code: Code, _ message: String) { (self.code, self.message) = (code, message) }
+
+    /// A failed read of the node's own replica.
+    init(_ error: StorageError, node: String) {
+        switch error.code {
+        case .invalid: self.init(.notAMember, "\(node) has no replica of the key's partition")
+        case .full: self.init(.diskFull, "the disk of \(node) is full")
+        case .damaged: self.init(.damaged, "the key's record on \(node) is corrupt and is being repaired; retry later")
+        case .readOnly, .poisoned, .inUse, .foreign, .unsupported, .io, .closed:
+            self.init(.storageFailed, "storage failed on \(node); check its log, or read from another node")
+        }
+    }
+
+    static let responsesFull = ServiceError(.overloaded, ResponseBudget.exhaustedMessage)
+}
