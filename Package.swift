@@ -125,11 +125,12 @@ let package = Package(
 
         // What both kinds of server share
         room("KVSecurity", "Server/Security", ["KVProtocols", logging, nioCore, nioSSL]),
+        room("KVLimits", "Server/Limits", ["KVSecurity"]),
         room(
             "KVHTTP", "Server/HTTP",
             [
                 "KVProtocols", "KVDocuments", "KVSecurity", hummingbirdCore, httpTypes, lifecycle, logging, nioCore,
-                nioHTTP1,
+                nioHTTP1, "KVLimits",
             ],
             resources: [.embedInCode("Assets")]),
 
@@ -140,12 +141,12 @@ let package = Package(
         room(
             "KVTransport", "Node/Transport", ["KVProtocols", "KVReplication", "KVSecurity", nioCore, nioPosix, logging]),
         room("KVNode", "Node/Core", ["KVProtocols", "KVReplication", "KVStorage", "KVTransport", logging, nioCore]),
+        room("KVService", "Node/Service", ["KVProtocols", "KVOperations", "KVNode", "KVSecurity", "KVLimits"]),
         room(
             "KVNodeHTTP", "Node/HTTP",
             [
-                "KVProtocols", "KVDocuments", "KVNode", "KVReplication", "KVHTTP", "KVSecurity", hummingbirdCore,
-                httpTypes, lifecycle,
-                logging, nioCore,
+                "KVProtocols", "KVDocuments", "KVNode", "KVOperations", "KVService", "KVHTTP", "KVSecurity", "KVLimits",
+                hummingbirdCore, httpTypes, lifecycle, logging, nioCore,
             ]),
 
         // Controller
@@ -156,7 +157,7 @@ let package = Package(
             "KVControllerHTTP", "Controller/HTTP",
             [
                 "KVProtocols", "KVDocuments", "KVClient", "KVController", "KVHTTP", "KVSecurity", "KVWebUI",
-                hummingbirdCore,
+                "KVLimits", hummingbirdCore,
                 httpTypes, lifecycle, asyncHTTPClient, logging, nioCore, nioEmbedded, nioHTTP1,
                 nioHTTPCompression, nioPosix, nioSSL,
             ]),
@@ -173,7 +174,7 @@ let package = Package(
             [
                 "KVProtocols", "KVDocuments", "KVConfiguration", "KVBackends", "KVClient", "KVStorage", "KVTransport",
                 "KVNode", "KVSecurity", "KVHTTP", "KVNodeHTTP", "KVController", "KVControllerHTTP", asyncHTTPClient,
-                lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults",
+                lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults", "KVService",
             ]),
 
         // The command
@@ -240,11 +241,12 @@ let package = Package(
                 "KVReplication",
                 "KVStorage", "KVTransport", logging, nioCore, nioPosix,
             ]),
+        tests("KVServiceTests", ["KVService", "KVProtocols", "KVOperations", "KVNode", "KVSecurity", "KVLimits"]),
         tests(
             "KVNodeHTTPTests",
             [
                 "KVDocuments", "KVNodeHTTP", "KVHTTP", "KVNode", "KVReplication", "KVProtocols", "KVSecurity",
-                hummingbirdCore,
+                "KVService", "KVLimits", hummingbirdCore,
                 httpTypes,
                 lifecycle,
                 logging, nioCore, nioEmbedded, nioHTTP1, nioPosix,

@@ -57,7 +57,7 @@ package struct ControllerProcess {
                     async let watching: Void = ControllerProcess.watch(folder.ballast, security.access, for: controller)
                     await controller.run()
                     await watching
-                }, http: makeServer(controller, security, loops), security: security,
+                }, listeners: [makeServer(controller, security, loops)], security: security,
                 logger: logger,
                 stopOnEndOfInput: stopOnEndOfInput, leave: { await controller.stopJudging() })
         }

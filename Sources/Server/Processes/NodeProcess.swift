@@ -6,6 +6,7 @@ import KVNode
 import KVNodeHTTP
 package import KVProtocols
 import KVSecurity
+import KVService
 import KVStorage
 import KVTransport
 package import Logging
@@ -91,7 +92,8 @@ package struct NodeProcess {
                     "the disk is full: the node starts in the room kept for this, and takes deletes only until there is more",
                     metadata: ["folder": "\(folder.path)"])
             }
-            let http = makeServer(node, security, httpLoops)
+            let service = KeyService(node: node, maximumWatches: configuration.limits.maxStreams, now: wallMilliseconds)
+            let http = makeServer(service, security, httpLoops)
             let recovery = CorruptionRecovery(replacement(security))
             let leave: @Sendable () async -> Void = {
                 http.windDown()
@@ -99,7 +101,7 @@ package struct NodeProcess {
             }
             try await ServerProcess.run(
                 core: { try await recovery.supervise(backend, node: { try await node.run() }, leave: leave) },
-                http: http, security: security, logger: logger, stopOnEndOfInput: stopOnEndOfInput, leave: leave)
+                listeners: [http], security: security, logger: logger, stopOnEndOfInput: stopOnEndOfInput, leave: leave)
         }
     }
 
@@ -122,14 +124,16 @@ package struct NodeProcess {
         }
     }
 
-    private func makeServer(_ node: Node, _ security: ServerSecurity, _ loops: any EventLoopGroup) -> NodeHTTPServer {
+    private func makeServer(
+        _ service: KeyService, _ security: ServerSecurity, _ loops: any EventLoopGroup
+    ) -> NodeHTTPServer {
         NodeHTTPServer(
-            service: node, host: configuration.listen.host, port: configuration.listen.port,
+            sharing: service, host: configuration.listen.host, port: configuration.listen.port,
             limits: HTTPServerLimits(
                 keepAlive: configuration.limits.keepAlive,
                 maximumConnections: ProcessLimits.connections(logger: logger)),
             hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
-            maximumBodyLength: configuration.limits.maxBodyBytes, maximumStreams: configuration.limits.maxStreams,
+            maximumBodyLength: configuration.limits.maxBodyBytes,
             eventLoopGroup: loops, logger: logger,
             onBound: { [logger, configuration] _ in
                 logger.notice(

@@ -21,12 +21,12 @@ enum ServerProcess {
     /// The number of event loops for HTTP. More don't help, as most of the work is elsewhere.
     static let httpThreads = 2
 
-    /// Runs `core` and `http` until SIGTERM, SIGINT or, if `stopOnEndOfInput` is set, the end of standard input. Then
-    /// it waits for `leave`, while both keep running, stops `http` first, so that requests in progress are answered,
-    /// and `core` after it. A second signal ends the process.
+    /// Runs `core` and `listeners` until SIGTERM, SIGINT or, if `stopOnEndOfInput` is set, the end of standard input.
+    /// Then it waits for `leave`, while all keep running, stops `listeners` first, so that requests in progress are
+    /// answered, and `core` after it. A second signal ends the process.
     static func run(
-        core: @escaping @Sendable () async throws -> Void, http: any Service, security: ServerSecurity, logger: Logger,
-        stopOnEndOfInput: Bool, leave: @escaping @Sendable () async -> Void = {}
+        core: @escaping @Sendable () async throws -> Void, listeners: [any Service], security: ServerSecurity,
+        logger: Logger, stopOnEndOfInput: Bool, leave: @escaping @Sendable () async -> Void = {}
     ) async throws {
         let secondSignal = Task { await SecondSignal.watch(logger) }
         defer { secondSignal.cancel() }
@@ -37,7 +37,7 @@ enum ServerProcess {
             isStopping.store(true, ordering: .relaxed)
             await leave()
         }
-        var services: [any Service] = [CoreService(work: core), http, leaving]
+        var services: [any Service] = [CoreService(work: core)] + listeners + [leaving]
         if let access = security.access { services.append(CoreService { await access.follow(logger: logger) }) }
         if let certificates = security.certificates {
             services.append(CoreService { await certificates.follow(logger: logger) })
