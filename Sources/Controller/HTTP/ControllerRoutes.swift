@@ -11,17 +11,18 @@ extension Routes {
     init(_ service: any ControllerService, _ passThrough: PassThrough, _ streams: StateStreams) {
         let operating = RequiredAccess.reading(orChanging: .admin)
         func passedOn(
-            _ path: StaticString, label: String = "forwarded", access: RequiredAccess = .reading(orChanging: .write),
-            inputs: RouteInputs.Table = [.get: []]
+            _ path: StaticString, _ policy: ForwardingPolicy, label: String = "forwarded",
+            access: RequiredAccess = .reading(orChanging: .write), inputs: RouteInputs.Table = [.get: []]
         ) -> Route {
-            Route(path, label: label, access: access, inputs: inputs, respond: passThrough.respond)
+            Route(path, label: label, access: access, inputs: inputs) { try await passThrough.respond($0, policy) }
         }
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
         let routes: [Route] = [
-            passedOn("/kv/*", inputs: RouteInputs.key), passedOn("/keys"), passedOn("/replicas"),
+            passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single),
+            passedOn("/replicas", .single),
             // Nodes check the rights for each operation.
-            passedOn("/batch", access: .reading(orChanging: .read), inputs: [.post: .body]),
-            passedOn("/txn", access: .reading(orChanging: .read), inputs: [.post: .body]),
+            passedOn("/batch", .batch, access: .reading(orChanging: .read), inputs: [.post: .body]),
+            passedOn("/txn", .transaction, access: .reading(orChanging: .read), inputs: [.post: .body]),
             Route(
                 "/internal/heartbeat", label: "heartbeat", access: .process, inputs: [.post: .body],
                 respond: nodes.heartbeat),
@@ -44,7 +45,7 @@ extension Routes {
             // Planning a recovery blocks other recoveries, so GET needs the same permission as POST.
             Route("/recover", label: "state", access: .admin, inputs: [.get: [], .post: []], respond: cluster.recover),
             Route("/history", label: "state", access: operating, respond: cluster.history),
-            passedOn("/watch", label: "streams", inputs: [.get: .lastEventID]),
+            passedOn("/watch", .stream, label: "streams", inputs: [.get: .lastEventID]),
             Route(
                 "/events", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.events),
             Route("/stream", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.state),

@@ -10,9 +10,7 @@ internal import NIOHTTP1
 struct NodeCall: Sendable {
     /// The time that is added to the client's timeout for the operation.
     private static let grace = Duration.seconds(2)
-    private static let batchTime = Duration.seconds(65)
 
-    let path: String
     let method: HTTPRequest.Method
     /// Whether the request changes nothing, so that any number of nodes can be asked.
     let isRead: Bool
@@ -23,13 +21,12 @@ struct NodeCall: Sendable {
     private let body: ByteBuffer
     let deadline: NIODeadline
     let client: EventStreams.Client
+    let isStream: Bool
 
-    var isStream: Bool { path == "/watch" }
-
-    init(_ request: RequestContext, _ target: ForwardedTarget, _ body: ByteBuffer) {
-        path = String(request.path)
+    init(_ request: RequestContext, _ target: ForwardedTarget, _ body: ByteBuffer, _ policy: ForwardingPolicy) {
+        isStream = policy.isStream
         method = request.method
-        let operations = ["/batch", "/txn"].contains(path) ? NodeCall.operations(in: body) : nil
+        let operations = policy.listsOperations ? NodeCall.operations(in: body) : nil
         isRead = method == .get || method == .head || operations?.allSatisfy { $0 == "get" } == true
         hasGets = operations?.contains("get") == true
         uri = target.uri
@@ -40,7 +37,7 @@ struct NodeCall: Sendable {
         fields =
             passed.compactMap { name in request.headers[name].map { (name: name.rawName, value: $0) } }
             + [(name: HTTPField.Name.requestID.rawName, value: request.id)]
-        deadline = .now() + TimeAmount(path == "/batch" ? NodeCall.batchTime : target.timeout + NodeCall.grace)
+        deadline = .now() + TimeAmount(policy.totalTime ?? target.timeout + NodeCall.grace)
     }
 
     func request(to node: NodeEndpoint, _ scheme: String) -> HTTPClientRequest {

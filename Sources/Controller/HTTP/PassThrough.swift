@@ -32,15 +32,15 @@ final class PassThrough: Sendable {
         self.maximumBodyLength = maximumBodyLength
     }
 
-    func respond(_ request: RequestContext) async throws -> Response {
+    func respond(_ request: RequestContext, _ policy: ForwardingPolicy) async throws -> Response {
         switch request.method {
         case .get, .head, .put, .delete, .post: break
         default: throw Problem.methodNotAllowed("GET, HEAD, PUT, DELETE, POST")
         }
         let target = try ForwardedTarget(request)
-        let nodes = try await candidates(target.node, isStream: request.path == "/watch")
+        let nodes = try await candidates(target.node, isStream: policy.isStream)
         let body = try await request.body.collect(upTo: maximumBodyLength)
-        let call = NodeCall(request, target, body)
+        let call = NodeCall(request, target, body, policy)
         // A write can only be rejected before it is forwarded.
         if !call.isRead, call.hasGets, request.lease.budget.isExhausted { throw Problem.responsesFull }
         let response = try await ask(call, nodes)
