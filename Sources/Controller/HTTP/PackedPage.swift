@@ -1,4 +1,5 @@
 internal import HTTPTypes
+internal import KVHTTP
 internal import KVWebUI
 internal import NIOCore
 internal import NIOEmbedded
@@ -17,13 +18,7 @@ enum PackedPage {
 
     /// `nil` for a client that does not take gzip.
     static func body(of asset: WebUI.Asset, for headers: HTTPFields) -> ByteBuffer? {
-        let accepted = headers[.acceptEncoding]?.split(separator: ",") ?? []
-        let takesGzip = accepted.contains { coding in
-            let parts = coding.split(separator: ";").map { $0.filter { $0 != " " } }
-            return parts.first == "gzip"
-                && !parts.dropFirst().contains { $0.hasPrefix("q=0") && Double($0.dropFirst(2)) == 0 }
-        }
-        return takesGzip ? bodies[asset.etag] : nil
+        AcceptList(headers[.acceptEncoding]).prefersGzip ? bodies[asset.etag] : nil
     }
 
     /// Sends the bytes through the compressor of a server that has no network.

@@ -93,7 +93,7 @@ final class StateStreams: Sendable {
         let query = try QueryParameters(request.query, known: ["after", "limit"])
         let limit = try query.integer("limit", in: 1...1_000)
         let after = try query.integer("after", in: 0...Int.max).map(UInt64.init)
-        guard request.headers[.accept]?.contains("text/event-stream") == true else {
+        guard AcceptList(request.headers[.accept]).names("text/event-stream") else {
             return try JSON.response(await service.events(after: start(request, after), limit: limit ?? 100))
         }
         guard limit == nil else { throw Problem.badRequest("bad_parameter", "a stream of events has no limit") }

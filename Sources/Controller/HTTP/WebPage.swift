@@ -11,11 +11,8 @@ enum WebPage {
         try request.allow(.get, .head)
         let packed = PackedPage.body(of: asset, for: request.headers)
         // Another form has another tag.
-        let tag = asset.etag.dropLast()
-        var headers: HTTPFields = [
-            .contentType: asset.contentType, .eTag: tag + (packed == nil ? "\"" : "-gzip\""),
-            .vary: "Accept-Encoding",
-        ]
+        let tag = packed == nil ? asset.etag : asset.etag.dropLast() + "-gzip\""
+        var headers: HTTPFields = [.contentType: asset.contentType, .eTag: tag, .vary: "Accept-Encoding"]
         let known = request.headers[.ifNoneMatch] ?? ""
         if known == "*" || known.contains(tag) { return Response(status: .notModified, headers: headers) }
         if packed != nil { headers[.contentEncoding] = "gzip" }

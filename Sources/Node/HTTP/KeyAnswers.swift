@@ -41,7 +41,8 @@ extension KeyRequest {
         if let tags = ifMatch, try !EntityTags(tags).matchesStrongly(record.version) {
             throw try explained(StatusMapping.conditionFailed(record.version), record.version)
         }
-        let isRaw = accept.map { $0 != "*/*" && $0.contains("application/octet-stream") } ?? false
+        let raw = "application/octet-stream"
+        let isRaw = accept.map { $0 != "*/*" && ($0 == raw || AcceptList($0).names(raw)) } ?? false
         var document = Document(.ok, version: record.version, leader: leader)
         document.isJSONForm = !isRaw && formsHaveTags
         document.variesByAccept = true

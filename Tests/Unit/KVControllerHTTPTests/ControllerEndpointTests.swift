@@ -210,6 +210,17 @@ import Testing
         }
     }
 
+    @Test(arguments: ["gzip;q=0", "gzip;Q=0", "gzip;\tq=0"])
+    func `a client that rejects gzip gets neither it nor a 304 for it`(_ field: String) async throws {
+        try await withCluster { (cluster: Cluster) async throws in
+            let packed = try await cluster.request(.get, "/", [("Accept-Encoding", "gzip")])
+            let known = ("If-None-Match", try #require(packed.headers["etag"]))
+            #expect(try await cluster.request(.get, "/", [("Accept-Encoding", "gzip"), known]).status == 304)
+            let plain = try await cluster.request(.get, "/", [("Accept-Encoding", field), known])
+            #expect(plain.status == 200 && plain.headers["content-encoding"] == nil)
+        }
+    }
+
     @Test func `the page and its files have tags`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let page = try await cluster.request(.get, "/")

@@ -1,0 +1,53 @@
+/// The weighted list in an `Accept` or `Accept-Encoding` header (RFC 9110, 12.4.2). The header limits bound its length.
+package struct AcceptList {
+    private typealias Bytes = Substring.UTF8View
+
+    private let field: Bytes
+
+    package init(_ field: String?) { self.field = (field ?? "")[...].utf8 }
+
+    /// Whether the list names this lowercase value with a weight above 0. Wildcards do not count.
+    package func names(_ value: String) -> Bool { weight(of: value) ?? 0 > 0 }
+
+    /// Whether gzip is acceptable and at least as welcome as no encoding (RFC 9110, 12.5.3).
+    package var prefersGzip: Bool {
+        let others = weight(of: "*") ?? 0
+        let gzip = weight(of: "gzip") ?? weight(of: "x-gzip") ?? others
+        return gzip > 0 && gzip >= weight(of: "identity") ?? others
+    }
+
+    /// The lowest weight given to the value, or `nil` if it is not listed. An invalid weight counts as 0.
+    private func weight(of value: String) -> Double? {
+        var lowest: Double?
+        var rest = field
+        while !rest.isEmpty {
+            var element = Self.take(upTo: ",", from: &rest)
+            guard Self.matches(Self.take(upTo: ";", from: &element), value) else { continue }
+            lowest = lowest ?? 1
+            while !element.isEmpty {
+                var parameter = Self.take(upTo: ";", from: &element)
+                guard Self.matches(Self.take(upTo: "=", from: &parameter), "q") else { continue }
+                let weight = Double(Substring(parameter.drop(while: Self.isSpace))) ?? 0
+                lowest = min(lowest ?? 1, (0...1).contains(weight) ? weight : 0)
+            }
+        }
+        return lowest
+    }
+
+    /// Removes one part and returns it without surrounding whitespace. Unlike `split`, it allocates nothing.
+    private static func take(upTo separator: Unicode.Scalar, from bytes: inout Bytes) -> Bytes {
+        let end = bytes.firstIndex(of: UInt8(ascii: separator)) ?? bytes.endIndex
+        var part = bytes[..<end].drop(while: isSpace)
+        while let last = part.last, isSpace(last) { part = part.dropLast() }
+        bytes = bytes[end...].dropFirst()
+        return part
+    }
+
+    private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
+
+    private static func matches(_ bytes: Bytes, _ lowercase: String) -> Bool {
+        bytes.elementsEqual(lowercase.utf8) { (byte: UInt8, expected: UInt8) in
+            (byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte) == expected
+        }
+    }
+}
