@@ -1,3 +1,5 @@
+internal import Foundation
+
 /// What is wrong with the security folder; `description` says what to do.
 public struct SecurityError: Error, Hashable, Sendable, CustomStringConvertible {
     public var path: String
@@ -9,5 +11,6 @@ public struct SecurityError: Error, Hashable, Sendable, CustomStringConvertible 
         self.problem = problem
     }
 
-    public var description: String { "\(path): \(problem)" }
+    /// Names the absolute path, because a wrong working directory is a common reason for a missing file.
+    public var description: String { "\(URL(fileURLWithPath: path).path): \(problem)" }
 }

@@ -140,7 +140,10 @@ public struct SecurityFolder: Sendable {
         let (status, output) = try run(arguments)
         switch status {
         case 0: return
-        case 127: throw SecurityError(path: "openssl", "was not found; install it (apt-get install openssl)")
+        case 127:
+            throw SecurityError(
+                path: path,
+                "cannot create certificates because openssl was not found; install it (apt-get install openssl)")
         default: throw SecurityError(path: path, "openssl \(arguments[0]) failed:\n\(output)")
         }
     }
