@@ -3,7 +3,6 @@ internal import HummingbirdCore
 internal import KVSecurity
 internal import Logging
 internal import NIOCore
-internal import NIOHTTP1
 
 #if canImport(Glibc)
 internal import Glibc
@@ -67,15 +66,14 @@ struct ConnectionChannel: ServerChildChannel {
         try channel.syncOptions?.setOption(
             .tcpOption(NIOBSDSocket.Option(rawValue: CInt(TCP_NOTSENT_LOWAT))), value: Self.unsentInSystem)
         let pipeline = channel.pipeline.syncOperations
-        let parser = try pipeline.context(handlerType: ByteToMessageHandler<HTTPRequestDecoder>.self)
-        let encoder = try pipeline.context(handlerType: HTTPResponseEncoder.self)
-        let connection = ConnectionGuard(common, encoder: encoder)
-        try pipeline.addHandler(connection, position: .after(parser.handler))
+        let codec = try HTTPCodec(of: channel)
+        let connection = ConnectionGuard(common, encoder: codec.encoder)
+        try pipeline.addHandler(connection, position: .after(codec.parser.handler))
         if fast.isEmpty {
-            try pipeline.addHandler(ArrivalNote(connection), position: .before(parser.handler))
+            try pipeline.addHandler(ArrivalNote(connection), position: .before(codec.parser.handler))
         } else {
             try pipeline.addHandler(
-                FastPathHandler(fast, connection: connection, common: common), position: .before(parser.handler))
+                FastPathHandler(fast, connection: connection, common: common), position: .before(codec.parser.handler))
         }
     }
 }

@@ -43,14 +43,14 @@ package struct HTTPServer: Service {
     }
 
     /// Serves until graceful shutdown (requests in progress are finished) or cancellation.
-    /// - Throws: `HTTPServerError` when the server can't listen on the address.
+    /// - Throws: `HTTPServerError` when the server can't listen on the address; `HTTPCodec.Unsupported`.
     package func run() async throws {
         var quiet = logger
         quiet.logLevel = max(logger.logLevel, .notice)
         let builder = HTTPServerBuilder { responder in
-            ConnectionChannel(
-                base: HTTP1Channel(responder: responder, configuration: channelConfiguration), common: common,
-                fast: routes.fast)
+            let base = HTTP1Channel(responder: responder, configuration: channelConfiguration)
+            try HTTPCodec.verify { base.setup(channel: $0, logger: logger) }
+            return ConnectionChannel(base: base, common: common, fast: routes.fast)
         }
         let service = try builder.buildServer(
             configuration: ServerConfiguration(

@@ -1,0 +1,43 @@
+internal import NIOCore
+internal import NIOEmbedded
+internal import NIOHTTP1
+
+/// The parser and the encoder that Hummingbird adds to a connection. Their types are not part of its API.
+struct HTTPCodec {
+    struct Unsupported: Error, CustomStringConvertible {
+        let cause: any Error
+
+        var description: String {
+            "cannot start the HTTP server: Hummingbird did not set up the expected HTTP/1 parser and encoder "
+                + "(\(cause)). Rebuild with the Hummingbird and SwiftNIO versions in kvstore's Package.resolved"
+        }
+    }
+
+    let parser: ChannelHandlerContext
+    let encoder: ChannelHandlerContext
+
+    /// Must be called on the channel's event loop.
+    init(of channel: any Channel) throws {
+        let pipeline = channel.pipeline.syncOperations
+        parser = try pipeline.context(handlerType: ByteToMessageHandler<HTTPRequestDecoder>.self)
+        encoder = try pipeline.context(handlerType: HTTPResponseEncoder.self)
+    }
+
+    /// Tries `setUp` on an in-memory channel, so that an incompatible dependency fails the start instead of closing
+    /// every connection.
+    static func verify<Value: Sendable>(_ setUp: (any Channel) -> EventLoopFuture<Value>) throws(Unsupported) {
+        let channel = EmbeddedChannel()
+        do {
+            let future = setUp(channel)
+            channel.embeddedEventLoop.run()
+            // Releasing the connection's writer while its channel is open would trap.
+            try withExtendedLifetime(try future.wait()) {
+                let found = Result { _ = try HTTPCodec(of: channel) }
+                _ = try channel.finish(acceptAlreadyClosed: true)
+                try found.get()
+            }
+        } catch {
+            throw Unsupported(cause: error)
+        }
+    }
+}
