@@ -65,8 +65,9 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.100.0"),
         .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.0"),
+        // ClusterCertificates and HTTPCodec rely on details of these two that a minor release may change.
+        .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", .upToNextMinor(from: "2.28.1")),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
@@ -130,7 +131,7 @@ let package = Package(
             "KVHTTP", "Server/HTTP",
             [
                 "KVProtocols", "KVDocuments", "KVSecurity", hummingbirdCore, httpTypes, lifecycle, logging, nioCore,
-                nioHTTP1, "KVLimits",
+                nioHTTP1, nioEmbedded, "KVLimits",
             ],
             resources: [.embedInCode("Assets")]),
 
