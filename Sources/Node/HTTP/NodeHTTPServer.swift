@@ -39,13 +39,15 @@ public struct NodeHTTPServer: Service {
     }
 
     /// A listener for a service that other listeners may share. The service's limits on watches and responses apply.
+    /// - Parameter controllerURL: the controller's base URL for clients.
     package init(
         sharing service: KeyService, host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts,
-        security: ServerSecurity, maximumBodyLength: Int?, usesFastPath: Bool = true,
+        security: ServerSecurity, maximumBodyLength: Int?, controllerURL: String? = nil, usesFastPath: Bool = true,
         eventLoopGroup: any EventLoopGroup, logger: Logger, onBound: @escaping @Sendable (Int) async -> Void
     ) {
         self.service = service
-        let routes = Routes(service, maximumBodyLength: maximumBodyLength, usesFastPath: usesFastPath)
+        let routes = Routes(
+            service, controllerURL: controllerURL, maximumBodyLength: maximumBodyLength, usesFastPath: usesFastPath)
         server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security, routes: routes,
             responses: service.responses,

@@ -8,7 +8,7 @@ extension Routes {
     /// The routes of a node.
     /// - Parameter usesFastPath: `false` sends every request the general way, with the same answers for more processor
     ///   time.
-    init(_ service: KeyService, maximumBodyLength: Int?, usesFastPath: Bool) {
+    init(_ service: KeyService, controllerURL: String?, maximumBodyLength: Int?, usesFastPath: Bool) {
         let bounds = BodyBounds(maximumValueLength: service.maximumValueLength, maximumBodyLength: maximumBodyLength)
         let key = KeyEndpoint(service: service, bounds: bounds)
         let keys = KeysEndpoint(service: service)
@@ -16,7 +16,7 @@ extension Routes {
         let transaction = TransactionEndpoint(service: service, bounds: bounds)
         let replicas = ReplicasEndpoint(service: service)
         let watch = WatchEndpoint(service: service)
-        let status = StatusEndpoints(service: service)
+        let status = StatusEndpoints(service: service, controllerURL: controllerURL)
         let writing = RequiredAccess.reading(orChanging: .write)
         let routes: [Route] = [
             Route(
@@ -39,7 +39,9 @@ extension Routes {
             .get("/health", respond: status.health),
             .get("/metrics", respond: status.metrics),
         ]
-        let rest = Route("/*", label: "other", access: writing, inputs: [:]) { throw Problem.notFound(path: $0.path) }
+        let rest = Route("/*", label: "other", access: writing, inputs: [:]) {
+            throw ControllerPaths.notFound($0.path, node: service.name, controllerURL: controllerURL)
+        }
         self.init(routes.map { $0.named(service.name) }, otherwise: rest.named(service.name))
     }
 }

@@ -10,11 +10,15 @@ internal import NIOCore
 /// A node's own status: `/readyz`, `/health`, `/metrics`.
 struct StatusEndpoints {
     let service: KeyService
+    let controllerURL: String?
 
     func ready(_ request: RequestContext) async throws -> Response {
         let status = await service.status()
         guard status.isReady else {
-            throw Problem.serviceUnavailable("not_ready", "\(status.name): " + status.reasons.joined(separator: "; "))
+            var problem = Problem.serviceUnavailable(
+                "not_ready", "\(status.name): " + status.reasons.joined(separator: "; "))
+            problem.reasons = (status.reasons, status.reasonCodes)
+            throw problem
         }
         var document = StatusDocument(status: "ready")
         document.conditions = Self.conditions(of: status)
@@ -32,6 +36,9 @@ struct StatusEndpoints {
             peers: .init(connected: status.connectedPeers, total: status.peers), keys: status.keys,
             bytesOnDisk: status.bytesOnDisk, bytesFree: status.bytesFree)
         document.conditions = Self.conditions(of: status)
+        document.reasonCodes = status.reasonCodes
+        document.controller = controllerURL
+        document.clusterID = status.clusterID.map { String($0) }
         return try JSON.response(document, status: status.isReady ? .ok : .serviceUnavailable)
     }
 

@@ -24,6 +24,8 @@ package struct Problem: Error, Sendable {
     package var headers: HTTPFields
     /// The leader that decided the request.
     package var leader: String?
+    /// Why a node is not ready, with the stable code of each message at the same index.
+    package var reasons: (messages: [String], codes: [String])?
 
     package init(
         _ status: HTTPResponse.Status, _ code: String, _ detail: String, outcome: Outcome? = nil, acked: Int? = nil,
@@ -62,10 +64,21 @@ package struct Problem: Error, Sendable {
             json.name("outcome")
             json.string(outcome.rawValue)
         }
+        if let reasons {
+            Self.write("reasons", reasons.messages, to: &json)
+            Self.write("reason_codes", reasons.codes, to: &json)
+        }
         if let requestID {
             json.name("request_id")
             json.string(requestID)
         }
+    }
+
+    private static func write(_ name: StaticString, _ texts: [String], to json: inout JSONWriter) {
+        json.name(name)
+        json.beginArray()
+        for text in texts { json.string(text) }
+        json.endArray()
     }
 
     /// At most about 2 KiB, because details quote the client's input. The end is kept, as it names the fix.

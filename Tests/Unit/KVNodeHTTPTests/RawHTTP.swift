@@ -1,10 +1,11 @@
-import Testing
 import Foundation
 import KVHTTP
 import KVNodeHTTP
+import KVService
 import Logging
 import NIOPosix
 import ServiceLifecycle
+import Testing
 
 /// A server on a free port, for the time of `body`; then another without the fastPath, for the same again: both ways
 /// through the server answer alike.
@@ -28,9 +29,11 @@ func withServer(
     let (ports, bound) = AsyncStream.makeStream(of: Int.self)
     var logger = Logger(label: "test")
     logger.logLevel = .critical
+    let service = KeyService(
+        node: node, maximumWatches: 128, maximumResponseBytes: limits.maximumResponseBytes, now: wallMilliseconds)
     let server = NodeHTTPServer(
-        service: node, host: "127.0.0.1", port: 0, limits: limits, hosts: AcceptedHosts(hosts), security: security,
-        maximumBodyLength: maximumBodyLength, usesFastPath: usesFastPath,
+        sharing: service, host: "127.0.0.1", port: 0, limits: limits, hosts: AcceptedHosts(hosts), security: security,
+        maximumBodyLength: maximumBodyLength, controllerURL: "http://controller.test", usesFastPath: usesFastPath,
         eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger, onBound: { bound.yield($0) })
     try await withThrowingTaskGroup(of: Void.self) { group in
         group.addTask { try await server.run() }

@@ -28,6 +28,7 @@ final class ScriptedNode: NodeService {
         var replicas = ReplicasReply(partition: PartitionID(3), leader: nil, replicas: [])
         var isReady = true
         var reasons: [String] = []
+        var reasonCodes: [String] = []
         var operations: [Operation] = []
         var timeouts: [Int] = []
         var lists: [ListRequest] = []
@@ -117,12 +118,15 @@ final class ScriptedNode: NodeService {
 
     func status() async -> NodeStatus {
         let (isReady, reasons) = script.withLock { ($0.isReady, $0.reasons) }
-        return NodeStatus(
+        var status = NodeStatus(
             name: name, id: NodeID(1), clusterName: "demo", mapEpoch: 7, backend: "memory", isReady: isReady,
             reasons: reasons, replicas: 48, leading: 16, leaderless: 0, connectedPeers: 3, peers: 3, keys: 5,
             bytesOnDisk: 4_096, bytesFree: 1 << 30, overlayBytes: 0, journalDurable: 99,
             counters: [.init(name: "elections_won", help: "Elections won.", value: 2)],
             backendFigures: [.init(name: "pages", help: "Pages.", value: 1)])
+        status.reasonCodes = script.withLock { $0.reasonCodes }
+        status.clusterID = .max
+        return status
     }
 
     func answer(_ outcome: Outcome) { script.withLock { $0.outcome = outcome } }
