@@ -68,6 +68,7 @@ extension Controller {
             partitions: partitions, alarm: alarm.isRaised ? alarm.nodes.map(name) : nil,
             storable: storageFailure == nil, recoveryNeeded: !recoveryReasons.isEmpty)
         health.conditions = conditionDocuments()
+        health.clusterID = clusterMap.map { String($0.cluster) }
         return health
     }
 

@@ -29,6 +29,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     /// Remarks for people about conditions that limit nobody. Releases of level 5 don't send it.
     package var notes: [String]?
     package var cluster: String
+    /// Distinguishes clusters with the same name. Absent without a cluster map, and in older releases.
+    package var clusterID: String?
     package var mapEpoch: UInt64
     package var nodes: Nodes
     package var partitions: PartitionCountsDocument
@@ -54,6 +56,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions
         case workersCount = "workers_count"
+        case clusterID = "cluster_id"
         case mapEpoch = "map_epoch"
         case recoveryNeeded = "recovery_needed"
     }
@@ -100,10 +103,16 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     /// `ok`, `degraded` or `failed`.
     package var verdict: String
     package var reasons: [String]
+    /// The stable code of each entry in `reasons`. Absent in older releases.
+    package var reasonCodes: [String]?
     package var node: String
     /// `nil` (null) while it is no member.
     @OrNull package var id: UInt32?
     package var cluster: String
+    /// Distinguishes clusters with the same name. Absent without a cluster map, and in older releases.
+    package var clusterID: String?
+    /// The controller's base URL for clients. Absent in older releases.
+    package var controller: String?
     package var mapEpoch: UInt64
     package var backend: String
     package var partitions: Partitions
@@ -127,7 +136,9 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case status, verdict, reasons, node, id, cluster, backend, partitions, peers, keys, conditions
+        case status, verdict, reasons, node, id, cluster, backend, partitions, peers, keys, conditions, controller
+        case reasonCodes = "reason_codes"
+        case clusterID = "cluster_id"
         case mapEpoch = "map_epoch"
         case bytesOnDisk = "bytes_on_disk"
         case bytesFree = "bytes_free"

@@ -38,6 +38,7 @@ extension Node {
             }, gauges: gauges(report))
         status.conditions = report.storageHealth.conditions + (isIsolated ? [Self.isolation] : [])
         status.stallMilliseconds = report.storageHealth.longestStallMilliseconds
+        status.clusterID = report.map?.cluster
         return status
     }
 

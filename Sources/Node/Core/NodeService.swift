@@ -191,12 +191,15 @@ public struct NodeStatus: Hashable, Sendable {
     /// `nil` until the controller has given one.
     public var id: NodeID?
     public var clusterName: String
+    /// `nil` while the node has no cluster map.
+    package var clusterID: UInt64?
     public var mapEpoch: UInt64
     public var backend: String
     /// `false` when the node can't make writes durable, or belongs to no cluster yet.
     public var isReady: Bool
     /// Problems in sentences for a person; empty when all is well.
     public var reasons: [String]
+    public var reasonCodes: [String] = []
     /// The number of partitions that this node is a member of.
     public var replicas: Int
     public var leading: Int

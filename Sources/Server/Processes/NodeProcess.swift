@@ -133,7 +133,7 @@ package struct NodeProcess {
                 keepAlive: configuration.limits.keepAlive,
                 maximumConnections: ProcessLimits.connections(logger: logger)),
             hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
-            maximumBodyLength: configuration.limits.maxBodyBytes,
+            maximumBodyLength: configuration.limits.maxBodyBytes, controllerURL: cluster.controller.publicURL,
             eventLoopGroup: loops, logger: logger,
             onBound: { [logger, configuration] _ in
                 logger.notice(
