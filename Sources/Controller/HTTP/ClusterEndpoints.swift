@@ -29,7 +29,7 @@ struct ClusterEndpoints {
         let ranges = HistoryDocument.Range.allCases
         guard let range = HistoryDocument.Range(rawValue: try query.text("range") ?? ranges[0].rawValue) else {
             let known = ranges.map(\.rawValue).joined(separator: ", ")
-            throw Problem.badRequest("bad_parameter", "range is one of \(known)")
+            throw Problem.badRequest("bad_parameter", "range must be one of \(known)")
         }
         return try JSON.response(await service.history(range, of: query.text("node")))
     }
@@ -100,7 +100,7 @@ struct ClusterEndpoints {
         }
         // The limit is far above what a policy allows, so that halving and adding can't overflow.
         guard [body.replicas, body.writeQuorum ?? 1, body.readQuorum ?? 1].allSatisfy({ 0...1000 ~= $0 }) else {
-            throw Problem.badRequest("bad_policy", "replicas and quorums are numbers from 1 to 9")
+            throw Problem.badRequest("bad_policy", "replicas and quorums must be integers from 1 to 9")
         }
         let majority = body.replicas / 2 + 1
         do throws(PolicyError) {

@@ -87,7 +87,7 @@ enum ControllerFigures {
         text.family("kv_controller_info", "The controller and its version.", "gauge")
         text.sample("kv_controller_info", "version=\"\(KVVersion.current)\"", 1)
         text.gauge("kv_map_epoch", "Epoch of the newest cluster map.", health.mapEpoch)
-        text.gauge("kv_nodes", "Nodes of the cluster.", health.nodes.total)
+        text.gauge("kv_nodes", "Nodes in the cluster.", health.nodes.total)
         text.gauge("kv_nodes_up", "Nodes that are up.", health.nodes.up)
         text.family("kv_partitions", "Partitions, by state.", "gauge")
         text.sample("kv_partitions", "state=\"ok\"", health.partitions.ok)

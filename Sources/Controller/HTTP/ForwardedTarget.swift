@@ -47,7 +47,7 @@ struct ForwardedTarget {
     }
 
     private static let badEscape = Problem.badRequest(
-        "bad_escape", "the target holds a '%' that is not followed by two hexadecimal digits")
+        "bad_escape", "the URL contains a '%' that is not followed by two hexadecimal digits; encode '%' as %25")
 
     /// Escapes characters that a target must not contain. Existing escapes stay: the node decodes once and sees the
     /// bytes that the client meant.

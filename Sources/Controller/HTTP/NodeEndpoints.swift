@@ -60,12 +60,13 @@ struct NodeEndpoints {
         do {
             heartbeat = try JSON.decode(Heartbeat.self, from: body)
         } catch {
-            throw Problem.badRequest("malformed_heartbeat", "the body is no heartbeat of this version")
+            throw Problem.badRequest("malformed_heartbeat", "the body is not a heartbeat that this version can parse")
         }
         guard request.grant.isProcess(heartbeat.name) else {
             throw Problem(
                 .forbidden, "forbidden",
-                "the certificate of \"\(request.grant.name)\" is not that of \"\(heartbeat.name)\"")
+                "the heartbeat is for \"\(heartbeat.name)\", but the certificate belongs to \"\(request.grant.name)\"; use the node's own certificate"
+            )
         }
         return try JSON.response(await service.heartbeat(heartbeat))
     }

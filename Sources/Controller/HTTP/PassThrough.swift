@@ -57,7 +57,9 @@ final class PassThrough: Sendable {
             _ = try await service.node(name)
             throw Problem.serviceUnavailable("node_unreachable", "\(name) is down")
         }
-        guard !nodes.isEmpty else { throw Problem.serviceUnavailable("no_nodes", "no node is up") }
+        guard !nodes.isEmpty else {
+            throw Problem.serviceUnavailable("no_nodes", "cannot forward the request: no node is up")
+        }
         let order = isStream ? streamTurn.add() : turn.add()
         let start = Int(order % UInt(nodes.count))
         return doubts.sorted(Array(nodes[start...] + nodes[..<start]))
@@ -147,7 +149,8 @@ final class PassThrough: Sendable {
             case .broken, .late:
                 throw Problem(
                     .gatewayTimeout, "outcome_unknown",
-                    "\(node.name) did not answer; the write may take effect now, later or never", outcome: .unknown)
+                    "the outcome is unknown: \(node.name) did not respond. The write may take effect now, later or never; read the key before retrying",
+                    outcome: .unknown)
             }
         }
         return nil
@@ -156,8 +159,8 @@ final class PassThrough: Sendable {
     /// Why no node answered. Nothing was written.
     private static func problem(_ progress: Progress) -> Problem {
         progress.isLate
-            ? .serviceUnavailable("timeout", "no node answered in time")
-            : .serviceUnavailable("node_unreachable", "no node could be reached")
+            ? .serviceUnavailable("timeout", "no node responded in time")
+            : .serviceUnavailable("node_unreachable", "cannot forward the request: no node could be reached")
     }
 }
 

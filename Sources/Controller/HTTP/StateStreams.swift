@@ -96,7 +96,9 @@ final class StateStreams: Sendable {
         guard AcceptList(request.headers[.accept]).names("text/event-stream") else {
             return try JSON.response(await service.events(after: start(request, after), limit: limit ?? 100))
         }
-        guard limit == nil else { throw Problem.badRequest("bad_parameter", "a stream of events has no limit") }
+        guard limit == nil else {
+            throw Problem.badRequest("bad_parameter", "limit cannot be used with an event stream; remove the parameter")
+        }
         return try await follow(from: try start(request, after), for: request.streamClient)
     }
 
@@ -105,7 +107,7 @@ final class StateStreams: Sendable {
     private func start(_ request: RequestContext, _ wanted: UInt64?) throws(Problem) -> UInt64? {
         guard let text = request.headers[.lastEventID] else { return wanted }
         guard let number = UInt64(text) else {
-            throw Problem.badRequest("bad_event_id", "Last-Event-ID is the number of an event")
+            throw Problem.badRequest("bad_event_id", "Last-Event-ID must be the numeric ID of an event")
         }
         return number
     }

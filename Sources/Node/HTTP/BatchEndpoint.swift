@@ -51,11 +51,11 @@ struct BatchEndpoint {
                 var items: [NamedOperation]?
                 try json.object { (name, json) throws(JSONError) in
                     guard name == "operations" else {
-                        throw json.error("unknown member \"\(name)\"; operations is known")
+                        throw json.error("unknown field \"\(name)\"; expected operations")
                     }
                     items = try NamedOperation.list(&json, upTo: ServiceLimits.batchOperations, bounds)
                 }
-                guard let items else { throw json.error("the member \"operations\" is missing") }
+                guard let items else { throw json.error("the field \"operations\" is missing") }
                 return items
             }
         } catch {

@@ -78,8 +78,8 @@ extension KeyRequest {
         guard let tags = ifMatch, try EntityTags(tags).isOnlyWeak(version) else { return problem }
         var problem = problem
         problem.detail +=
-            "; If-Match has it as a weak tag (W/), which never matches: a proxy that compresses answers makes tags weak. Switch that "
-            + "off for /kv, or send the tag without W/"
+            "; If-Match specifies it as a weak tag (W/), which never matches. Proxies weaken tags when they compress responses. "
+            + "Disable compression for /kv, or send the tag without W/"
         return problem
     }
 

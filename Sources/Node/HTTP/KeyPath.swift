@@ -6,7 +6,8 @@ internal import KVProtocols
 enum KeyPath {
     static func key(_ raw: Substring.UTF8View) throws(Problem) -> Key {
         guard let bytes = percentDecoded(raw) else {
-            throw .badRequest("bad_key", "the path holds a '%' that is not followed by two hexadecimal digits")
+            throw .badRequest(
+                "bad_key", "the path contains a '%' that is not followed by two hexadecimal digits; encode '%' as %25")
         }
         return try key(bytes)
     }

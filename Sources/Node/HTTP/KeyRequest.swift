@@ -104,7 +104,7 @@ struct KeyRequest {
                     switch name {
                     case "by": by = try json.integer()
                     case "ttl": _ = try members.read(name, &json)
-                    default: throw json.error("unknown member \"\(name)\"; by and ttl are known")
+                    default: throw json.error("unknown field \"\(name)\"; expected by or ttl")
                     }
                 }
                 return Operation.increment(key, by: by, expiresAt: ValueBody.expiry(members.ttl))
@@ -134,7 +134,9 @@ extension QueryParameters {
     func checkNode(_ service: KeyService) throws(Problem) {
         guard let node = try text("node"), node != service.name else { return }
         throw .badRequest(
-            "another_node", "this is \(service.name); ask \(node.prefix(64)) itself, or the controller with ?node=")
+            "another_node",
+            "the request is for \(node.prefix(64)), but this node is \(service.name); send it to that node or to the controller"
+        )
     }
 }
 
@@ -153,7 +155,7 @@ extension Condition {
             return
         }
         guard ifMatch == nil, noneMatch == "*" else {
-            throw .badRequest("bad_condition", "a write takes If-Match, or If-None-Match: *, not both")
+            throw .badRequest("bad_condition", "a write accepts either If-Match or If-None-Match: *, but not both")
         }
         self = .absent
     }

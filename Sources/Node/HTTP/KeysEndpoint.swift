@@ -33,7 +33,7 @@ struct KeysEndpoint {
             guard let bytes = Base64.decodeURLSafe(text) else { throw KeyError.notUTF8 }
             return try Key(validating: bytes)
         } catch {
-            throw .badRequest("bad_cursor", "this cursor was not given by a listing")
+            throw .badRequest("bad_cursor", "the cursor is invalid; use next_cursor from the previous page")
         }
     }
 }

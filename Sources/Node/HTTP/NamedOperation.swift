@@ -15,7 +15,7 @@ struct NamedOperation: Sendable {
     ) throws(JSONError) -> [NamedOperation] {
         var items: [NamedOperation] = []
         try json.array { (json) throws(JSONError) in
-            guard items.count < limit else { throw json.error("more than \(limit) operations") }
+            guard items.count < limit else { throw json.error("the list has more than \(limit) operations") }
             items.append(try NamedOperation(&json, bounds))
         }
         return items
@@ -34,16 +34,18 @@ struct NamedOperation: Sendable {
             case "key": bytes = try json.string()
             default:
                 guard try members.read(member, &json) else {
-                    throw json.error("unknown member \"\(member)\"; op, key, value, encoding, ttl and by are known")
+                    throw json.error("unknown field \"\(member)\"; expected op, key, value, encoding, ttl or by")
                 }
             }
         }
         guard let name, let bytes else { throw json.error("an operation needs \"op\" and \"key\"", at: start) }
         let key = try json.key(bytes, at: start)
         let value = try members.value(&json)
-        guard step == nil || name == "increment" else { throw json.error("only an increment has \"by\"", at: start) }
+        guard step == nil || name == "increment" else {
+            throw json.error("only an increment accepts \"by\"", at: start)
+        }
         if members.ttl != nil, name == "get" || name == "delete" {
-            throw json.error("only a put or an increment has \"ttl\"", at: start)
+            throw json.error("only a put or an increment accepts \"ttl\"", at: start)
         }
         (self.name, self.key) = (name, key)
         switch (name, value) {
@@ -52,11 +54,13 @@ struct NamedOperation: Sendable {
         case ("delete", nil): operation = .delete(key, .none)
         case ("put", let value?):
             guard value.count <= bounds.value else {
-                throw json.error("the value has \(value.count) bytes; \(bounds.value) are allowed", at: start)
+                throw json.error(
+                    "the value is too large: it has \(value.count) bytes, and the limit is \(bounds.value)", at: start)
             }
             operation = .put(key, value: value, expiresAt: ValueBody.expiry(members.ttl), .none)
         case ("put", nil): throw json.error("a put needs a value", at: start)
-        case ("get", _), ("delete", _), ("increment", _): throw json.error("\"\(name)\" takes no value", at: start)
+        case ("get", _), ("delete", _), ("increment", _):
+            throw json.error("\"\(name)\" does not accept a value", at: start)
         default: throw json.error("op must be \"get\", \"put\", \"delete\" or \"increment\"", at: start)
         }
     }

@@ -19,7 +19,7 @@ struct ReplicasEndpoint {
         let key = try KeyPath.key(bytes)
         let reply = try await service.replicas(of: key, as: request.grant)
         guard reply.replicas.contains(where: { $0.state != .missing }) else {
-            throw Problem(.notFound, "not_found", "no member holds anything of the key")
+            throw Problem(.notFound, "not_found", "no replica has a record of the key")
         }
         var headers: HTTPFields = [.contentType: HTTPField.json.value]
         if let leader = reply.leader { headers.append(HTTPField(name: .kvLeader, value: leader)) }

@@ -57,8 +57,8 @@ struct StatusEndpoints {
         let name = PrometheusText.escaped(status.name)
         let backend = PrometheusText.escaped(status.backend)
         text.sample("kv_node_info", "node=\"\(name)\",backend=\"\(backend)\",version=\"\(KVVersion.current)\"", 1)
-        text.gauge("kv_ready", "1 when the node can serve.", status.isReady ? 1 : 0)
-        text.gauge("kv_problems", "Problems that the node names in its health.", status.reasons.count)
+        text.gauge("kv_ready", "1 when the node is ready to serve requests.", status.isReady ? 1 : 0)
+        text.gauge("kv_problems", "Problems that the node reports in /health.", status.reasons.count)
         text.family("kv_node_condition", "1 while the node has this condition.", "gauge")
         for code in NodeCondition.Code.known {
             let isActive = status.conditions.contains { $0.code == code }
@@ -67,17 +67,19 @@ struct StatusEndpoints {
         text.gauge(
             "kv_disk_stall_seconds", "Duration of the longest disk stall in progress.",
             Double(status.stallMilliseconds) / 1_000)
-        text.gauge("kv_map_epoch", "Epoch of the cluster map in force.", status.mapEpoch)
-        text.gauge("kv_replicas", "Partitions of which the node is a member.", status.replicas)
-        text.gauge("kv_leading", "Partitions that the node leads.", status.leading)
+        text.gauge("kv_map_epoch", "Epoch of the node's current cluster map.", status.mapEpoch)
+        text.gauge("kv_replicas", "Partitions that have a replica on this node.", status.replicas)
+        text.gauge("kv_leading", "Partitions whose leader is this node.", status.leading)
         text.gauge("kv_leaderless", "Partitions without a known leader.", status.leaderless)
         text.gauge("kv_peers", "Peers in the cluster map.", status.peers)
         text.gauge("kv_peers_connected", "Peers with a working connection.", status.connectedPeers)
         text.gauge("kv_keys", "Records in the backend, tombstones included.", status.keys)
         text.gauge("kv_backend_bytes", "Bytes that the backend uses on disk.", status.bytesOnDisk)
-        text.gauge("kv_disk_free_bytes", "Free bytes on the disk of the data folder.", status.bytesFree)
-        text.gauge("kv_overlay_bytes", "Bytes of records not yet in the backend.", status.overlayBytes)
-        text.gauge("kv_journal_durable_position", "Highest durable position of the journal.", status.journalDurable)
+        text.gauge("kv_disk_free_bytes", "Free bytes on the disk of the data directory.", status.bytesFree)
+        text.gauge("kv_overlay_bytes", "Bytes of buffered writes not yet flushed to the backend.", status.overlayBytes)
+        text.gauge(
+            "kv_journal_durable_position", "Highest durable position in the journal (write-ahead log).",
+            status.journalDurable)
         for gauge in status.gauges { text.gauge("kv_\(gauge.name)", gauge.help, gauge.value) }
         for counter in status.counters { text.counter("kv_\(counter.name)_total", counter.help, counter.value) }
         for figure in status.backendFigures { text.gauge("kv_backend_\(figure.name)", figure.help, figure.value) }

@@ -44,7 +44,8 @@ enum StatusMapping {
             throw conditionFailed(current)
         case .notANumber(let current):
             throw Problem(
-                .conflict, "not_a_number", "the value is not a whole number, or the sum does not fit 64 bits",
+                .conflict, "not_a_number",
+                "cannot increment: the value is not an integer, or the result overflows 64 bits",
                 outcome: .notApplied, headers: [.eTag: current.entityTag])
         case .refused(let refusal):
             throw refused(refusal, isWrite: operation.isWrite)
@@ -54,14 +55,16 @@ enum StatusMapping {
         }
     }
 
-    static let unexpected = Problem(.internalServerError, "internal", "the outcome of another kind of operation")
+    static let unexpected = Problem(
+        .internalServerError, "internal", "internal error: the result does not match the type of operation")
 
-    static let absent = Problem(.notFound, "not_found", "the key has no value")
+    static let absent = Problem(.notFound, "not_found", "the key does not exist")
 
     static func conditionFailed(_ current: Version?) -> Problem {
         Problem(
             .preconditionFailed, "condition_failed",
-            current.map { "the key's version is \($0)" } ?? "the key has no value", outcome: .notApplied,
+            current.map { "the key's version is \($0)" }
+                ?? "the key does not exist", outcome: .notApplied,
             headers: current.map { [.eTag: $0.entityTag] } ?? [:])
     }
 
@@ -69,8 +72,8 @@ enum StatusMapping {
         Problem(
             .gatewayTimeout, "outcome_unknown",
             isWrite
-                ? "\(acked) of \(required) members confirmed the write in time; it may take effect now, later or never"
-                : "the leader did not answer in time",
+                ? "the outcome is unknown: \(acked) of \(required) required replicas acknowledged the write in time. It may take effect now, later or never; read the key before retrying"
+                : "the leader did not respond in time",
             outcome: isWrite ? .unknown : nil, acked: acked, required: required)
     }
 
@@ -79,15 +82,18 @@ enum StatusMapping {
         switch refusal {
         case .noQuorum(let reachable, let required):
             problem = .serviceUnavailable(
-                "no_quorum", "\(reachable) members of the key's partition can be reached, \(required) are required")
+                "no_quorum",
+                "the key's partition has no quorum: only \(reachable) of \(required) required replicas can be reached; `kv status` shows which nodes are down"
+            )
             problem.acked = 0
             problem.required = required
         case .timeout:
-            problem = .serviceUnavailable("timeout", "the time given passed before the operation could begin")
+            problem = .serviceUnavailable(
+                "timeout", "the request timed out before the operation could start; retry, or use a longer timeout")
         case .electing:
-            problem = .serviceUnavailable("electing", "the key's partition is choosing a leader")
+            problem = .serviceUnavailable("electing", "the key's partition is electing a leader; retry shortly")
         case .notLeader:
-            problem = .serviceUnavailable("not_leader", "the leader of the key's partition is changing")
+            problem = .serviceUnavailable("not_leader", "the leader of the key's partition is changing; retry shortly")
         case .overloaded:
             problem = .serviceUnavailable(
                 "overloaded",
@@ -101,12 +107,13 @@ enum StatusMapping {
         case .full:
             problem = Problem(
                 .insufficientStorage, "disk_full",
-                "the disk of the node that leads the key is full, or those of too many others that keep it",
+                "the disk is full on the key's leader or on too many of its replicas; free disk space or delete keys",
                 outcome: .notApplied)
         case .failed:
             problem = .serviceUnavailable(
                 "storage_failed",
-                "the storage of the node that leads the key failed, or what it holds of the key can't be read")
+                "storage failed on the key's leader, or its record of the key is unreadable; retry, and check the leader's log"
+            )
         }
         if !isWrite { problem.outcome = nil }
         return problem

@@ -99,7 +99,7 @@ extension TransactionBody {
             guard case .notANumber = outcome else { return error }
             let keys = (then + otherwise).filter { $0.name == "increment" }.map { "\"\($0.key)\"" }
             var problem = error
-            problem.detail += "; incremented would be \(Set(keys).sorted().joined(separator: ", "))"
+            problem.detail += "; the transaction increments \(Set(keys).sorted().joined(separator: ", "))"
             return problem
         }
     }
@@ -130,13 +130,13 @@ struct TransactionBody {
             case "if":
                 try json.array { (json) throws(JSONError) in
                     guard tests.count < ServiceLimits.transactionOperations else {
-                        throw json.error("more than \(ServiceLimits.transactionOperations) comparisons")
+                        throw json.error("the list has more than \(ServiceLimits.transactionOperations) comparisons")
                     }
                     tests.append(try Self.test(&json))
                 }
             case "then": then = try NamedOperation.list(&json, upTo: ServiceLimits.transactionOperations, bounds)
             case "else": otherwise = try NamedOperation.list(&json, upTo: ServiceLimits.transactionOperations, bounds)
-            default: throw json.error("unknown member \"\(name)\"; if, then and else are known")
+            default: throw json.error("unknown field \"\(name)\"; expected if, then or else")
             }
         }
     }
@@ -152,7 +152,7 @@ struct TransactionBody {
             case "key": bytes = try json.string()
             case "version":
                 guard let version = Version(String(decoding: try json.string(), as: UTF8.self)) else {
-                    throw json.error("a version is the text that an answer has as \"version\"", at: place)
+                    throw json.error("the version is invalid; use the \"version\" field of a response", at: place)
                 }
                 expected.append(.version(version))
             case "absent", "exists":
@@ -160,13 +160,14 @@ struct TransactionBody {
             case "value", "encoding": _ = try members.read(name, &json)
             default:
                 throw json.error(
-                    "unknown member \"\(name)\"; key, version, value, encoding, exists and absent are known", at: place)
+                    "unknown field \"\(name)\"; expected key, version, value, encoding, exists or absent", at: place)
             }
         }
         guard let bytes else { throw json.error("a comparison needs a \"key\"", at: start) }
         if let value = try members.value(&json) { expected.append(.value(value)) }
         guard expected.count == 1 else {
-            throw json.error("a comparison needs one of \"version\", \"value\", \"exists\" and \"absent\"", at: start)
+            throw json.error(
+                "a comparison needs exactly one of \"version\", \"value\", \"exists\" or \"absent\"", at: start)
         }
         return Transaction.Test(try json.key(bytes, at: start), expected[0])
     }

@@ -24,12 +24,13 @@ struct ValueBody {
         guard type != "multipart/form-data" else {
             throw Problem(
                 .unsupportedMediaType, "form_body",
-                "forms are refused; send the value itself as application/octet-stream (curl: -T FILE or --data-binary)",
+                "form bodies are not supported; send the raw value as application/octet-stream (curl: -T FILE or --data-binary)",
                 outcome: .notApplied)
         }
         if ValueBody.isJSON(type) {
             guard queryTTL == nil else {
-                throw .badRequest("bad_parameter", "in a JSON body, ttl is a member, not a query parameter")
+                throw .badRequest(
+                    "bad_parameter", "the ttl parameter cannot be used with a JSON body; put \"ttl\" in the body")
             }
             self = try ValueBody.parse(body)
         } else {
@@ -46,8 +47,8 @@ struct ValueBody {
         do { _ = try parse(body) } catch { return }
         throw Problem(
             .unsupportedMediaType, "missing_type",
-            "this looks like a JSON document with a value: send Content-Type: application/json to store that value, or "
-                + "application/octet-stream to store the text as it is", outcome: .notApplied)
+            "Content-Type is missing, and the body looks like a JSON document with a value. Send Content-Type: application/json to store that value, or "
+                + "application/octet-stream to store the body unchanged", outcome: .notApplied)
     }
 
     private init(value: [UInt8], ttl: Double?, keepsExpiry: Bool) {
@@ -68,24 +69,24 @@ struct ValueBody {
                     if name == "keep_ttl" {
                         keepsExpiry = try json.boolean()
                     } else if try !members.read(name, &json) {
-                        throw json.error("unknown member \"\(name)\"; value, encoding, ttl and keep_ttl are known")
+                        throw json.error("unknown field \"\(name)\"; expected value, encoding, ttl or keep_ttl")
                     }
                 }
                 guard !keepsExpiry || members.ttl == nil else {
-                    throw json.error("ttl and keep_ttl exclude each other")
+                    throw json.error("ttl and keep_ttl are mutually exclusive")
                 }
-                guard let value = try members.value(&json) else { throw json.error("the member \"value\" is missing") }
+                guard let value = try members.value(&json) else { throw json.error("the field \"value\" is missing") }
                 return ValueBody(value: value, ttl: members.ttl, keepsExpiry: keepsExpiry)
             }
         } catch {
             throw .malformedJSON(
-                error, hint: "a JSON body is {\"value\":\"…\"}; to store it as it is, say Content-Type: text/plain")
+                error, hint: "send {\"value\":\"…\"}, or store the body unchanged with Content-Type: text/plain")
         }
     }
 
     private static func parseTTL(_ bytes: [UInt8]) throws(Problem) -> Double {
         guard let ttl = Double(String(decoding: bytes, as: UTF8.self)), ttl > 0, ttl <= ServiceLimits.maximumTTL else {
-            throw .badRequest("bad_parameter", "ttl must be a number of seconds above 0 and below a hundred years")
+            throw .badRequest("bad_parameter", "ttl must be a positive number of seconds, up to 100 years")
         }
         return ttl
     }
@@ -101,7 +102,7 @@ struct ValueMembers {
     mutating func read(_ name: String, _ json: inout JSONScanner) throws(JSONError) -> Bool {
         switch name {
         case "value":
-            text = try json.string("a string; other values are written as text")
+            text = try json.string("a string (encode other types as strings)")
         case "encoding":
             let start = json.offset
             switch String(decoding: try json.string(), as: UTF8.self) {
@@ -114,7 +115,7 @@ struct ValueMembers {
             if json.acceptNull() { return true }
             let seconds = try json.double()
             guard seconds > 0, seconds <= ServiceLimits.maximumTTL else {
-                throw json.error("ttl must be above 0 and at most a hundred years of seconds", at: start)
+                throw json.error("ttl must be a positive number of seconds, up to 100 years", at: start)
             }
             ttl = seconds
         default: return false
@@ -126,7 +127,7 @@ struct ValueMembers {
     func value(_ json: inout JSONScanner) throws(JSONError) -> [UInt8]? {
         guard text != nil || isBase64 == nil else { throw json.error("\"encoding\" needs a \"value\"") }
         guard let text, isBase64 == true else { return text }
-        guard let decoded = Base64.decode(text) else { throw json.error("the value is not base64 with padding") }
+        guard let decoded = Base64.decode(text) else { throw json.error("the value is not valid base64 with padding") }
         return decoded
     }
 }

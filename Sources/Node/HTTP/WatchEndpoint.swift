@@ -36,7 +36,8 @@ struct WatchEndpoint {
     private static func cursor(_ text: String?) throws(Problem) -> WatchCursor? {
         guard let text, !text.isEmpty else { return nil }
         guard let cursor = Base64.decodeURLSafe(Array(text.utf8)).flatMap({ WatchCursor(bytes: $0) }) else {
-            throw .badRequest("bad_event_id", "Last-Event-ID is not an id that a watch has given")
+            throw .badRequest(
+                "bad_event_id", "Last-Event-ID is invalid; use the last id from a watch, or omit the header")
         }
         return cursor
     }

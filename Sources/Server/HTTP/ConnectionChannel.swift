@@ -42,7 +42,7 @@ struct ConnectionChannel: ServerChildChannel {
             do {
                 try addHandlers(to: channel)
             } catch {
-                logger.debug("a connection closed before it was set up", metadata: ["error": "\(error)"])
+                logger.debug("connection closed during setup", metadata: ["error": "\(error)"])
                 channel.close(promise: nil)
             }
             let service = Task {

@@ -284,7 +284,7 @@ extension HTTPRequestHead {
 
 extension Problem {
     fileprivate static let malformedRequest = Problem(
-        .badRequest, "malformed_request", "this is not a well-formed HTTP/1.1 request")
+        .badRequest, "malformed_request", "the request is not valid HTTP/1.1")
     fileprivate static let headersTooLarge = Problem(
-        .requestHeaderFieldsTooLarge, "headers_too_large", "the header fields are too many or too long")
+        .requestHeaderFieldsTooLarge, "headers_too_large", "the request has too many headers, or they are too long")
 }

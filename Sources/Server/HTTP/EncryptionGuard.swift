@@ -34,7 +34,7 @@ final class EncryptionGuard: ChannelInboundHandler, RemovableChannelHandler {
 extension Problem {
     fileprivate static let encryptionRequired = Problem(
         .badRequest, "encryption_required",
-        "this cluster is encrypted: use https:// and the authority in its ca.crt (kv: KV_CA, curl: --cacert)",
+        "this cluster accepts only TLS-encrypted connections; use https:// and the cluster's CA certificate, ca.crt (kv: KV_CA, curl: --cacert)",
         outcome: .notApplied)
 }
 

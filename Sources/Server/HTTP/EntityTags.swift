@@ -31,7 +31,7 @@ package enum EntityTags: Hashable, Sendable {
             let isWeak = tag.hasPrefix("W/")
             if isWeak { tag.removeFirst(2) }
             guard tag.count >= 2, tag.first == "\"", tag.last == "\"", !tag.dropFirst().dropLast().contains("\"") else {
-                throw .badRequest("bad_condition", "an entity tag is a version in double quotes, or the field is *")
+                throw .badRequest("bad_condition", "the entity tag is invalid; use a version in double quotes, or *")
             }
             var text = tag.dropFirst().dropLast()
             let isJSON = text.hasASCIISuffix(Version.jsonForm)

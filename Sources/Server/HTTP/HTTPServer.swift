@@ -131,9 +131,12 @@ package struct HTTPServer: Service {
         } catch let problem as Problem {
             return problem.response(requestID: request.id)
         } catch {
-            logger.warning("a request failed", metadata: ["kv.request": "\(request.id)", "error": "\(error)"])
-            return Problem(.internalServerError, "internal", "an unexpected error; the log names it by request id")
-                .response(requestID: request.id)
+            logger.warning("request failed", metadata: ["kv.request": "\(request.id)", "error": "\(error)"])
+            return Problem(
+                .internalServerError, "internal",
+                "an internal error occurred; search the server's log for the request ID"
+            )
+            .response(requestID: request.id)
         }
     }
 }

@@ -25,9 +25,9 @@ public struct HTTPServerError: Error, Hashable, Sendable, CustomStringConvertibl
         case EACCES:
             return "no permission to listen on \(address); use a port of 1024 or more"
         case EADDRNOTAVAIL:
-            return "\(host) is no address of this machine; configure another listen address"
+            return "\(host) is not an address of this machine; configure another listen address"
         default:
-            return "can't listen on \(address): \(String(cString: strerror(errno)))"
+            return "cannot listen on \(address): \(String(cString: strerror(errno)))"
         }
     }
 }

@@ -39,15 +39,15 @@ package struct JSONScanner {
             repeat {
                 skipSpace()
                 let start = offset
-                let name = String(decoding: try string("a member name"), as: UTF8.self)
+                let name = String(decoding: try string("a field name"), as: UTF8.self)
                 if first == nil {
                     first = name
                 } else {
                     guard first != name, !others.contains(name) else {
-                        throw error("the member \"\(name)\" appears twice", at: start)
+                        throw error("the field \"\(name)\" appears twice", at: start)
                     }
                     guard others.count + 1 < JSONScanner.maximumMembers else {
-                        throw error("too many members", at: start)
+                        throw error("the object has too many fields", at: start)
                     }
                     others.append(name)
                 }
@@ -96,14 +96,14 @@ package struct JSONScanner {
             high |= UInt64(byte & 0x80)
             offset += 1
         }
-        throw error("the string does not end")
+        throw error("the string is not terminated")
     }
 
     /// Reads a number without fraction or exponent that fits into 64 bits.
     package mutating func integer() throws(JSONError) -> Int64 {
         let start = try startOfNumber()
         let text = try number()
-        guard let value = Int64(text) else { throw error("expected a whole number of 64 bits", at: start) }
+        guard let value = Int64(text) else { throw error("expected a 64-bit integer", at: start) }
         return value
     }
 
@@ -134,7 +134,7 @@ package struct JSONScanner {
     package mutating func skipValue() throws(JSONError) -> Range<Int> {
         skipSpace()
         let start = offset
-        guard offset < bytes.count else { throw error("the text ends where a value is expected") }
+        guard offset < bytes.count else { throw error("unexpected end of input; expected a value") }
         switch bytes[offset] {
         case UInt8(ascii: "{"): try object { (_, json) throws(JSONError) in _ = try json.skipValue() }
         case UInt8(ascii: "["): try array { (json) throws(JSONError) in _ = try json.skipValue() }
@@ -201,7 +201,7 @@ package struct JSONScanner {
 
     private mutating func expect(_ byte: UInt8, _ what: StaticString) throws(JSONError) {
         guard accept(byte) else {
-            throw error(offset == bytes.count ? "the text ends where \(what) is expected" : "expected \(what)")
+            throw error(offset == bytes.count ? "unexpected end of input; expected \(what)" : "expected \(what)")
         }
     }
 
@@ -209,7 +209,7 @@ package struct JSONScanner {
         try expect(byte, what)
         depth += 1
         guard depth <= JSONScanner.maximumDepth else {
-            throw error("nested more than \(JSONScanner.maximumDepth) deep")
+            throw error("the document is nested more than \(JSONScanner.maximumDepth) levels deep")
         }
     }
 
@@ -288,11 +288,11 @@ extension JSONScanner {
                 result.append(byte)
             }
         }
-        throw error("the string does not end")
+        throw error("the string is not terminated")
     }
 
     private mutating func escape(into result: inout [UInt8]) throws(JSONError) {
-        guard offset < bytes.count else { throw error("the string does not end") }
+        guard offset < bytes.count else { throw error("the string is not terminated") }
         let letter = bytes[offset]
         offset += 1
         switch letter {
@@ -313,14 +313,14 @@ extension JSONScanner {
         if scalar & 0xFC00 == 0xD800 {
             guard bytes.count - offset >= 2, bytes[offset] == UInt8(ascii: "\\"),
                 bytes[offset + 1] == UInt8(ascii: "u")
-            else { throw error("a surrogate escape without its partner", at: start) }
+            else { throw error("unpaired surrogate escape", at: start) }
             offset += 2
             let low = UInt32(try fourHexDigits())
-            guard low & 0xFC00 == 0xDC00 else { throw error("a surrogate escape without its partner", at: start) }
+            guard low & 0xFC00 == 0xDC00 else { throw error("unpaired surrogate escape", at: start) }
             scalar = 0x10000 + (scalar & 0x3FF) << 10 + (low & 0x3FF)
         }
         guard let character = Unicode.Scalar(scalar) else {
-            throw error("a surrogate escape without its partner", at: start)
+            throw error("unpaired surrogate escape", at: start)
         }
         result.append(contentsOf: UTF8.encode(character).map { Array($0) } ?? [])
     }

@@ -48,7 +48,7 @@ enum LastCalls {
         // On an encrypted connection nothing can be sent before the TLS handshake.
         if common.security.certificates == nil {
             let id = common.requestIDs.make()
-            let document = Problem.serviceUnavailable("not_ready", "the server stops; ask another one")
+            let document = Problem.serviceUnavailable("not_ready", "the server is shutting down; use another server")
                 .document(requestID: id)
             let bytes = common.bytes(of: document, requestID: id, isHead: false, ends: true)
             for client in clients { tell(client, Array(bytes.readableBytesView)) }

@@ -10,7 +10,7 @@ enum OriginGuard {
         if let host = request.host, !hosts.accepts(host) {
             throw Problem(
                 .forbidden, "foreign_host",
-                "this server does not go by the name \(host.prefix(100)); use its address, or add the name to "
+                "this server does not accept the host name \(host.prefix(100)); use its address, or add the name to "
                     + "cluster.hosts in the configuration",
                 outcome: .notApplied)
         }
@@ -19,13 +19,14 @@ enum OriginGuard {
         default: break
         }
         if let origin = request.headers[.origin], !isSame(origin, host: request.host) {
-            throw Problem(.forbidden, "foreign_origin", "requests from pages of another site are refused")
+            throw Problem(.forbidden, "foreign_origin", "cross-origin browser requests are not allowed")
         }
         guard request.method == .post, let type = request.mediaType else { return }
         switch type {
         case "application/x-www-form-urlencoded", "multipart/form-data", "text/plain":
             throw Problem(
-                .unsupportedMediaType, "form_body", "forms are refused; send Content-Type: application/json")
+                .unsupportedMediaType, "form_body", "form bodies are not supported; send Content-Type: application/json"
+            )
         default: return
         }
     }

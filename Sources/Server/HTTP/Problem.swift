@@ -108,30 +108,32 @@ extension Problem {
     /// - Parameter hint: the remedy, as a clause that follows a semicolon.
     package static func malformedJSON(_ error: JSONError, hint: String? = nil) -> Problem {
         let hint = hint.map { "; \($0)" } ?? ""
-        return Problem(.badRequest, "malformed_json", "the body is not as expected at \(error)\(hint)")
+        return Problem(.badRequest, "malformed_json", "invalid JSON body at \(error)\(hint)")
     }
 
     package static func notFound(path: Substring) -> Problem {
-        Problem(.notFound, "unknown_path", "there is nothing at \(path.prefix(200))")
+        Problem(
+            .notFound, "unknown_path", "the path \(path.prefix(200)) does not exist; /openapi.json lists the endpoints")
     }
 
     /// - Parameter allowed: the methods as in the `Allow` field: `GET, HEAD`.
     package static func methodNotAllowed(_ allowed: String) -> Problem {
         Problem(
-            .methodNotAllowed, "method_not_allowed", "this path knows \(allowed)", headers: [.allow: allowed])
+            .methodNotAllowed, "method_not_allowed", "the method is not allowed; this path supports \(allowed)",
+            headers: [.allow: allowed])
     }
 
     package static func bodyTooLarge(limit: Int) -> Problem {
         Problem(
-            .contentTooLarge, "body_too_large", "the body has more than the \(limit) bytes allowed here",
+            .contentTooLarge, "body_too_large", "the request body exceeds the limit of \(limit) bytes",
             outcome: .notApplied)
     }
 
     static let bodyCutOff = Problem(
-        .badRequest, "body_cut_off", "the connection ended before the body did", outcome: .notApplied)
+        .badRequest, "body_cut_off", "the connection closed before the request body was complete", outcome: .notApplied)
 
     static let bodyTooSlow = Problem(
-        .requestTimeout, "body_too_slow", "the body did not arrive in time", outcome: .notApplied)
+        .requestTimeout, "body_too_slow", "the server timed out while reading the request body", outcome: .notApplied)
 
     package static func serviceUnavailable(_ code: String, _ detail: String) -> Problem {
         Problem(.serviceUnavailable, code, detail, outcome: .notApplied, headers: [.retryAfter: "1"])

@@ -12,7 +12,9 @@ package struct QueryParameters: Sendable {
                     Substring(equals.map { pair[pair.index(after: $0)...] } ?? pair[pair.endIndex...]).utf8,
                     plusIsSpace: true)
             else {
-                throw .badRequest("bad_query", "the query holds a '%' that is not followed by two hexadecimal digits")
+                throw .badRequest(
+                    "bad_query",
+                    "the query contains a '%' that is not followed by two hexadecimal digits; encode '%' as %25")
             }
             try add(String(decoding: name, as: UTF8.self), value, known)
         }
@@ -49,7 +51,7 @@ package struct QueryParameters: Sendable {
         guard let value = Int(String(decoding: bytes, as: UTF8.self)), range.contains(value) else {
             throw .badRequest(
                 "bad_parameter",
-                "the parameter \"\(name)\" must be a whole number from \(range.lowerBound) to \(range.upperBound)")
+                "the parameter \"\(name)\" must be an integer from \(range.lowerBound) to \(range.upperBound)")
         }
         return value
     }

@@ -61,13 +61,14 @@ package struct RequestContext {
     func requirePlainBody() throws(Problem) {
         if headers[.contentRange] != nil {
             throw Problem(
-                .badRequest, "partial_body", "a part of a value can't be written; send the whole without Content-Range",
+                .badRequest, "partial_body",
+                "partial writes are not supported; send the whole value without Content-Range",
                 outcome: .notApplied)
         }
         if let coding = headers[.contentEncoding], !coding.isEmpty, coding.lowercased() != "identity" {
             throw Problem(
                 .unsupportedMediaType, "encoded_body",
-                "bodies are taken as they are; send it without Content-Encoding, or as application/octet-stream to store the packed "
+                "Content-Encoding is not supported. Remove the header and send the body uncompressed, or as application/octet-stream to store the compressed "
                     + "bytes", outcome: .notApplied, headers: [.acceptEncoding: "identity"])
         }
     }

@@ -44,14 +44,14 @@ package final class RequestMetrics: Sendable {
         writeSecurity(to: &text)
         text.gauge("kv_http_response_bytes", "Memory reserved for large responses in flight.", responses.usedBytes)
         let rows = rows.withLock { $0 }
-        text.family("kv_http_requests_total", "Requests answered, by route and class of status.", "counter")
+        text.family("kv_http_requests_total", "Completed requests, by route and status class.", "counter")
         for (route, row) in zip(labels, rows) {
             for (status, count) in zip(RequestMetrics.statuses, row.statuses) where count > 0 {
                 text.sample("kv_http_requests_total", "route=\"\(route)\",status=\"\(status)\"", count)
             }
         }
         let name = "kv_http_request_duration_seconds"
-        text.family(name, "Time from the request's head to the written answer.", "histogram")
+        text.family(name, "Time from receiving the request headers to writing the response.", "histogram")
         for (route, row) in zip(labels, rows) {
             var total: UInt64 = 0
             for (index, count) in row.buckets.enumerated() {
@@ -69,11 +69,11 @@ package final class RequestMetrics: Sendable {
         if let certificates = security.certificates {
             text.gauge(
                 "kv_certificate_end_timestamp_seconds",
-                "When the certificate of this process ends, in seconds since 1970.",
+                "Expiry of this process's certificate, in seconds since the Unix epoch.",
                 Int(certificates.end.timeIntervalSince1970))
         }
         if let access = security.access {
-            text.counter("kv_wrong_tokens_total", "Requests with a token that is not known here.", access.wrongTokens)
+            text.counter("kv_wrong_tokens_total", "Requests with an invalid token.", access.wrongTokens)
             text.gauge(
                 "kv_token_file_unreadable", "1 while tokens.json cannot be reloaded, so revoked tokens stay valid.",
                 access.reloadError == nil ? 0 : 1)

@@ -63,12 +63,14 @@ public struct ServerSecurity: Sendable {
         } catch .missing {
             let names = try await channel.eventLoop.submit { channel.certifiedNames() }.get()
             guard names.isEmpty else { return .process(names) }
-            throw ServerSecurity.unauthorized("this server wants a token: Authorization: Bearer TOKEN")
+            throw ServerSecurity.unauthorized(
+                "authentication is required; send a token in the header Authorization: Bearer TOKEN")
         } catch .wrong {
-            throw ServerSecurity.unauthorized("this server does not know that token")
+            throw ServerSecurity.unauthorized("authentication failed: the token is invalid or has been revoked")
         } catch .flood {
             throw Problem(
-                .tooManyRequests, "too_many_attempts", "too many wrong tokens came lately", outcome: .notApplied,
+                .tooManyRequests, "too_many_attempts",
+                "too many recent authentication failures; check the token and retry later", outcome: .notApplied,
                 headers: [.retryAfter: "10"])
         }
     }

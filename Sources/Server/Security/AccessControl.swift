@@ -116,7 +116,7 @@ public final class AccessControl: Sendable {
         }
         guard count > 0 else { return }
         last = .now
-        logger.warning("requests came with wrong tokens", metadata: ["requests": "\(count)"])
+        logger.warning("rejected requests with invalid tokens", metadata: ["requests": "\(count)"])
     }
 
     /// Applies changes of the file within about a second, until cancelled. An unreadable file changes nothing, and is

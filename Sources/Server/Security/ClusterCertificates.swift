@@ -72,7 +72,7 @@ public final class ClusterCertificates: Sendable {
                 client: client, end: Date(timeIntervalSince1970: TimeInterval(chain.first?.notValidAfter ?? 0)),
                 http: http, peerServer: peerServer, peerClient: try NIOSSLContext(configuration: peer), remark: remark)
         } catch {
-            throw SecurityError(path: paths[2], "does not fit \(paths[1]): \(error)")
+            throw SecurityError(path: paths[2], "is not a valid private key for \(paths[1]): \(error)")
         }
     }
 
@@ -94,9 +94,10 @@ public final class ClusterCertificates: Sendable {
                 content.withLock { $0 = renewed }
                 renewals.add(1, ordering: .relaxed)
                 toldAt = .distantPast
-                logger.notice("the renewed certificate is used", metadata: ["end": "\(renewed.end)"])
+                logger.notice("certificate reloaded", metadata: ["end": "\(renewed.end)"])
             } catch {
-                logger.error("the certificate stays as it was", metadata: ["error": "\(error)"])
+                logger.error(
+                    "failed to reload the certificate; the previous one stays in use", metadata: ["error": "\(error)"])
             }
         }
     }
@@ -105,9 +106,9 @@ public final class ClusterCertificates: Sendable {
         let (now, end) = (Date(), end)
         guard end < now + SecurityFolder.renewalTime, now >= toldAt + ClusterCertificates.day else { return }
         toldAt = now
-        let state = end < now ? "has ended: others refuse it" : "ends soon"
+        let state = end < now ? "has expired, so peers and clients reject it" : "expires soon"
         logger.warning(
-            "the certificate of this process \(state); run kv security init and copy the new files here",
+            "the certificate of this process \(state); run `kv security init` and copy the new files to this machine",
             metadata: ["end": "\(end)"])
     }
 
@@ -128,12 +129,13 @@ public final class ClusterCertificates: Sendable {
         try SecretFile.inspect(path)
         do {
             let found = try NIOSSLCertificate.fromPEMFile(path)
-            guard !found.isEmpty else { throw SecurityError(path: path, "holds no certificate") }
+            guard !found.isEmpty else { throw SecurityError(path: path, "contains no certificate") }
             return found
         } catch let error as SecurityError {
             throw error
         } catch {
-            throw SecurityError(path: path, "is no certificate; `kv security init` makes it")
+            throw SecurityError(
+                path: path, "is not a valid PEM certificate; use the file that `kv security init` created")
         }
     }
 

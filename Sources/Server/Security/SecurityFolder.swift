@@ -37,7 +37,7 @@ public struct SecurityFolder: Sendable {
             try FileManager.default.createDirectory(
                 atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         } catch {
-            throw SecurityError(path: path, "can't be made: \(error.localizedDescription)")
+            throw SecurityError(path: path, "cannot be created: \(error.localizedDescription)")
         }
     }
 
@@ -47,7 +47,7 @@ public struct SecurityFolder: Sendable {
         do {
             try SecretFile.write(Data(text.utf8), to: file)
         } catch {
-            throw SecurityError(path: file, "can't be written: \(error)")
+            throw SecurityError(path: file, "cannot be written: \(error)")
         }
     }
 
@@ -84,7 +84,7 @@ public struct SecurityFolder: Sendable {
         if !anew, has(certificate), has(key), try isGood(certificate) { return false }
         guard has("ca.key") else {
             throw SecurityError(
-                path: "\(path)/ca.key", "is missing, and new certificates are signed with it; put it back")
+                path: "\(path)/ca.key", "is missing; restore this CA key, which is required to sign new certificates")
         }
         let names = member.hosts.map { SecurityFolder.isAddress($0) ? "IP:\($0)" : "DNS:\($0)" }
         let settings = try settings(
@@ -160,7 +160,7 @@ public struct SecurityFolder: Sendable {
         do {
             try process.run()
         } catch {
-            throw SecurityError(path: path, "no program can be started here: \(error.localizedDescription)")
+            throw SecurityError(path: path, "cannot run openssl in this directory: \(error.localizedDescription)")
         }
         let output = errors.fileHandleForReading.readDataToEndOfFile()
         process.waitUntilExit()

@@ -34,22 +34,23 @@ public struct TokenFile: Sendable {
         do {
             content = try JSONDecoder().decode(Content.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
         } catch let error as DecodingError {
-            throw SecurityError(path: path, "is no list of tokens: \(TokenFile.reason(of: error))")
+            throw SecurityError(path: path, "is not a valid token file: \(TokenFile.reason(of: error))")
         } catch {
-            throw SecurityError(path: path, "can't be read: \(error.localizedDescription)")
+            throw SecurityError(path: path, "cannot be read: \(error.localizedDescription)")
         }
         entries = content.tokens
         var seen: Set<String> = []
         for entry in entries {
             guard AccessToken.isName(entry.name), seen.insert(entry.name).inserted else {
                 throw SecurityError(
-                    path: path, "the name \"\(entry.name)\" is there twice, or not \(AccessToken.names)")
+                    path: path, "the token name \"\(entry.name)\" must be unique and have \(AccessToken.names)")
             }
             guard entry.digest != nil else {
                 throw SecurityError(path: path, "sha256 of \"\(entry.name)\" is not 64 hexadecimal digits")
             }
             guard entry.rights != .admin || (entry.prefix ?? "").isEmpty else {
-                throw SecurityError(path: path, "\"\(entry.name)\" is admin, which can't be bound to a prefix")
+                throw SecurityError(
+                    path: path, "\"\(entry.name)\" is an admin token, which cannot be restricted to a prefix")
             }
         }
     }
@@ -74,7 +75,7 @@ public struct TokenFile: Sendable {
         do {
             try SecretFile.write(encoder.encode(Content(tokens: entries)) + Data("\n".utf8), to: path)
         } catch {
-            throw SecurityError(path: path, "can't be written: \(error)")
+            throw SecurityError(path: path, "cannot be written: \(error)")
         }
     }
 
@@ -82,8 +83,8 @@ public struct TokenFile: Sendable {
         switch error {
         case .keyNotFound(let key, _): "\(key.stringValue) is missing"
         case .typeMismatch(_, let context), .valueNotFound(_, let context), .dataCorrupted(let context):
-            "\(context.codingPath.map(\.stringValue).joined(separator: ".")) is not as expected"
-        @unknown default: "it is not as expected"
+            "\(context.codingPath.map(\.stringValue).joined(separator: ".")) is invalid"
+        @unknown default: "the format is invalid"
         }
     }
 }

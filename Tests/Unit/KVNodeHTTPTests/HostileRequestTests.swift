@@ -50,11 +50,11 @@ import Testing
 
     @Test(arguments: [
         (#"{"value":"#, "byte 9"), (#"{"value":"a","value":"b"}"#, "appears twice"), (#"{"value":1}"#, "a string"),
-        (#"{"value":"a"} x"#, "after the JSON"), (#"{"other":"a"}"#, "unknown member"), ("{}", "is missing"),
+        (#"{"value":"a"} x"#, "after the JSON"), (#"{"other":"a"}"#, "unknown field"), ("{}", "is missing"),
         (#"{"value":"\ud800"}"#, "surrogate"), (#"{"value":"\udc00"}"#, "surrogate"), ("[]", "an object"),
         ("{\"value\":\"a\nb\"}", "control character"), (#"{"value":"a","ttl":0}"#, "ttl"), ("", "byte 0"),
         (#"{"value":"a","ttl":1e400}"#, "too large"), (#"{"value":"a","encoding":"rot13"}"#, "encoding"),
-        (#"{"value":"a=","encoding":"base64"}"#, "base64"), (#"{"value":"a",}"#, "member name"),
+        (#"{"value":"a=","encoding":"base64"}"#, "base64"), (#"{"value":"a",}"#, "field name"),
         ("{\n\"value\" 1}", "line 2, column 9"),
     ])
     func `malformed JSON is refused with its place`(body: String, hint: String) async throws {

@@ -61,7 +61,7 @@ import Testing
     @Test func `a lifetime and the one before exclude each other`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let both = try await http.json("PUT", "/kv/a", #"{"value":"v","keep_ttl":true,"ttl":5}"#)
-            #expect(both.status == 400 && both.body.contains("exclude each other"))
+            #expect(both.status == 400 && both.body.contains("mutually exclusive"))
             #expect(try await http.json("PUT", "/kv/a", #"{"value":"v","keep_ttl":1}"#).status == 400)
             #expect(node.operations.isEmpty)
         }

@@ -75,7 +75,7 @@ import Testing
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
             let response = try await http.json("POST", "/txn", #"{"\#(String(repeating: "n", count: 50_000))":1}"#)
             #expect(response.status == 400 && response.body.utf8.count < 2_500)
-            #expect(response.body.contains("if, then and else are known"))
+            #expect(response.body.contains("expected if, then or else"))
         }
     }
 }
