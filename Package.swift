@@ -65,8 +65,9 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.100.0"),
         .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.0"),
+        // ClusterCertificates and HTTPCodec rely on details of these two that a minor release may change.
+        .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", .upToNextMinor(from: "2.28.1")),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
@@ -129,11 +130,13 @@ let package = Package(
         // What both kinds of server share
         room("KVSecurity", "Server/Security", ["KVProtocols", "KVSystem", logging, nioCore, nioSSL]),
         room(
+            "KVLimits", "Server/Limits", ["KVSecurity"]),
+        room(
             "KVHTTP", "Server/HTTP",
             [
                 "KVProtocols", "KVSystem", "KVDocuments", "KVSecurity", hummingbirdCore, httpTypes, lifecycle, logging,
                 nioCore,
-                nioHTTP1,
+                nioHTTP1, nioEmbedded, "KVLimits",
             ],
             resources: [.embedInCode("Assets")]),
 
@@ -148,9 +151,12 @@ let package = Package(
             "KVNode", "Node/Core",
             ["KVProtocols", "KVSystem", "KVReplication", "KVStorage", "KVTransport", logging, nioCore]),
         room(
+            "KVService", "Node/Service", ["KVProtocols", "KVOperations", "KVNode", "KVSecurity", "KVLimits"]),
+        room(
             "KVNodeHTTP", "Node/HTTP",
             [
-                "KVProtocols", "KVDocuments", "KVNode", "KVReplication", "KVHTTP", "KVSecurity", hummingbirdCore,
+                "KVProtocols", "KVDocuments", "KVNode", "KVOperations", "KVService", "KVHTTP", "KVSecurity", "KVLimits",
+                hummingbirdCore,
                 httpTypes, lifecycle,
                 logging, nioCore,
             ]),
@@ -163,6 +169,7 @@ let package = Package(
             "KVControllerHTTP", "Controller/HTTP",
             [
                 "KVProtocols", "KVDocuments", "KVClient", "KVController", "KVHTTP", "KVSecurity", "KVWebUI",
+                "KVLimits",
                 hummingbirdCore,
                 httpTypes, lifecycle, asyncHTTPClient, logging, nioCore, nioEmbedded, nioHTTP1,
                 nioHTTPCompression, nioPosix, nioSSL,
@@ -181,7 +188,7 @@ let package = Package(
                 "KVProtocols", "KVSystem", "KVDocuments", "KVConfiguration", "KVBackends", "KVClient", "KVStorage",
                 "KVTransport",
                 "KVNode", "KVSecurity", "KVHTTP", "KVNodeHTTP", "KVController", "KVControllerHTTP", asyncHTTPClient,
-                lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults",
+                lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults", "KVService",
             ]),
 
         // The command
@@ -190,7 +197,8 @@ let package = Package(
         .executableTarget(
             name: "kv",
             dependencies: [
-                "CArguments", "KVSystem",
+                "CArguments",
+                "KVSystem",
                 "KVProtocols", "KVConfiguration", "KVConformance", "KVBackends", "KVBackendBench", "KVBackendBaselines",
                 "KVLoad", "KVClient", "KVDocuments", "KVServer", "KVReplication", "KVStorage", "KVSnapshot",
                 "KVTransport",
@@ -249,9 +257,12 @@ let package = Package(
                 "KVStorage", "KVTransport", logging, nioCore, nioPosix,
             ]),
         tests(
+            "KVServiceTests", ["KVService", "KVProtocols", "KVOperations", "KVNode", "KVSecurity", "KVLimits"]),
+        tests(
             "KVNodeHTTPTests",
             [
                 "KVDocuments", "KVNodeHTTP", "KVHTTP", "KVNode", "KVReplication", "KVProtocols", "KVSecurity",
+                "KVService", "KVLimits",
                 hummingbirdCore,
                 httpTypes,
                 lifecycle,

@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVController
 internal import KVHTTP
+internal import KVLimits
 internal import NIOCore
 internal import Synchronization
 
@@ -31,15 +32,15 @@ final class PassThrough: Sendable {
         self.maximumBodyLength = maximumBodyLength
     }
 
-    func respond(_ request: RequestContext) async throws -> Response {
+    func respond(_ request: RequestContext, _ policy: ForwardingPolicy) async throws -> Response {
         switch request.method {
         case .get, .head, .put, .delete, .post: break
         default: throw Problem.methodNotAllowed("GET, HEAD, PUT, DELETE, POST")
         }
         let target = try ForwardedTarget(request)
-        let nodes = try await candidates(target.node, isStream: request.path == "/watch")
+        let nodes = try await candidates(target.node, isStream: policy.isStream)
         let body = try await request.body.collect(upTo: maximumBodyLength)
-        let call = NodeCall(request, target, body)
+        let call = NodeCall(request, target, body, policy)
         // A write can only be rejected before it is forwarded.
         if !call.isRead, call.hasGets, request.lease.budget.isExhausted { throw Problem.responsesFull }
         let response = try await ask(call, nodes)
@@ -56,7 +57,9 @@ final class PassThrough: Sendable {
             _ = try await service.node(name)
             throw Problem.serviceUnavailable("node_unreachable", "\(name) is down")
         }
-        guard !nodes.isEmpty else { throw Problem.serviceUnavailable("no_nodes", "no node is up") }
+        guard !nodes.isEmpty else {
+            throw Problem.serviceUnavailable("no_nodes", "cannot forward the request: no node is up")
+        }
         let order = isStream ? streamTurn.add() : turn.add()
         let start = Int(order % UInt(nodes.count))
         return doubts.sorted(Array(nodes[start...] + nodes[..<start]))
@@ -146,7 +149,8 @@ final class PassThrough: Sendable {
             case .broken, .late:
                 throw Problem(
                     .gatewayTimeout, "outcome_unknown",
-                    "\(node.name) did not answer; the write may take effect now, later or never", outcome: .unknown)
+                    "the outcome is unknown: \(node.name) did not respond. The write may take effect now, later or never; read the key before retrying",
+                    outcome: .unknown)
             }
         }
         return nil
@@ -155,8 +159,8 @@ final class PassThrough: Sendable {
     /// Why no node answered. Nothing was written.
     private static func problem(_ progress: Progress) -> Problem {
         progress.isLate
-            ? .serviceUnavailable("timeout", "no node answered in time")
-            : .serviceUnavailable("node_unreachable", "no node could be reached")
+            ? .serviceUnavailable("timeout", "no node responded in time")
+            : .serviceUnavailable("node_unreachable", "cannot forward the request: no node could be reached")
     }
 }
 

@@ -30,6 +30,7 @@ extension Node {
         status.reasonCodes = reasons.map(\.code)
         status.conditions = report.storageHealth.conditions + (isIsolated ? [Self.isolation] : [])
         status.stallMilliseconds = report.storageHealth.longestStallMilliseconds
+        status.clusterID = report.map?.cluster
         return status
     }
 

@@ -1,8 +1,8 @@
 internal import HTTPTypes
 internal import KVHTTP
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
 internal import NIOCore
 
 /// Answers to requests for a key, as documents.
@@ -41,7 +41,8 @@ extension KeyRequest {
         if let tags = ifMatch, try !EntityTags(tags).matchesStrongly(record.version) {
             throw try explained(StatusMapping.conditionFailed(record.version), record.version)
         }
-        let isRaw = accept.map { $0 != "*/*" && $0.contains("application/octet-stream") } ?? false
+        let raw = "application/octet-stream"
+        let isRaw = accept.map { $0 != "*/*" && ($0 == raw || AcceptList($0).names(raw)) } ?? false
         var document = Document(.ok, version: record.version, leader: leader)
         document.isJSONForm = !isRaw && formsHaveTags
         document.variesByAccept = true
@@ -77,8 +78,8 @@ extension KeyRequest {
         guard let tags = ifMatch, try EntityTags(tags).isOnlyWeak(version) else { return problem }
         var problem = problem
         problem.detail +=
-            "; If-Match has it as a weak tag (W/), which never matches: a proxy that compresses answers makes tags weak. Switch that "
-            + "off for /kv, or send the tag without W/"
+            "; If-Match specifies it as a weak tag (W/), which never matches. Proxies weaken tags when they compress responses. "
+            + "Disable compression for /kv, or send the tag without W/"
         return problem
     }
 

@@ -2,8 +2,9 @@ internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
-internal import KVReplication
+internal import KVService
 
 /// The only code that maps outcomes to HTTP statuses.
 ///
@@ -43,7 +44,8 @@ enum StatusMapping {
             throw conditionFailed(current)
         case .notANumber(let current):
             throw Problem(
-                .conflict, "not_a_number", "the value is not a whole number, or the sum does not fit 64 bits",
+                .conflict, "not_a_number",
+                "cannot increment: the value is not an integer, or the result overflows 64 bits",
                 outcome: .notApplied, headers: [.eTag: current.entityTag])
         case .refused(let refusal):
             throw refused(refusal, isWrite: operation.isWrite)
@@ -53,14 +55,16 @@ enum StatusMapping {
         }
     }
 
-    static let unexpected = Problem(.internalServerError, "internal", "the outcome of another kind of operation")
+    static let unexpected = Problem(
+        .internalServerError, "internal", "internal error: the result does not match the type of operation")
 
-    static let absent = Problem(.notFound, "not_found", "the key has no value")
+    static let absent = Problem(.notFound, "not_found", "the key does not exist")
 
     static func conditionFailed(_ current: Version?) -> Problem {
         Problem(
             .preconditionFailed, "condition_failed",
-            current.map { "the key's version is \($0)" } ?? "the key has no value", outcome: .notApplied,
+            current.map { "the key's version is \($0)" }
+                ?? "the key does not exist", outcome: .notApplied,
             headers: current.map { [.eTag: $0.entityTag] } ?? [:])
     }
 
@@ -68,8 +72,8 @@ enum StatusMapping {
         Problem(
             .gatewayTimeout, "outcome_unknown",
             isWrite
-                ? "\(acked) of \(required) members confirmed the write in time; it may take effect now, later or never"
-                : "the leader did not answer in time",
+                ? "the outcome is unknown: \(acked) of \(required) required replicas acknowledged the write in time. It may take effect now, later or never; read the key before retrying"
+                : "the leader did not respond in time",
             outcome: isWrite ? .unknown : nil, acked: acked, required: required)
     }
 
@@ -78,15 +82,18 @@ enum StatusMapping {
         switch refusal {
         case .noQuorum(let reachable, let required):
             problem = .serviceUnavailable(
-                "no_quorum", "\(reachable) members of the key's partition can be reached, \(required) are required")
+                "no_quorum",
+                "the key's partition has no quorum: only \(reachable) of \(required) required replicas can be reached; `kv status` shows which nodes are down"
+            )
             problem.acked = 0
             problem.required = required
         case .timeout:
-            problem = .serviceUnavailable("timeout", "the time given passed before the operation could begin")
+            problem = .serviceUnavailable(
+                "timeout", "the request timed out before the operation could start; retry, or use a longer timeout")
         case .electing:
-            problem = .serviceUnavailable("electing", "the key's partition is choosing a leader")
+            problem = .serviceUnavailable("electing", "the key's partition is electing a leader; retry shortly")
         case .notLeader:
-            problem = .serviceUnavailable("not_leader", "the leader of the key's partition is changing")
+            problem = .serviceUnavailable("not_leader", "the leader of the key's partition is changing; retry shortly")
         case .overloaded:
             problem = .serviceUnavailable(
                 "overloaded",
@@ -99,31 +106,36 @@ enum StatusMapping {
                 outcome: .notApplied)
         case .full:
             problem = Problem(
-                HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage"), "disk_full",
-                "the disk of the node that leads the key is full, or those of too many others that keep it",
+                .insufficientStorage, "disk_full",
+                "the disk is full on the key's leader or on too many of its replicas; free disk space or delete keys",
                 outcome: .notApplied)
         case .failed:
             problem = .serviceUnavailable(
                 "storage_failed",
-                "the storage of the node that leads the key failed, or what it holds of the key can't be read")
+                "storage failed on the key's leader, or its record of the key is unreadable; retry, and check the leader's log"
+            )
         }
         if !isWrite { problem.outcome = nil }
         return problem
     }
+}
 
-    /// The problem for a failed read of this node's own records.
-    static func problem(of error: StorageError, node: String) -> Problem {
+extension Problem {
+    init(_ error: ServiceError) {
+        let (code, detail) = (error.code.rawValue, error.message)
         switch error.code {
-        case .invalid:
-            Problem(.notFound, "not_a_member", "\(node) is no member of the key's partition; /map?key= names them")
-        case .full:
-            Problem(
-                HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage"), "disk_full",
-                "the disk of \(node) is full", outcome: .notApplied)
-        case .damaged:
-            .serviceUnavailable("damaged", "what \(node) holds of the key fails verification and is being repaired")
-        case .readOnly, .poisoned, .inUse, .foreign, .unsupported, .io, .closed:
-            .serviceUnavailable("storage_failed", "the storage of \(node) failed")
+        case .badParameter, .duplicateKey, .differentSlots: self = .badRequest(code, detail)
+        case .forbidden: self = .forbidden(detail)
+        case .notAMember: self.init(.notFound, code, detail + "; the controller's /map?key= lists the replicas")
+        case .valueTooLarge, .transactionTooLarge: self.init(.contentTooLarge, code, detail, outcome: .notApplied)
+        case .noPartition: self.init(.serviceUnavailable, code, detail, headers: [.retryAfter: "1"])
+        case .upgradeUnfinished, .overloaded, .tooManyStreams, .notReady, .noMap, .damaged, .storageFailed:
+            self = .serviceUnavailable(code, detail)
+        case .diskFull: self.init(.insufficientStorage, code, detail, outcome: .notApplied)
         }
     }
+}
+
+extension HTTPResponse.Status {
+    fileprivate static let insufficientStorage = Self(code: 507, reasonPhrase: "Insufficient Storage")
 }

@@ -1,8 +1,9 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+package import KVLimits
+internal import KVSecurity
 package import Logging
 package import NIOCore
-internal import KVSecurity
 internal import ServiceLifecycle
 
 /// The HTTP/1.1 server of both kinds of process: routes, request ids, origin checks, rights, limits, problem documents
@@ -42,14 +43,14 @@ package struct HTTPServer: Service {
     }
 
     /// Serves until graceful shutdown (requests in progress are finished) or cancellation.
-    /// - Throws: `HTTPServerError` when the server can't listen on the address.
+    /// - Throws: `HTTPServerError` when the server can't listen on the address; `HTTPCodec.Unsupported`.
     package func run() async throws {
         var quiet = logger
         quiet.logLevel = max(logger.logLevel, .notice)
         let builder = HTTPServerBuilder { responder in
-            ConnectionChannel(
-                base: HTTP1Channel(responder: responder, configuration: channelConfiguration), common: common,
-                fast: routes.fast)
+            let base = HTTP1Channel(responder: responder, configuration: channelConfiguration)
+            try HTTPCodec.verify { base.setup(channel: $0, logger: logger) }
+            return ConnectionChannel(base: base, common: common, fast: routes.fast)
         }
         let service = try builder.buildServer(
             configuration: ServerConfiguration(
@@ -130,9 +131,12 @@ package struct HTTPServer: Service {
         } catch let problem as Problem {
             return problem.response(requestID: request.id)
         } catch {
-            logger.warning("a request failed", metadata: ["kv.request": "\(request.id)", "error": "\(error)"])
-            return Problem(.internalServerError, "internal", "an unexpected error; the log names it by request id")
-                .response(requestID: request.id)
+            logger.warning("request failed", metadata: ["kv.request": "\(request.id)", "error": "\(error)"])
+            return Problem(
+                .internalServerError, "internal",
+                "an internal error occurred; search the server's log for the request ID"
+            )
+            .response(requestID: request.id)
         }
     }
 }

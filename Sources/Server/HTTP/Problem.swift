@@ -1,5 +1,6 @@
 package import HTTPTypes
 package import HummingbirdCore
+package import KVLimits
 
 /// An error as clients see it: `application/problem+json` (RFC 9457) with additional members.
 package struct Problem: Error, Sendable {
@@ -23,6 +24,8 @@ package struct Problem: Error, Sendable {
     package var headers: HTTPFields
     /// The leader that decided the request.
     package var leader: String?
+    /// Why a node is not ready, with the stable code of each message at the same index.
+    package var reasons: (messages: [String], codes: [String])?
 
     package init(
         _ status: HTTPResponse.Status, _ code: String, _ detail: String, outcome: Outcome? = nil, acked: Int? = nil,
@@ -61,10 +64,21 @@ package struct Problem: Error, Sendable {
             json.name("outcome")
             json.string(outcome.rawValue)
         }
+        if let reasons {
+            Self.write("reasons", reasons.messages, to: &json)
+            Self.write("reason_codes", reasons.codes, to: &json)
+        }
         if let requestID {
             json.name("request_id")
             json.string(requestID)
         }
+    }
+
+    private static func write(_ name: StaticString, _ texts: [String], to json: inout JSONWriter) {
+        json.name(name)
+        json.beginArray()
+        for text in texts { json.string(text) }
+        json.endArray()
     }
 
     /// At most about 2 KiB, because details quote the client's input. The end is kept, as it names the fix.
@@ -94,32 +108,48 @@ extension Problem {
     /// - Parameter hint: the remedy, as a clause that follows a semicolon.
     package static func malformedJSON(_ error: JSONError, hint: String? = nil) -> Problem {
         let hint = hint.map { "; \($0)" } ?? ""
-        return Problem(.badRequest, "malformed_json", "the body is not as expected at \(error)\(hint)")
+        return Problem(.badRequest, "malformed_json", "invalid JSON body at \(error)\(hint)")
     }
 
     package static func notFound(path: Substring) -> Problem {
-        Problem(.notFound, "unknown_path", "there is nothing at \(path.prefix(200))")
+        Problem(
+            .notFound, "unknown_path", "the path \(path.prefix(200)) does not exist; /openapi.json lists the endpoints")
     }
 
     /// - Parameter allowed: the methods as in the `Allow` field: `GET, HEAD`.
     package static func methodNotAllowed(_ allowed: String) -> Problem {
         Problem(
-            .methodNotAllowed, "method_not_allowed", "this path knows \(allowed)", headers: [.allow: allowed])
+            .methodNotAllowed, "method_not_allowed", "the method is not allowed; this path supports \(allowed)",
+            headers: [.allow: allowed])
     }
 
     package static func bodyTooLarge(limit: Int) -> Problem {
         Problem(
-            .contentTooLarge, "body_too_large", "the body has more than the \(limit) bytes allowed here",
+            .contentTooLarge, "body_too_large", "the request body exceeds the limit of \(limit) bytes",
             outcome: .notApplied)
     }
 
     static let bodyCutOff = Problem(
-        .badRequest, "body_cut_off", "the connection ended before the body did", outcome: .notApplied)
+        .badRequest, "body_cut_off", "the connection closed before the request body was complete", outcome: .notApplied)
 
     static let bodyTooSlow = Problem(
-        .requestTimeout, "body_too_slow", "the body did not arrive in time", outcome: .notApplied)
+        .requestTimeout, "body_too_slow", "the server timed out while reading the request body", outcome: .notApplied)
 
     package static func serviceUnavailable(_ code: String, _ detail: String) -> Problem {
         Problem(.serviceUnavailable, code, detail, outcome: .notApplied, headers: [.retryAfter: "1"])
+    }
+
+    package static let responsesFull = serviceUnavailable("overloaded", ResponseBudget.exhaustedMessage)
+
+    package static func forbidden(_ detail: String) -> Problem {
+        Problem(.forbidden, "forbidden", detail, outcome: .notApplied)
+    }
+}
+
+extension ResponseLease {
+    /// Reserves at least this many bytes in total.
+    /// - Throws: 503 `not_applied` if the budget is exhausted, so it must not fail a write that has been submitted.
+    package func require(_ bytes: Int) throws(Problem) {
+        guard reserve(bytes) else { throw .responsesFull }
     }
 }
