@@ -1,0 +1,51 @@
+"""A client for kvstore, a replicated key-value store. Requires Python 3.11 or later and has no dependencies.
+
+    with Client(["127.0.0.1:8001", "127.0.0.1:8002"]) as store:
+        store.put("greeting", b"hello")
+        entry = store.get("greeting")
+
+Reads and writes are linearizable. Requests that definitely had no effect are retried until the client's timeout. A
+write that may have been applied is never retried, and raises OutcomeUnknown. All request errors are StoreErrors.
+"""
+
+from ._client import Client
+from ._errors import Conflict, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Refused, StoreError, Unavailable
+from ._errors import Outcome as Outcome
+from ._protocol import Parsed as Parsed
+from ._types import Change, Comparison, Delete, Entry, Get, Increment, Put, Reset, Result, Transacted
+from ._types import Kind as Kind
+from ._types import Operation as Operation
+from ._validation import LONGEST_KEY as LONGEST_KEY
+from ._validation import LONGEST_TIMEOUT as LONGEST_TIMEOUT
+from ._validation import LONGEST_TTL as LONGEST_TTL
+from ._validation import LONGEST_VALUE as LONGEST_VALUE
+from ._watch import Watch
+
+__version__ = "0.2.0"
+
+__all__ = [
+    "Change",
+    "Client",
+    "Comparison",
+    "Conflict",
+    "Delete",
+    "Entry",
+    "Get",
+    "Increment",
+    "Invalid",
+    "NotApplied",
+    "NotThisStore",
+    "OutcomeUnknown",
+    "Put",
+    "Refused",
+    "Reset",
+    "Result",
+    "StoreError",
+    "Transacted",
+    "Unavailable",
+    "Watch",
+]
+
+# Pickles and tracebacks use the public name, so that they do not depend on the layout of the private modules.
+for _name in __all__:
+    globals()[_name].__module__ = __name__

@@ -1,0 +1,461 @@
+"""The client."""
+
+from __future__ import annotations
+
+import json
+import os
+import ssl
+import threading
+import time
+import warnings
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
+
+from ._connection import _Connection, _CutOff, _Pool, _speaks_tls
+from ._errors import (
+    Invalid,
+    NotApplied,
+    NotThisStore,
+    OutcomeUnknown,
+    Refused,
+    StoreError,
+    Unavailable,
+    _Garbled,
+    _Missing,
+    _reason,
+)
+from ._protocol import Parsed, _Answer, _comparison, _is_cut, _Item, _repeatable, _Request
+from ._routing import _Address, _Attempts, _Directory
+from ._types import Comparison, Entry, Operation, Result, Transacted
+from ._validation import (
+    _TOKEN,
+    LONGEST_TIMEOUT,
+    _condition,
+    _documents,
+    _entry,
+    _key,
+    _number,
+    _path,
+    _text,
+    _texts,
+    _ttl,
+    _utf8,
+    _value,
+)
+from ._watch import Watch
+
+_BATCH_OPERATIONS, _BATCH_BYTES = 1_000, 2 << 20
+"""Larger batches are split into several requests. By default, nodes accept at least 3 MiB."""
+
+
+class Client:
+    """A thread-safe client for one cluster. A forked process opens its own connections."""
+
+    def __init__(
+        self,
+        addresses: str | Iterable[str],
+        *,
+        token: str | None = None,
+        ca: str | os.PathLike[str] | None = None,
+        timeout: float = 10.0,
+    ) -> None:
+        """Creates a client without connecting.
+
+        The first call tries the addresses in order until the controller returns the cluster map. If you omit the
+        controller, list every node that should receive requests directly.
+
+        Args:
+            addresses: the controller or nodes, as `host:port`, `http://...` or `https://...`. One is enough; more
+                allow failover if it is down.
+            token: a bearer token from `kv security`.
+            ca: the path of the cluster's `ca.crt`. The default is the system's trust store. Addresses without a
+                scheme use TLS if `token` or `ca` is set.
+            timeout: the time limit of a call in seconds, including retries but not DNS lookups, up to one day. It
+                applies to each page of a listing and to each 1000 operations of a batch.
+
+        Raises:
+            Invalid: an address, the token or the timeout is invalid.
+            OSError: `ca` cannot be read.
+        """
+        if not 0 < timeout <= LONGEST_TIMEOUT:
+            raise Invalid("timeout must be greater than 0 and at most 86400 seconds")
+        if token is not None and not _TOKEN.fullmatch(token):
+            raise Invalid("a token may contain only letters, digits and . _ ~ + / - =")
+        is_secure = token is not None or ca is not None
+        texts = [addresses] if isinstance(addresses, str) else addresses
+        given = [_Address.parse(text, is_secure) for text in texts]
+        if not given:
+            raise Invalid("at least one address is required")
+        for address in given:
+            if token is not None and not address.is_private:
+                warnings.warn(f"the token is sent to {address} without TLS; use https://", stacklevel=2)
+        tls = ssl.create_default_context(cafile=ca) if any(address.is_encrypted for address in given) else None
+        self._timeout = timeout
+        self._fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
+        self._directory = _Directory(given, has_token=token is not None)
+        self._pool = _Pool(tls)
+        self._learning = threading.Lock()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Closes idle connections. The client remains usable and reconnects when needed."""
+        self._pool.clear()
+
+    # Keys
+
+    def get(self, key: str | bytes) -> Entry | None:
+        """Returns the key's value and version, or None if the key does not exist.
+
+        Cost: a round trip to the key's leader, which confirms its leadership with a quorum.
+
+        Raises:
+            Unavailable: no node served the read before the timeout.
+            Invalid, Refused, NotThisStore
+        """
+        name = _key(key)
+
+        def parse(answer: _Answer) -> Entry:
+            answer.expect(200, "application/octet-stream")
+            expires_at = answer.fields.get("kv-expires-at")
+            return Entry(name, answer.body, answer.version(), None if expires_at is None else int(expires_at))
+
+        request = _Request("GET", _path(name), key=name, fields={"Accept": "application/octet-stream"})
+        try:
+            return self._call(request, parse)
+        except _Missing:
+            return None
+
+    def put(
+        self,
+        key: str | bytes,
+        value: bytes,
+        *,
+        ttl: float | None = None,
+        if_version: str | None = None,
+        if_absent: bool = False,
+    ) -> str:
+        """Writes a value and returns its version, after a write quorum has synced it to disk.
+
+        Cost: a round trip to the key's leader, a round trip between replicas, and a disk sync.
+
+        Args:
+            key: 1 to 480 bytes of UTF-8 without NUL.
+            value: up to 1 MiB, unless the cluster has a different limit.
+            ttl: seconds until the key expires, up to 100 years.
+            if_version: write only if the key has this version.
+            if_absent: write only if the key does not exist.
+
+        Raises:
+            Conflict: the condition failed.
+            NotApplied: the write was not applied before the timeout.
+            OutcomeUnknown: the write may have been applied.
+            Invalid: an argument is invalid or the value is too large.
+            Refused, NotThisStore
+        """
+        name = _key(key)
+        if if_absent and if_version is not None:
+            raise Invalid("if_version and if_absent are mutually exclusive")
+        fields = {"Content-Type": "application/octet-stream"} | _condition(if_version)
+        if if_absent:
+            fields["If-None-Match"] = "*"
+        query = {} if ttl is None else {"ttl": repr(_ttl(ttl))}
+        request = _Request("PUT", _path(name), key=name, query=query, fields=fields, body=_value(value), is_write=True)
+        return self._call(request, lambda answer: answer.written(name)[0])
+
+    def delete(self, key: str | bytes, *, if_version: str | None = None) -> None:
+        """Deletes a key if it exists. With `if_version`, the key must have that version.
+
+        Cost and errors are the same as for `put`.
+        """
+        name = _key(key)
+        request = _Request("DELETE", _path(name), key=name, fields=_condition(if_version), is_write=True)
+        self._call(request, lambda answer: answer.expect(204))
+
+    def increment(self, key: str | bytes, by: int = 1, *, ttl: float | None = None) -> int:
+        """Atomically adds to an integer and returns the new value. An absent key starts at 0.
+
+        The integer is stored as decimal text. Cost and errors are the same as for `put`. An increment that may have
+        been applied is never retried.
+
+        Args:
+            ttl: seconds until the key expires, if this call creates it. An existing key keeps its expiry.
+
+        Raises:
+            Invalid: the stored value is not an integer, or the result overflows 64 bits.
+        """
+        name = _key(key)
+        body = json.dumps({"by": _number(by)} | ({} if ttl is None else {"ttl": _ttl(ttl)})).encode()
+        fields = {"Content-Type": "application/json"}
+        request = _Request("POST", _path(name) + "/increment", key=name, fields=fields, body=body, is_write=True)
+        return self._call(request, lambda answer: int(_text(answer.written(name)[1], "value")))
+
+    # Several keys
+
+    def keys(self, prefix: str | bytes = "", *, delimiter: str = "") -> Iterator[str]:
+        """Iterates over the keys that start with `prefix`, in byte order.
+
+        With a delimiter, keys that contain it after the prefix are grouped like directories:
+        `keys("a/", delimiter="/")` yields `a/b` and `a/c/`.
+
+        Pages of up to 1000 keys are fetched on demand. They contain only committed values, but are not a snapshot:
+        concurrent changes may or may not appear.
+
+        Raises:
+            Unavailable: some partitions did not respond in time. Their keys are never silently omitted.
+            Invalid, Refused, NotThisStore
+        """
+
+        def parse(document: dict[str, Any]) -> list[str]:
+            names = [_text(entry, "key") for entry in _documents(document, "keys")]
+            return sorted(names + _texts(document, "prefixes"), key=str.encode)
+
+        return self._list(prefix, {"delimiter": delimiter} if delimiter else {}, parse)
+
+    def entries(self, prefix: str | bytes = "") -> Iterator[Entry]:
+        """Like `keys`, with values and versions. A page holds up to 4 MiB of values."""
+        return self._list(
+            prefix, {"values": "true"}, lambda document: [_entry(entry) for entry in _documents(document, "keys")]
+        )
+
+    def _list(
+        self, prefix: str | bytes, query: dict[str, str], parse: Callable[[dict[str, Any]], list[Parsed]]
+    ) -> Iterator[Parsed]:
+        """Yields the items that `parse` extracts from each page."""
+        parameters = {"prefix": _utf8(prefix), "limit": "1000"} | query
+
+        def read(answer: _Answer) -> tuple[list[Parsed], str | None]:
+            document = answer.document()
+            if missing := document["incomplete"]:
+                raise Unavailable(f"incomplete listing (unavailable partitions: {len(missing)})", code="no_partition")
+            return parse(document), None if document["next_cursor"] is None else _text(document, "next_cursor")
+
+        def pages() -> Iterator[Parsed]:
+            cursor: str | None = ""
+            while cursor is not None:
+                before, more = cursor, {"cursor": cursor} if cursor else {}
+                found, cursor = self._call(_Request("GET", "/keys", query=parameters | more, is_timed=False), read)
+                yield from found
+                if cursor == before:
+                    raise NotThisStore("the listing cannot continue: the server repeated its cursor")
+
+        return pages()
+
+    def batch(self, operations: Iterable[Operation]) -> list[Result]:
+        """Runs many operations in few requests and returns their results in order.
+
+        A batch is not atomic, so check the `error` of every result. Operations on the same key run in order. If the
+        server rejects an operation as invalid, such as an oversized value, it rejects the whole request.
+
+        Cost: one request per 1000 operations or 2 MiB of values, plus retries.
+
+        Raises:
+            Invalid: an operation is malformed. Nothing was sent.
+        """
+        items = [_Item.of(operation) for operation in operations]
+        results = [Result(error=NotApplied("the operation was not attempted"))] * len(items)
+        part: list[int] = []
+        size = 0
+        for index, item in enumerate(items):
+            if part and (len(part) == _BATCH_OPERATIONS or size + len(item.text) > _BATCH_BYTES):
+                self._run(items, part, results)
+                part, size = [], 0
+            part.append(index)
+            size += len(item.text)
+        if part:
+            self._run(items, part, results)
+        return results
+
+    def _run(self, items: Sequence[_Item], part: list[int], results: list[Result]) -> None:
+        """Runs the items indexed by `part`, and retries those that were not applied until the timeout."""
+        attempts = _Attempts(self._timeout)
+        while part:
+            body = b'{"operations":[' + b",".join(items[index].text for index in part) + b"]}"
+            chosen = [items[index] for index in part]
+            is_write = any(item.operation != "get" for item in chosen)
+            fields = {"Content-Type": "application/json"}
+            request = _Request("POST", "/batch", fields=fields, body=body, is_write=is_write)
+
+            def parse(answer: _Answer, chosen: list[_Item] = chosen) -> list[Result]:
+                found = _documents(answer.document(), "results")
+                return [item.result(document) for item, document in zip(chosen, found, strict=True)]
+
+            try:
+                found = self._call(request, parse, attempts)
+            except StoreError as error:
+                found = [item.failed(error) for item in chosen]
+            for index, result in zip(part, found, strict=True):
+                results[index] = result
+            part = _repeatable(items, part, results)
+            if any(_is_cut(result) for result in found):
+                attempts.succeeded()  # The answer was full, and the rest of it is asked for.
+            elif part and not attempts.pause():
+                return
+
+    def transaction(
+        self,
+        comparisons: Iterable[Comparison] = (),
+        then: Iterable[Operation] = (),
+        otherwise: Iterable[Operation] = (),
+    ) -> Transacted:
+        """Atomically runs `then` if every comparison succeeds, and `otherwise` if not.
+
+        Gets return the values from before the transaction.
+
+        All keys must share a hash tag, the text in the first pair of braces, as `{cart8}state` and `{cart8}items` do.
+        Each list has up to 128 items and may name a key only once. The values may total 1 MiB.
+
+        Cost: the round trips of a `put` and about twice its server work. Without writes, the cost of a `get`.
+
+        Raises:
+            The same errors as `put`, except Conflict: a failed comparison is not an error.
+        """
+        tests = [_comparison(comparison) for comparison in comparisons]
+        branches = [[_Item.of(operation) for operation in operations] for operations in (then, otherwise)]
+        lists = [b",".join(item.text for item in items) for items in branches]
+        body = b'{"if":%b,"then":[%b],"else":[%b]}' % (json.dumps(tests).encode(), *lists)
+        items = branches[0] + branches[1]
+        keys = [test["key"] for test in tests] + [item.key for item in items]
+        request = _Request(
+            "POST",
+            "/txn",
+            key=keys[0] if keys else None,
+            fields={"Content-Type": "application/json"},
+            body=body,
+            is_write=any(item.operation != "get" for item in items),
+        )
+
+        def parse(answer: _Answer) -> Transacted:
+            document = answer.document()
+            committed = document["committed"]
+            if not isinstance(committed, bool):
+                raise TypeError("committed is not a boolean")
+            found = _documents(document, "results")
+            ran = branches[0 if committed else 1]
+            return Transacted(committed, [item.result(result) for item, result in zip(ran, found, strict=True)])
+
+        return self._call(request, parse)
+
+    def watch(self, prefix: str | bytes = "", *, after: str | None = None, values: bool = True) -> Watch:
+        """Watches the keys that start with `prefix`, from now or from the position of an earlier watch.
+
+        Args:
+            prefix: "" means all keys.
+            after: the `position` of an earlier watch, from any client of the cluster. If it is omitted or too old,
+                the first item is a Reset.
+            values: whether changes include values.
+
+        Cost: a dedicated connection, with a heartbeat every second.
+        """
+        return Watch(self, _utf8(prefix), after, values)
+
+    # Asking
+
+    def _call(self, request: _Request, parse: Callable[[_Answer], Parsed], attempts: _Attempts | None = None) -> Parsed:
+        """Sends a request, and retries until the timeout while it has definitely had no effect."""
+        attempts = attempts or _Attempts(self._timeout)
+        while True:
+            try:
+                self._learn(attempts.deadline)
+                address = self._directory.choose(request.key)
+                answer = self._exchange(address, request, attempts.deadline)
+                return answer.read(parse)
+            except (NotApplied, Unavailable) as error:
+                if not attempts.pause():
+                    if request.is_write and isinstance(error, Unavailable):
+                        # Nobody was found to ask.
+                        raise NotApplied(str(error), code=error.code) from error
+                    raise
+
+    def _exchange(self, address: _Address, request: _Request, deadline: float) -> _Answer:
+        """Sends the request once. Raises NotApplied or Unavailable when it may be sent again."""
+        connection = self._connect(address, deadline, request.is_write)
+        # Where a node hangs, another one can still answer a read in time.
+        patience = deadline if request.is_write else min(deadline, time.monotonic() + max(1.0, self._timeout / 3))
+        try:
+            answer = connection.ask(request, self._fields, patience, deadline)
+        except OSError as error:
+            self._directory.failed(address)
+            message = f"no response from {address}: {_reason(error)}"
+            if not request.is_write:
+                raise Unavailable(message) from error
+            raise (OutcomeUnknown if connection.has_sent else NotApplied)(message) from error
+        except _Garbled as error:
+            message = f"{address} did not return a kvstore response: {error}"
+            raise NotThisStore(message, outcome=request.outcome) from error
+        finally:
+            if connection.is_reusable:
+                self._pool.give_back(connection)
+            else:
+                connection.close()
+        self._directory.worked(address)
+        if request.key is not None and "kv-leader" in answer.fields:
+            self._directory.heard(request.key, answer.fields["kv-leader"])
+        return answer
+
+    def _connect(self, address: _Address, deadline: float, is_write: bool) -> _Connection:
+        try:
+            return self._pool.take(address, deadline)
+        except OSError as error:
+            self._directory.failed(address)
+            message = f"cannot connect to {address}: {_reason(error)}"
+            raise (NotApplied if is_write else Unavailable)(message) from error
+
+    def _learn(self, deadline: float) -> None:
+        """Fetches or refreshes the cluster map when that is due."""
+        if not self._directory.is_due:
+            return
+        # Whoever knows something already need not wait for news.
+        patience = 0.0 if self._directory.is_known else max(0.0, deadline - time.monotonic())
+        if not self._learning.acquire(timeout=patience):
+            if self._directory.is_known:
+                return
+            raise Unavailable("no server has responded yet")
+        try:
+            if self._directory.is_due:
+                self._ask_for_map(deadline)
+        finally:
+            self._learning.release()
+
+    def _ask_for_map(self, deadline: float) -> None:
+        """Raises StoreError if no server is known and none responds at the given addresses."""
+        errors: list[StoreError] = []
+        for address in self._directory.sources():
+            try:
+                if self._look(address, deadline):
+                    break
+            except StoreError as error:
+                errors.append(self._explained(error, address, deadline))
+        self._directory.looked()
+        if self._directory.is_known:
+            return
+        final = [error for error in errors if isinstance(error, (NotThisStore, Refused))]
+        raise final[0] if len(final) == len(errors) else errors[0]
+
+    def _look(self, address: _Address, deadline: float) -> bool:
+        """Identifies the server at an address. Returns whether it is the controller."""
+        answer = self._exchange(address, _Request("GET", "/map", is_timed=False), deadline)
+        try:
+            answer.read(lambda answer: self._directory.take_map(answer.document(), address))
+        except Invalid as error:
+            if error.code != "unknown_path" or "kv-served-by" not in answer.fields:
+                raise
+            self._directory.take_node(answer.fields["kv-served-by"], address)
+            return False
+        return True
+
+    def _explained(self, error: StoreError, address: _Address, deadline: float) -> StoreError:
+        """Distinguishes a TLS misconfiguration from an outage, because only an outage is worth retrying."""
+        cause = error.__cause__
+        if isinstance(cause, ssl.SSLError) and not isinstance(cause, (ssl.SSLEOFError, ssl.SSLZeroReturnError)):
+            return NotThisStore(f"{address} cannot be trusted: {_reason(cause)}; set `ca` to the cluster's ca.crt")
+        # Some servers that speak TLS close the connection without a word when they are asked in plain text.
+        is_cut = isinstance(cause, (_CutOff, ConnectionResetError)) and not address.is_encrypted
+        if is_cut and _speaks_tls(address, deadline):
+            message = f"{address} accepts only encrypted (TLS) connections: use https:// and set `ca`"
+            return Refused(message, code="encryption_required")
+        return error
