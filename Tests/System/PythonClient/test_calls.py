@@ -206,7 +206,7 @@ class CallTests(unittest.TestCase):
         for key in KEYS:
             self.client.put(key, b"")
             heard = directory._leaders[directory._index(key)]
-            request = kvstore._Request("GET", kvstore._path(key), key=key)
+            request = kvstore._protocol._Request("GET", kvstore._validation._path(key), key=key)
             answer = self.client._exchange(directory.choose(key), request, float("inf"))
             self.assertEqual(answer.fields["kv-served-by"], heard, f"{key[:20]!r}; resting: {directory._rests}")
 
