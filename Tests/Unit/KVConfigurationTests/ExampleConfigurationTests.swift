@@ -39,7 +39,10 @@ import Testing
         #expect(cluster.nodes.map(\.name) == (1...4).map { "worker\($0)" })
         #expect(cluster.nodes.map(\.listen.description) == (1...4).map { "127.0.0.1:800\($0)" })
         #expect(cluster.nodes.map(\.peerListen.description) == (1...4).map { "127.0.0.1:900\($0)" })
-        #expect(cluster.nodes.map(\.backend.path) == (1...4).map { "data/worker\($0)" })
+        // Each example has its own data directory, so that all of them can be started from one checkout.
+        let data = name == "lmdb.json" ? "data" : "data/\(name.dropLast(".json".count))"
+        #expect(cluster.controller.backend.path == "\(data)/controller")
+        #expect(cluster.nodes.map(\.backend.path) == (1...4).map { "\(data)/worker\($0)" })
         #expect(!cluster.allowInsecureNetwork)
     }
 
