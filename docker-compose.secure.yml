@@ -1,19 +1,19 @@
-# The cluster of docker-compose.yml with encryption, open to those who have a token:
+# The cluster of docker-compose.yml with TLS and token authentication:
 #
 #   docker compose -f docker-compose.secure.yml up -d --build
 #   docker compose -f docker-compose.secure.yml exec controller cat /security/admin.token
 #
-# Then open https://127.0.0.1:8000: the browser doesn't know the cluster's own authority, and the token is the password.
-# Other clients get the authority's certificate out of the same folder: /security/ca.crt.
+# Then open https://127.0.0.1:8000 and sign in with the token. The browser warns that it does not trust the cluster CA.
+# Other clients need the CA certificate, /security/ca.crt.
 #
-# All containers share that folder, as they do the machine. On several machines each has its own files only, and ca.key is
-# on none: docs/machines.md.
+# All containers share /security. On several machines, give each machine only its own files and keep ca.key off all of
+# them; see docs/security.md.
 name: kvstore-secure
 
 x-process: &process
   image: kvstore:local
   restart: unless-stopped
-  # A node writes what it still has in memory to its backend before it ends.
+  # Allows a node to flush its buffered writes before it exits.
   stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]
@@ -26,13 +26,14 @@ x-node: &node
   depends_on: [controller]
 
 services:
-  # Makes certificates and a first token where they are missing, renews those that end soon, and ends.
+  # Creates missing certificates and the first token, renews certificates that expire soon, and exits.
   security:
     <<: *process
-    # The others use the same image, so that it is built once.
+    # The other services use the same image, so that it is built once.
     build:
       context: .
       dockerfile: docker/Dockerfile
+      args: { KV_COMMIT: "${KV_COMMIT:-}" }
     restart: "no"
     command: [security, init, --config, /etc/kv/cluster.json]
     healthcheck: { disable: true }

@@ -1,18 +1,18 @@
-# A controller and four nodes, each with a volume of its own:
+# A controller and four nodes, each with its own volume:
 #
 #   docker compose up -d --build      then open http://127.0.0.1:8000
 #
-# KV_CONFIG=./FILE names another configuration than configs/docker.json; without a slash it would be a volume. Processes read it when they start.
+# KV_CONFIG=./FILE replaces configs/docker.json. The path needs a slash, or Compose treats it as a volume name. Processes
+# read the file at startup. KV_COMMIT sets the commit that `kv --version` prints.
 #
-# Traffic is neither encrypted nor authenticated: docker-compose.secure.yml is the same with both. Between the containers
-# it stays in their own network; towards the outside the ports are published on this machine's loopback address only.
-# Whoever publishes them elsewhere lets everyone who reaches them read and write.
+# This cluster has no TLS or authentication, so its ports are published only on loopback. Anyone who can reach them can
+# read and write. docker-compose.secure.yml enables both.
 name: kvstore
 
 x-process: &process
   image: kvstore:local
   restart: unless-stopped
-  # A node writes what it still has in memory to its backend before it ends.
+  # Allows a node to flush its buffered writes before it exits.
   stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]
@@ -27,10 +27,11 @@ x-node: &node
 services:
   controller:
     <<: *process
-    # The others use the same image, so that it is built once.
+    # The other services use the same image, so that it is built once.
     build:
       context: .
       dockerfile: docker/Dockerfile
+      args: { KV_COMMIT: "${KV_COMMIT:-}" }
     command: [controller, --config, /etc/kv/cluster.json]
     environment: { HEALTH_URL: "http://127.0.0.1:8000" }
     ports: ["127.0.0.1:8000:8000"]

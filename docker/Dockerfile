@@ -1,6 +1,6 @@
-# The image of every process of a cluster: controller and nodes differ in their command line only.
+# One image for the controller and the nodes:
 #
-#   docker build -f docker/Dockerfile -t kvstore .
+#   docker build -f docker/Dockerfile --build-arg KV_COMMIT="$(git rev-parse HEAD)" -t kvstore .
 
 FROM swift:6.3-bookworm AS builder
 RUN apt-get update -qq \
@@ -15,8 +15,12 @@ RUN swift package resolve && rm -rf .build
 # What was compiled lives outside the image: after a change only what it touches is compiled again.
 COPY Sources Sources
 COPY Tests Tests
+# The build context has no .git, so the commit for `kv --version` is passed in.
+ARG KV_COMMIT
+# Keep the flags equal to RELEASE in the Makefile.
 RUN --mount=type=cache,id=kvstore-build,target=/build,sharing=locked \
-    swift build -c release --product kv --static-swift-stdlib --scratch-path /build \
+    SWIFT_DETERMINISTIC_HASHING=1 swift build --product kv --scratch-path /build \
+        -c release -debug-info-format none --static-swift-stdlib \
         -Xswiftc -cross-module-optimization -Xswiftc -enforce-exclusivity=unchecked \
     && install -D -m 0755 /build/release/kv /result/kv \
     && strip --strip-debug /result/kv
