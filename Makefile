@@ -1,4 +1,4 @@
-# Everything that a person or CI does with this repository. `make` alone lists it.
+# Run `make` to list the targets.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -9,6 +9,8 @@ SOURCES := Sources Tests Package.swift
 # Without it the order of the package's trait flags changes from run to run, and everything is compiled anew every other
 # time. It is for the compiler's driver alone: tests and servers run with random hashing, as users do.
 BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
+
+UI_TEST := PATH="$(CURDIR)/.build/browser/bin:$$PATH" Tests/System/UI/run
 
 # One test after the other: many of them block a thread on a disk, and on a small machine those would starve the ones that
 # wait for each other. Clusters of processes run by themselves, two at a time.
@@ -22,6 +24,10 @@ KV_EXECUTABLE=.build/debug/kv Tests/System/API/run
 Tests/System/Docs/settings
 KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/readme
+KV_EXECUTABLE=.build/debug/kv Tests/System/Packages/run
+Tests/System/Compatibility/run --self-test
+KV_EXECUTABLE=.build/debug/kv $(UI_TEST)
 KV_EXECUTABLE=.build/debug/kv Tests/System/PythonClient/run --seconds 20
 Tests/Bench/smoke --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
@@ -47,7 +53,7 @@ PLUGIN_FLAGS := -shared -fPIC -O2 -Wall -Wextra -Werror -fvisibility=hidden -I$(
 
 .PHONY: help
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-12s %s\n", $$1, $$2 }'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-13s %s\n", $$1, $$2 }'
 
 # What the servers are built with. Calls into the standard library cost less when it is part of the program, and code that is
 # generic over other modules' types is specialised. That nobody reads what somebody else is changing is checked where
@@ -60,27 +66,38 @@ RELEASE += --static-swift-stdlib
 endif
 
 .PHONY: build
-build: dependencies ## Compile kv for use: .build/release/kv
-	@if [ ! -e .build/release/kv ]; then echo "The first build takes about 10 minutes on two cores; the number in brackets grows."; fi
+build: dependencies ## Build the release binary: .build/release/kv
+	@if [ ! -e .build/release/kv ]; then echo "The first build takes about 10 minutes on two cores."; fi
 	$(BUILD) $(RELEASE) --product kv
 
 .PHONY: up
-up: build ## Run a whole cluster on this machine: make up [CONFIG=configs/mixed.json]
+up: build ## Start a local cluster [CONFIG=configs/mixed.json]
 	exec .build/release/kv up $(if $(CONFIG),--config '$(CONFIG)')
 
 PREFIX ?= /usr/local
 DESTDIR ?=
 
 .PHONY: install
-install: build ## Install kv with completions and its manual page: make install [PREFIX=/usr/local]
+install: build ## Install kv, its documentation and shell completions [PREFIX=/usr/local]
 	Sources/Packaging/install .build/release/kv '$(PREFIX)' '$(DESTDIR)'
 
 .PHONY: deb
-deb: build ## Make a Debian package with systemd's units: .build/kvstore_*.deb
+deb: build package-dependencies ## Build a Debian package with systemd units: .build/kvstore_*.deb
 	Sources/Packaging/deb .build/release/kv
 
+.PHONY: tarball
+tarball: build ## Build a binary archive: .build/kvstore-*.tar.gz
+	Sources/Packaging/tarball .build/release/kv
+
+.PHONY: wheel
+wheel: python-dependencies ## Build the Python client: .build/kvstore-*.whl
+	.build/python/bin/python -m pip wheel --no-index --no-build-isolation --wheel-dir .build Sources/Clients/Python
+
+.PHONY: packages
+packages: deb tarball wheel ## Build all three packages
+
 .PHONY: plugins
-plugins: plugin-dependencies ## Build the example storage engines into .build/plugins: see docs/plugins.md
+plugins: plugin-dependencies ## Build the example backend plugins into .build/plugins
 	$(MAKE) $(PLUGINS)/libkv_memory.so $(PLUGINS)/libkv_tiny.so $(PLUGINS)/libkv_page.so $(PLUGINS)/libkv_rocksdb.so
 
 $(PLUGINS)/libkv_memory.so: Sources/Backends/PluginExamples/memory/kv_memory.c $(PLUGIN_HEADER)
@@ -100,82 +117,99 @@ $(PLUGINS)/libkv_rocksdb.so: Sources/Backends/PluginExamples/rocksdb/kv_rocksdb.
 	$(CXX) -std=c++17 $(PLUGIN_FLAGS) -o $@ $< -lrocksdb -pthread
 
 .PHONY: test
-test: test-dependencies ## Build and run every test
+test: test-dependencies ## Build and run the test suite
 	$(BUILD) --build-tests
 	$(RUN_TESTS)
 
+.PHONY: debug-build
+debug-build: dependencies
+	$(BUILD) --build-tests
+
+.PHONY: ui-test
+ui-test: browser-dependencies $(if $(KV_EXECUTABLE),,debug-build) ## Test the web console in Chromium
+	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/debug/kv)' $(UI_TEST)
+
 .PHONY: proof
-proof: fault-dependencies ## The long tests, some 40 minutes for all ten parts: make proof [PART=0]
+proof: fault-dependencies ## Run simulation and fault injection with new seeds, in ten parts [PART=0]
 	Tests/System/Proof/run $(PART)
 
 .PHONY: check
-check: test-dependencies lint ## All that must hold before a commit: format, rooms, no warnings, tests
+check: lint no-warnings ## Lint, build without warnings and run the test suite
+	$(MAKE) test
+
+.PHONY: no-warnings
+no-warnings: dependencies ## Rebuild this package's modules and fail on any warning
 	.ci/build-without-warnings
-	$(RUN_TESTS)
 
 .PHONY: lint
-lint: python-dependencies ## Check the format, Python's rules and types, and what each room imports
+lint: python-dependencies ## Check formatting, Python types and module rules
 	swift format lint --strict --recursive --parallel $(SOURCES)
 	.ci/check-rooms
 	.ci/check-comments
+	.ci/check-doc-names
 	.ci/check-python
 
 .PHONY: bench
-bench: dependencies ## Measure a cluster on this machine
+bench: dependencies ## Benchmark a local cluster against etcd and Redis
 	Tests/Bench/run
 
 .PHONY: bench-smoke
-bench-smoke: dependencies ## Fail when a put or a get has become much more expensive
+bench-smoke: dependencies ## Check for regressions in the CPU cost of puts and gets
 	Tests/Bench/smoke
 
 .PHONY: sim
-sim: ## Run simulated replica groups: make sim [SEEDS=0...4999] [JOBS=2] [PROFILE=swarm]
+sim: ## Run the deterministic simulator [SEEDS=0...4999] [JOBS=2] [PROFILE=swarm]
 	$(BUILD) $(RELEASE) --product kv-sim
 	.build/release/kv-sim run --seeds '$(SEEDS)' --jobs $(JOBS) $(if $(PROFILE),--profile $(PROFILE))
 
 .PHONY: model
-model: ## Play the model of replication: see Tests/Simulation/Model/README.md
+model: ## Check the executable model of the replication protocol
 	Tests/Simulation/Model/run
 
 .PHONY: mutants
-mutants: ## Put deliberate bugs into protocol and storage, one by one, and look whether the tests notice
+mutants: ## Run mutation tests: insert known bugs and check that tests catch them
 	Tests/Simulation/Mutants/run --self-test
 	Tests/Simulation/Mutants/run
 
 .PHONY: nemesis
-nemesis: fault-dependencies ## Faults against a real cluster, a few minutes over all backends (as root links are cut too)
+nemesis: fault-dependencies ## Inject faults into real clusters; network partitions need root [SEED=1]
 	Tests/System/Nemesis/run --self-test
-	Tests/System/Nemesis/run --backend all --seconds 45
+	Tests/System/Nemesis/run --backend all --seconds 45 $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
-soak: fault-dependencies ## The same for hours, a new seed each time; stops at the first violation: make soak [ROUNDS=60]
+soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]
 	for round in $$(seq $(ROUNDS)); do Tests/System/Nemesis/run --backend all --seconds 90; done
 
 .PHONY: corruption
-corruption: fault-dependencies ## Corrupt one running node's files under load, on each backend: make corruption [INJECTIONS=200]
+corruption: fault-dependencies ## Corrupt a running node's files under load, on each backend [INJECTIONS=200]
 	for backend in file sqlite lmdb; do Tests/System/Nemesis/corruption --backend $$backend --injections $(INJECTIONS); done
 
 .PHONY: availability
-availability: fault-dependencies ## How long keys are unusable when nodes are killed, beside etcd
+availability: fault-dependencies ## Measure failover time and compare it with etcd's
 	Tests/System/Nemesis/availability
 
-# The last release, whose programs must work beside this one's. Built once and kept.
+# The last release. Its debug binary is built once and kept, unless RELEASED_KV names an existing binary.
 # For the release before it: make upgrade-test RELEASED=f6fa3a7
 RELEASED := 7e3bfc3
-RELEASED_KV := .build/releases/$(RELEASED)/kv
+RELEASED_KV ?= .build/releases/$(RELEASED)/kv
 
-$(RELEASED_KV):
+.build/releases/$(RELEASED)/kv:
+	git cat-file -e '$(RELEASED)^{commit}' || git fetch --unshallow
 	rm -rf $(@D)
 	mkdir -p $(@D)/source
 	git archive $(RELEASED) | tar -x -C $(@D)/source
 	if [ -f Package.resolved ]; then cp Package.resolved $(@D)/source; fi
-	$(BUILD) $(RELEASE) --product kv --package-path $(@D)/source
-	mv $(@D)/source/.build/release/kv $@
+	$(BUILD) -debug-info-format none --product kv --package-path $(@D)/source
+	mv $(@D)/source/.build/debug/kv $@
 	rm -rf $(@D)/source
 
 .PHONY: upgrade-test
-upgrade-test: fault-dependencies $(RELEASED_KV) ## Exchange the last release's processes under load, and back, and for good
+upgrade-test: fault-dependencies $(RELEASED_KV) ## Test a rolling upgrade from the last release, and a rollback [RELEASED_KV=BINARY]
 	Tests/System/Nemesis/upgrade --old $(RELEASED_KV)
+
+.PHONY: api-check
+api-check: debug-build ## Compare the CLI, HTTP API, settings and libraries with the last release
+	Tests/System/Compatibility/run Tests/Releases/api-$(RELEASED)
 
 .PHONY: format
 format: python-dependencies ## Format all Swift and Python files
@@ -183,7 +217,7 @@ format: python-dependencies ## Format all Swift and Python files
 	.ci/check-python --format
 
 .PHONY: clean
-clean: ## Remove what was built; data stays
+clean: ## Remove build products and keep cluster data
 	swift package clean
 
 .PHONY: dependencies
@@ -191,8 +225,17 @@ dependencies:
 	@.ci/install-dependencies
 
 .PHONY: test-dependencies
-test-dependencies:
-	@.ci/install-dependencies plugins links schemas certificates python
+test-dependencies: browser-dependencies
+	@.ci/install-dependencies plugins links schemas certificates shell packaging python
+
+.PHONY: browser-dependencies
+browser-dependencies:
+	@.ci/install-dependencies certificates shell python
+	@.ci/install-browser
+
+.PHONY: package-dependencies
+package-dependencies:
+	@.ci/install-dependencies packaging python
 
 .PHONY: python-dependencies
 python-dependencies:
