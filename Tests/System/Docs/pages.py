@@ -9,7 +9,6 @@ import re
 import shlex
 import signal
 import subprocess
-import sys
 import textwrap
 from collections.abc import Sequence
 
@@ -172,10 +171,3 @@ def compare(page: Page, output: list[str]) -> list[str]:
 def clean_environment() -> dict[str, str]:
     """The caller's KV_ variables would override the configuration, or be rejected."""
     return {name: value for name, value in os.environ.items() if not name.startswith("KV_")} | {"LC_ALL": "C.UTF-8"}
-
-
-def find_executable() -> pathlib.Path:
-    executable = pathlib.Path(os.environ.get("KV_EXECUTABLE", ROOT / ".build" / "release" / "kv")).resolve()
-    if not executable.is_file():
-        sys.exit(f"{executable} is missing: run make build, or set KV_EXECUTABLE")
-    return executable
