@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import Any, Literal
 
 from ._errors import StoreError
 
@@ -71,6 +71,15 @@ class Increment:
     key: str | bytes
     by: int = 1
     ttl: float | None = None
+
+
+def _unpickle_increment(self: Increment, state: list[Any]) -> None:
+    """Applies the default `ttl`, which pickles from version 0.1 lack."""
+    Increment.__init__(self, *state)
+
+
+# Assigned here because early Python 3.11 releases overwrite a __setstate__ in the body of a dataclass with slots.
+Increment.__setstate__ = _unpickle_increment  # type: ignore[attr-defined]
 
 
 @dataclass(frozen=True, slots=True)
