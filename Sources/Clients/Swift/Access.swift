@@ -16,7 +16,7 @@ public struct Access: Sendable {
     /// - Throws: `StoreError` of the kind `invalid` when a token can't be one, or the file holds no certificate.
     public init(token: String?, authority: String? = nil) throws(StoreError) {
         if let token, !Access.isToken(token) {
-            throw StoreError(.invalid, "the token can't be one: those have letters, digits and . _ ~ + / - = only")
+            throw StoreError(.invalid, "the token is invalid: it may contain only letters, digits and . _ ~ + / - =")
         }
         do throws(SecurityError) {
             var encryption: TLSConfiguration?

@@ -69,7 +69,8 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
             let document = try reply.document(KeysDocument.self)
             guard document.incomplete.isEmpty else {
                 throw StoreError(
-                    .unavailable, "\(document.incomplete.count) partitions could not be asked", code: "no_partition")
+                    .unavailable, "the listing is incomplete (unavailable partitions: \(document.incomplete.count))",
+                    code: "no_partition")
             }
             // A page that makes no progress would lead to an endless listing.
             guard let elements = read(document), document.nextCursor != cursor else { throw reply.isForeign() }

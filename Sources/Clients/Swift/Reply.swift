@@ -107,7 +107,10 @@ struct Reply {
     /// The answer was written or changed by another service. A write may have reached the store before that.
     func isForeign() -> StoreError {
         let message =
-            "status \(answer.status) from \(address) is no answer of this store: check the address, and what is between"
+            """
+            the response from \(address) (status \(answer.status)) is not from a kv server; check the URL and \
+            any proxies
+            """
         guard answer.status >= 500 else {
             return StoreError(.notThisStore, message, mayHaveHappened: isWrite)
         }

@@ -60,7 +60,7 @@ struct Request: Sendable {
     static func value(_ value: some Collection<UInt8>) throws(StoreError) -> [UInt8] {
         let bytes = Array(value)
         guard bytes.count <= longestValue else {
-            throw StoreError(.invalid, "no cluster takes a value of more than 64 MiB", code: "value_too_large")
+            throw StoreError(.invalid, "the value exceeds the maximum size of 64 MiB", code: "value_too_large")
         }
         return bytes
     }
@@ -72,7 +72,7 @@ struct Request: Sendable {
     static func seconds(_ ttl: Duration) throws(StoreError) -> Double {
         let seconds = milliseconds(ttl) / 1_000
         guard seconds > 0, seconds <= longestTTL else {
-            throw StoreError(.invalid, "a ttl is above 0 and up to a hundred years")
+            throw StoreError(.invalid, "the TTL must be greater than 0 and at most 100 years")
         }
         return seconds
     }

@@ -21,10 +21,10 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
         var rest = parts.last ?? ""
         while rest.hasSuffix("/") { rest.removeLast() }
         guard scheme == "http" || scheme == "https" else {
-            throw StoreError(.invalid, "\(text) is no address of this store: it begins with http:// or https://")
+            throw StoreError(.invalid, "\(text) has an unsupported URL scheme; use http:// or https://")
         }
         guard !rest.isEmpty, !rest.contains(where: { $0.isWhitespace || "?#,\"'".contains($0) }) else {
-            throw StoreError(.invalid, "\"\(text)\" is not one address; write it like http://127.0.0.1:8000")
+            throw StoreError(.invalid, "\"\(text)\" is not a valid endpoint; use a URL such as http://127.0.0.1:8000")
         }
         url = "\(scheme)://\(rest)"
         self.isEncrypted = scheme == "https"

@@ -39,24 +39,24 @@ package struct Silence: Error, Hashable {
             reason =
                 switch error.connectionErrors.first?.error {
                 case let cause as IOError: Silence.reason(of: cause)
-                case nil: "no machine of the name \(error.host) is known"
-                default: "no connection"
+                case nil: "cannot resolve the host name \(error.host)"
+                default: "cannot connect"
                 }
         case is NIOTooManyBytesError:
-            reason = "the answer is longer than \(Transport.maximumAnswerLength >> 20) MiB"
+            reason = "the response exceeds \(Transport.maximumAnswerLength >> 20) MiB"
             isTransient = false
         case NIOSSLError.handshakeFailed, NIOSSLError.noCertificateToValidate, NIOSSLError.unableToValidateCertificate,
             is NIOSSLExtraError:
-            reason = "its certificate is not believed"
+            reason = "the TLS handshake failed or the server's certificate is not trusted"
             isUnsent = true
             isTransient = false
             isUntrusted = true
         case ChannelError.connectTimeout:
-            reason = "no connection in time"
+            reason = "the connection timed out"
             isUnsent = true
         case is NIOSSLError, is BoringSSLError, is ChannelError:
             // The connection was established, so something may have been sent over it.
-            reason = "the connection broke"
+            reason = "the connection was lost"
         case is CancellationError:
             reason = "interrupted"
             isTransient = false
@@ -68,9 +68,9 @@ package struct Silence: Error, Hashable {
 
     private static func reason(of error: HTTPClientError) -> String {
         switch error {
-        case .connectTimeout, .getConnectionFromPoolTimeout: "no connection in time"
-        case .deadlineExceeded, .readTimeout: "no answer in time"
-        case .remoteConnectionClosed: "the connection was closed before an answer came"
+        case .connectTimeout, .getConnectionFromPoolTimeout: "the connection timed out"
+        case .deadlineExceeded, .readTimeout: "the request timed out"
+        case .remoteConnectionClosed: "the server closed the connection before responding"
         default: error.shortDescription
         }
     }

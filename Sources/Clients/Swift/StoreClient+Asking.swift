@@ -18,7 +18,7 @@ extension StoreClient {
             do throws(StoreError) {
                 try await learn(attempts, isWrite: request.isWrite)
                 guard let address = directory.read({ $0.choose(request.key, .now) }) else {
-                    throw StoreError(request.isWrite ? .notApplied : .unavailable, "nobody is known to ask")
+                    throw StoreError(request.isWrite ? .notApplied : .unavailable, "no endpoint is available")
                 }
                 return try read(try await exchange(request, address, attempts))
             } catch {
@@ -110,9 +110,9 @@ extension StoreClient {
 extension StoreError {
     /// The error of a call whose request had no answer.
     init(_ silence: Silence, from address: ServerAddress, isWrite: Bool) {
-        let message = "no answer from \(address): \(silence.reason)"
+        let message = "no response from \(address): \(silence.reason)"
         if silence.isUntrusted {
-            self.init(.notThisStore, message + "; give the path of the cluster's ca.crt")
+            self.init(.notThisStore, message + "; pass the path of the cluster's ca.crt as the authority")
         } else if isWrite, !silence.isUnsent {
             self.init(.outcomeUnknown, message, code: silence.isCancelled ? StoreError.cancelled : "")
         } else if silence.isTransient || silence.isCancelled {

@@ -37,14 +37,14 @@ public struct StoreClient: Sendable {
         _ addresses: [String], access: Access = Access(), timeout: Duration = .seconds(10)
     ) throws(StoreError) {
         guard timeout > .zero, timeout <= .seconds(86_400) else {
-            throw StoreError(.invalid, "the timeout is above 0 and up to a day")
+            throw StoreError(.invalid, "the timeout must be greater than 0 and at most 24 hours")
         }
-        guard !addresses.isEmpty else { throw StoreError(.invalid, "at least one address is needed") }
+        guard !addresses.isEmpty else { throw StoreError(.invalid, "at least one address is required") }
         var given: [ServerAddress] = []
         for text in addresses {
             let address = try ServerAddress(text, isEncrypted: access.isForEncryption)
             guard access.mayBeSent(to: address) else {
-                throw StoreError(.invalid, "the token could be read on the way to \(address); use https://")
+                throw StoreError(.invalid, "cannot send the token to \(address) in clear text; use https://")
             }
             given.append(address)
         }

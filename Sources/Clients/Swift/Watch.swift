@@ -127,7 +127,7 @@ public final class Watch: AsyncSequence, Sendable {
             } catch {
                 throw StoreError(
                     error.isTransient || error.isCancelled ? .unavailable : .notThisStore,
-                    "the changes end: \(error.reason)")
+                    "the watch was interrupted: \(error.reason)")
             }
         }
     }
@@ -135,7 +135,7 @@ public final class Watch: AsyncSequence, Sendable {
     private func connect(_ attempts: Attempts) async throws(StoreError) -> EventStream {
         try await client.learn(attempts, isWrite: false)
         guard let address = client.directory.read({ $0.choose(nil, .now) }) else {
-            throw StoreError(.unavailable, "nobody is known to ask")
+            throw StoreError(.unavailable, "no endpoint is available")
         }
         let after = position
         let target = Request(.get, "/watch", query, isTimed: false).target(within: attempts.left)
@@ -155,7 +155,7 @@ public final class Watch: AsyncSequence, Sendable {
             guard error.code == "bad_event_id", after != nil else { throw error }
             // The store no longer knows this position; without one, a reset comes first.
             place.withLock { $0 = Place() }
-            throw StoreError(.unavailable, "the watch begins again")
+            throw StoreError(.unavailable, "the watch is restarting")
         }
     }
 
@@ -167,7 +167,7 @@ public final class Watch: AsyncSequence, Sendable {
             return .reset
         case "put", "delete", "expire":
             guard let change = Change(event) else {
-                throw StoreError(.notThisStore, "a change is not as this store writes it")
+                throw StoreError(.notThisStore, "the server sent an invalid change event")
             }
             return .change(change)
         default:

@@ -87,7 +87,8 @@ struct HTTPControllerLink: ControllerLink {
             return try JSONDecoder().decode(HeartbeatReply.self, from: Data(body.readableBytesView))
         } catch {
             throw ControllerLinkError(
-                address: address, reason: "what answers there is no controller of this version")
+                address: address,
+                reason: "the response is not from a compatible controller; check its address and version")
         }
     }
 }
@@ -101,9 +102,10 @@ struct ControllerLinkError: Error, CustomStringConvertible {
 
     /// The reason in words for people, as those of the library are for its authors.
     static func reason(of error: any Error) -> String {
-        if error is NIOTooManyBytesError { return "its answer is longer than a cluster map can be" }
+        if error is NIOTooManyBytesError { return "the response exceeds the maximum size of a cluster map" }
         let silence = Silence(error)
         return silence.isUntrusted
-            ? "it shows no certificate of this cluster, or does not believe this node's" : silence.reason
+            ? "the TLS handshake failed; check that the cluster CA signed the certificates of both processes"
+            : silence.reason
     }
 }

@@ -27,7 +27,7 @@ struct TargetOptions: ParsableArguments {
 
     /// The target of an operation on `key`.
     func target(_ key: String, suffix: String = "", _ parameters: [(String, String?)] = []) throws -> String {
-        guard !key.isEmpty else { throw ValidationError("the key is empty; a key has 1 to 480 bytes") }
+        guard !key.isEmpty else { throw ValidationError("the key is empty; keys must be 1 to 480 bytes long") }
         return query("/kv/\(key.percentEncoded)\(suffix)", [("timeout", String(timeout))] + parameters)
     }
 
@@ -49,7 +49,7 @@ enum OutputFormat: String, ExpressibleByArgument, CaseIterable {
 }
 
 struct OutputOptions: ParsableArguments {
-    @Option(name: [.customShort("o"), .long], help: "raw, table or json.")
+    @Option(name: [.customShort("o"), .long], help: "The output format.")
     var output: OutputFormat?
 }
 

@@ -6,10 +6,10 @@ import KVDocuments
 extension CommandClient {
     /// The error when there is no answer.
     func failure(_ silence: Silence, isWrite: Bool) -> CommandFailure {
-        var message = "no answer from \(url): \(silence.reason)"
+        var message = "no response from \(url): \(silence.reason)"
         if silence.isUntrusted { message += "; set KV_CA to the cluster's ca.crt" }
         if silence.isHungUp, url.hasPrefix("http://") {
-            message += " (if the cluster is encrypted, its address begins with https://)"
+            message += " (if the cluster uses TLS, use an https:// URL)"
         }
         guard isWrite, !silence.isUnsent else {
             return CommandFailure(.error, message, isTransient: silence.isTransient)
@@ -54,9 +54,12 @@ extension CommandClient {
     /// reached the store before, unless the answer refuses it as a bad request.
     static func foreign(_ answer: ServerAnswer, from url: String, isWrite: Bool) -> CommandFailure {
         let server = answer.header("server")
-        let who = server.isEmpty ? "" : " (it calls itself \(server))"
+        let who = server.isEmpty ? "" : " (server: \(server))"
         let message =
-            "status \(answer.status) from \(url) is no answer of this store\(who): check the address, and what is between"
+            """
+            the response from \(url) (status \(answer.status)) is not from a kv server\(who); check the URL \
+            and any proxies
+            """
         let isTransient = [502, 503, 504].contains(answer.status)
         guard isWrite, !(300..<500 ~= answer.status) else {
             return CommandFailure(.error, message, isTransient: isTransient)

@@ -36,8 +36,10 @@ enum ValueSource: Hashable {
             guard descriptor >= 0 else {
                 throw CommandFailure(
                     .error,
-                    "the file \(path) can't be opened: \(String(cString: strerror(errno))). A value that itself begins with @ comes "
-                        + "through standard input: printf %s '@\(path)' | kv put KEY -")
+                    """
+                    cannot open \(path): \(String(cString: strerror(errno))). To store a value that begins \
+                    with @, pass it on standard input: printf %s '@\(path)' | kv put KEY
+                    """)
             }
             defer { close(descriptor) }
             return try ValueSource.read(descriptor, path)
@@ -55,12 +57,12 @@ enum ValueSource: Hashable {
             #endif
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else {
-                throw CommandFailure(.error, "\(name) can't be read: \(String(cString: strerror(errno)))")
+                throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errno)))")
             }
             if count == 0 { return bytes }
             bytes += chunk[..<count]
             guard bytes.count <= maximumLength else {
-                throw CommandFailure(.error, "\(name) has more than the \(maximumLength) bytes that a value may have")
+                throw CommandFailure(.error, "\(name) exceeds the maximum value size of \(maximumLength) bytes")
             }
         }
     }

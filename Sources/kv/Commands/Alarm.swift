@@ -6,18 +6,19 @@ import KVServer
 /// `kv alarm`
 struct Alarm: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Acknowledge the alarm about nodes that were lost at once.",
+        abstract: "Show or acknowledge the alarm for simultaneous node failures.",
         discussion: """
-            While half of the nodes or more are lost at once, nothing is moved: they may come back in a moment. \
-            `kv alarm acknowledge` says that they will not, and their replicas are replaced as far as partitions have a \
-            quorum left.
+            If half or more of the nodes fail at the same time, the controller pauses re-replication because they \
+            may return soon. If they will not, run `kv alarm acknowledge`. The controller then replaces their \
+            replicas in every partition that still has a quorum.
             """, subcommands: [AcknowledgeAlarm.self])
 }
 
 /// `kv alarm acknowledge`
 struct AcknowledgeAlarm: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "acknowledge", abstract: "The lost nodes don't come back soon: replace their replicas.",
+        commandName: "acknowledge",
+        abstract: "Confirm that the failed nodes will stay down, and replace their replicas.",
         aliases: ["ack"])
 
     @OptionGroup var target: TargetOptions
@@ -26,7 +27,6 @@ struct AcknowledgeAlarm: AsyncParsableCommand {
         let answer = try await target.client.request(.post, "/alarm/acknowledge")
         let names = try target.client.decode(AcknowledgedDocument.self, from: answer).acknowledged
         Terminal.say(
-            "the replicas of \(names.map { Terminal.printable($0) }.joined(separator: ", ")) are replaced; "
-                + "`kv moves` shows the progress")
+            "replacing the replicas of \(names.joined(separator: ", ")); run `kv moves` to see the progress")
     }
 }

@@ -6,12 +6,12 @@ import KVServer
 /// `kv backend`
 struct Backends: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backend", abstract: "Storage backends.",
+        commandName: "backend", abstract: "List, verify and convert storage backends.",
         subcommands: [ListBackends.self, VerifyBackend.self, ConvertBackend.self])
 
     struct ListBackends: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the backends of this program and their options.")
+            commandName: "list", abstract: "List the available backends and their options.")
 
         @OptionGroup var output: OutputOptions
 

@@ -9,14 +9,14 @@ import KVServer
 /// `kv bench`
 struct Bench: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Measure storage engines, or a cluster under load.",
+        abstract: "Benchmark storage backends or a running cluster.",
         subcommands: [BenchBackends.self, BenchCluster.self])
 
     static func write(_ content: Data, to file: String) throws {
         do {
             try content.write(to: URL(filePath: file), options: .atomic)
         } catch {
-            throw CommandFailure(.error, "\(file) can't be written: \(error.localizedDescription)")
+            throw CommandFailure(.error, "cannot write \(file): \(error.localizedDescription)")
         }
     }
 }
@@ -25,28 +25,30 @@ struct Bench: AsyncParsableCommand {
 struct BenchBackends: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backends",
-        abstract: "Compare storage engines with each other and with raw calls of their libraries.",
+        abstract: "Compare storage backends with each other and with direct library calls.",
         discussion: """
-            Every store gets a folder of its own below --path, removed afterwards. Measure on the disk that will hold the \
-            data: a folder in memory shows processor time only. The tables go to standard output.
+            Each backend runs in a temporary directory under --path. Use the disk that will hold your data, \
+            because an in-memory file system measures only CPU time. Results go to standard output.
             """)
 
-    @Option(help: "An existing folder to put the stores into.", completion: .directory) var path = "."
-    @Option(help: "Engines, separated by commas; all durable ones unless given.") var engines: String?
-    @Option(help: ArgumentHelp("An engine out of a shared library, too; may be repeated.", valueName: "library"))
+    @Option(help: "An existing directory for the temporary data.", completion: .directory) var path = "."
+    @Option(help: "Comma-separated backends. Defaults to all durable backends.") var engines: String?
+    @Option(
+        help: ArgumentHelp("Also benchmark the backend in this shared library. Can be repeated.", valueName: "library"))
     var plugin: [String] = []
-    @Option(help: "Some of: \(BenchMix.allCases.map(\.rawValue).joined(separator: ",")).") var mixes: String?
-    @Option(help: "Lengths of values in bytes, separated by commas.") var sizes: String?
-    @Option(help: "Numbers of callers at once, whose operations form batches.") var writers: String?
-    @Option(help: "Seconds within calls for each cell and round.") var seconds: Double?
-    @Option(help: "Operations after which a cell ends earlier.") var operations: Int?
-    @Option(help: "How often everything is measured, on fresh stores each time.") var rounds: Int?
-    @Option(help: "Keys of each store, fewer when values are long.") var keys: Int?
-    @Option(help: "Write everything that was measured to this file.") var json: String?
-    @Option(help: "Write a page with plots to this file.") var html: String?
-    @Flag(help: "Leave the raw calls out.") var noBaselines = false
-    @Flag(help: "Also measure raw calls that verify what they read.") var checked = false
-    @Flag(help: "A minute for a first look: two rounds, short cells, two sizes.") var quick = false
+    @Option(help: "Comma-separated workloads: \(BenchMix.allCases.map(\.rawValue).joined(separator: ", ")).") var mixes:
+        String?
+    @Option(help: "Comma-separated value sizes in bytes.") var sizes: String?
+    @Option(help: "Comma-separated numbers of concurrent callers, whose operations are batched.") var writers: String?
+    @Option(help: "Time spent in backend calls per case and round.") var seconds: Double?
+    @Option(help: "End a case early after this many operations.") var operations: Int?
+    @Option(help: "The number of rounds. Each round starts with new stores.") var rounds: Int?
+    @Option(help: "The number of keys per store. Reduced for large values.") var keys: Int?
+    @Option(help: "Write all results to this JSON file.") var json: String?
+    @Option(help: "Write an HTML report with plots to this file.") var html: String?
+    @Flag(help: "Skip the baselines (direct library calls).") var noBaselines = false
+    @Flag(help: "Also run baselines that verify the data they read.") var checked = false
+    @Flag(help: "Run for about a minute: two rounds, short cases and two value sizes.") var quick = false
 
     func run() async throws {
         let runner = try BenchRunner(try plan(), try contenders(), folder: path)
@@ -69,7 +71,7 @@ struct BenchBackends: AsyncParsableCommand {
             plan.mixes = try BenchBackends.list(mixes).map { name in
                 guard let mix = BenchMix(rawValue: name) else {
                     let known = BenchMix.allCases.map(\.rawValue).joined(separator: ", ")
-                    throw ValidationError("there is no mix \"\(name)\"; use some of: \(known)")
+                    throw ValidationError("unknown workload \"\(name)\"; choose from: \(known)")
                 }
                 return mix
             }
@@ -109,7 +111,7 @@ struct BenchBackends: AsyncParsableCommand {
     private static func numbers(_ text: String, _ option: String) throws -> [Int] {
         try list(text).map { item in
             guard let number = Int(item) else {
-                throw ValidationError("\(option) takes whole numbers separated by commas, not \"\(item)\"")
+                throw ValidationError("\(option) expects comma-separated integers, not \"\(item)\"")
             }
             return number
         }

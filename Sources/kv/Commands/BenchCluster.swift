@@ -7,42 +7,48 @@ import KVServer
 struct BenchCluster: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Put load on a running cluster, of this store or of another, and measure.",
+        abstract: "Benchmark a running kv, etcd or Redis cluster.",
         discussion: """
-            Records bench/000000000000 and on are put first (--no-load leaves that out), then a warm-up looks at every answer, \
-            then it is measured. Without --rate each connection sends when it has its answer; with it operations are due at fixed \
-            times, and latency counts from then, whether or not a connection was free; what was never sent took longer than all \
-            others. Values are up to 64 different ones of random letters and digits: a server that compresses its data gains by \
-            it. The generator shares the machine with the servers when they run on it: its processor time is printed.
+            Loads records starting at bench/000000000000 (unless --no-load is set), runs a warm-up that verifies \
+            every response, and then measures. The records are not deleted afterwards.
 
-            Mixes: \(LoadMix.presets.map(\.name).joined(separator: ", ")). a to f are like those of YCSB, with differences: f \
-            writes on condition that nobody wrote in between, the popular records are zipfian among those that exist, and a scan \
-            reads up to a hundred records from the beginning of a block of a hundred. Conditional writes that somebody else was \
-            faster than count as done, and are printed. etcd is asked over its JSON gateway, Redis over its own protocol.
+            By default, each connection sends its next request when it receives a response. With --rate, requests \
+            follow a fixed schedule and latency is measured from the scheduled time, even if no connection was \
+            free. Requests that were never sent rank as the slowest.
 
-            The exit status is 1 when nothing was done or an answer was wrong.
+            There are at most 64 distinct values, made of random letters and digits, which favors servers that \
+            compress data. The load generator competes with servers on the same machine, so its CPU time is \
+            reported.
+
+            Workloads: \(LoadMix.presets.map(\.name).joined(separator: ", ")). Workloads a to f follow YCSB, \
+            except that f uses compare-and-swap, the Zipfian distribution covers existing records, and a scan \
+            reads up to 100 records from the start of a 100-record block. Conditional writes that conflict count \
+            as completed and are reported. Requests to etcd use its JSON gateway, which is slower than gRPC. \
+            Requests to Redis use its native protocol.
+
+            Exits with status 1 if no operation completed or a response was incorrect.
             """)
 
-    @Argument(help: "host:port of servers, separated by spaces; connections are spread over them.")
+    @Argument(help: "Space-separated host:port addresses. Connections are distributed across them.")
     var servers: [String]
 
-    @Option(help: "Whose protocol they speak.") var target = LoadTarget.kv
-    @Option(help: "What the clients do.") var mix = "get"
-    @Option(help: "Which records they ask for; as the mix says unless given.") var distribution: LoadDistribution?
-    @Option(help: "Connections in all.") var connections = 64
-    @Option(help: "Threads that serve them.") var threads = 1
-    @Option(help: "Records that are put first and asked for.") var records = 100_000
-    @Option(help: "Bytes of a value.") var valueBytes = 100
-    @Option(help: "Operations a second in all, due at fixed times.") var rate: Int?
-    @Option(help: "Seconds before it is measured.") var warmUp = 3
-    @Option(help: "Seconds that are measured.") var seconds = 10
-    @Option(help: "Seconds after which an answer is given up.") var timeout = 20
-    @Option(help: "The same number, the same choices.") var seed: UInt64 = 1
-    @Option(help: "With what the records' names begin.") var prefix = "bench/"
-    @Flag(inversion: .prefixedNo, help: "Put the records first.") var load = true
-    @Flag(help: "Look at every answer while measuring, too.") var check = false
-    @Option(help: "Write everything that was measured to this file.") var json: String?
-    @Option(help: "Write a page with plots to this file.") var html: String?
+    @Option(help: "The type of server.") var target = LoadTarget.kv
+    @Option(help: "The workload.") var mix = "get"
+    @Option(help: "The key distribution. Defaults to that of the workload.") var distribution: LoadDistribution?
+    @Option(help: "The total number of connections.") var connections = 64
+    @Option(help: "The number of load generator threads.") var threads = 1
+    @Option(help: "The number of records to load and access.") var records = 100_000
+    @Option(help: "The value size in bytes.") var valueBytes = 100
+    @Option(help: "Send this many operations per second in total, on a fixed schedule.") var rate: Int?
+    @Option(help: "The length of the warm-up.") var warmUp = 3
+    @Option(help: "The length of the measurement.") var seconds = 10
+    @Option(help: "The request timeout.") var timeout = 20
+    @Option(help: "The random seed.") var seed: UInt64 = 1
+    @Option(help: "The key prefix of the records.") var prefix = "bench/"
+    @Flag(inversion: .prefixedNo, help: "Load the records first.") var load = true
+    @Flag(help: "Also verify every response during the measurement.") var check = false
+    @Option(help: "Write all results to this JSON file.") var json: String?
+    @Option(help: "Write an HTML report with plots to this file.") var html: String?
 
     func run() async throws {
         // Thousands of connections exceed the default limit of open files.
@@ -53,7 +59,7 @@ struct BenchCluster: AsyncParsableCommand {
         Terminal.write(Array(Terminal.printable(report.text, keepingLines: true).utf8))
         if let json { try Bench.write(report.json(), to: json) }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }
-        if let fault = result.fault { throw CommandFailure(.error, "the figures are of no use: \(fault)") }
+        if let fault = result.fault { throw CommandFailure(.error, "the results are invalid: \(fault)") }
     }
 
     private func measure(_ plan: LoadPlan) async throws -> LoadResult {
@@ -76,7 +82,7 @@ struct BenchCluster: AsyncParsableCommand {
         }
         guard let preset = LoadMix.preset(mix) else {
             let names = LoadMix.presets.map(\.name).joined(separator: ", ")
-            throw ValidationError("--mix is one of \(names), not \"\(mix)\"")
+            throw ValidationError("--mix must be one of \(names), not \"\(mix)\"")
         }
         plan.mix = preset
         plan.mix.distribution = distribution ?? preset.distribution

@@ -9,23 +9,26 @@ import KVStorage
 /// `kv backend convert`
 struct ConvertBackend: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "convert", abstract: "Carry a stopped node's data over into another backend.",
+        commandName: "convert", abstract: "Convert a stopped node's data to another backend.",
         discussion: """
-            Stop the node, convert, set backend.type and backend.path in the configuration, start the node: it goes on where it \
-            stopped, without learning anything from the others. Everything is read back and compared before the old folder is \
-            given up; from then on it can't be opened any more, and may be removed. Interrupted, the same command goes on.
+            Stop the node, run this command, update backend.type and backend.path in the configuration, and \
+            restart the node. It resumes where it stopped, without a full resync from its peers.
+
+            All data is read back and verified before the old directory is retired. After that, the old directory \
+            cannot be opened and you can delete it. To resume an interrupted conversion, run the same command \
+            again.
             """)
 
-    @Option(help: ArgumentHelp("The folder of the node's data.", valueName: "folder"), completion: .directory)
+    @Option(help: ArgumentHelp("The node's data directory.", valueName: "dir"), completion: .directory)
     var from: String
 
-    @Option(help: ArgumentHelp("The new backend and its folder, which must be new or empty.", valueName: "type:folder"))
+    @Option(help: ArgumentHelp("The new backend and its directory, which must be new or empty.", valueName: "type:dir"))
     var to: String
 
-    @Option(help: ArgumentHelp("An option of the new backend; may be repeated.", valueName: "name=value"))
+    @Option(help: ArgumentHelp("An option for the new backend. Can be repeated.", valueName: "name=value"))
     var option: [String] = []
 
-    @Option(help: ArgumentHelp("An option of the old backend; may be repeated.", valueName: "name=value"))
+    @Option(help: ArgumentHelp("An option for the old backend. Can be repeated.", valueName: "name=value"))
     var fromOption: [String] = []
 
     func run() async throws {
@@ -33,7 +36,8 @@ struct ConvertBackend: AsyncParsableCommand {
         let (source, partitions) = try BackendPlace.existing(from)
         guard source.path != target.path else {
             throw ValidationError(
-                "--to needs another folder than --from: nothing is given up before everything is there")
+                "--to and --from must be different directories, because the old data is kept until the copy is verified"
+            )
         }
         let old = try BackendOption.parse(fromOption)
         let new = try BackendOption.parse(option)
@@ -54,7 +58,7 @@ struct ConvertBackend: AsyncParsableCommand {
         let records = summary.records == 1 ? "1 record" : "\(summary.records) records"
         Terminal.say(
             summary.records == 0 && summary.wasResumed
-                ? "the interrupted conversion was finished" : "\(records) are in \(target.path), read back and compared"
+                ? "completed the interrupted conversion" : "copied \(records) to \(target.path) and verified the copy"
         )
         if summary.inconsistentPartitions > 0 {
             let partitions =
@@ -64,8 +68,10 @@ struct ConvertBackend: AsyncParsableCommand {
                     + "starts, and they are rebuilt from their peers")
         }
         Terminal.say(
-            "now set \"backend\": {\"type\": \"\(target.type)\", \"path\": \"\(target.path)\"} in the configuration; "
-                + "\(source.path) is not needed any more and can't be opened again")
+            """
+            now set \"backend\": {\"type\": \"\(target.type)\", \"path\": \"\(target.path)\"} in the \
+            configuration; \(source.path) is no longer needed and cannot be opened again
+            """)
     }
 }
 
@@ -79,7 +85,7 @@ struct BackendPlace {
     init(_ text: String) throws {
         guard let colon = text.firstIndex(of: ":"), colon != text.startIndex,
             case let path = String(text[text.index(after: colon)...]), !path.isEmpty
-        else { throw ValidationError("'\(text)' is not of the form TYPE:FOLDER, such as lmdb:data/worker1") }
+        else { throw ValidationError("'\(text)' is not of the form TYPE:DIR, such as lmdb:data/worker1") }
         type = String(text[..<colon])
         self.path = BackendPlace.standard(path)
         _ = try BackendRegistry.factory(type: type)
@@ -96,12 +102,14 @@ struct BackendPlace {
         guard try !DataFolder.isBeingSetAside(path) else {
             throw CommandFailure(
                 .error,
-                "setting the data in \(path) aside was interrupted, it is in two parts; start the node under its new backend "
-                    + "once, which moves the rest, then use \(path)/.kv-old-...")
+                """
+                cannot use \(path): an interrupted move left its data in two places. Start the node once with \
+                its new backend to complete the move, then use \(path)/.kv-old-...
+                """)
         }
         guard let type = try DataFolder.occupant(of: path), let partitions = try FolderMarker.partitions(of: path)
         else {
-            throw CommandFailure(.error, "\(path) is not the data folder of a node")
+            throw CommandFailure(.error, "\(path) is not a node's data directory")
         }
         return (BackendPlace(type: type, path: path), partitions)
     }

@@ -4,15 +4,16 @@ import KVClient
 /// `kv del`
 struct Delete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "del", abstract: "Delete a key.", discussion: "A key without a value is deleted already: no error."
+        commandName: "del", abstract: "Delete a key.",
+        discussion: "Deletes exactly one key, not a prefix. Deleting a key that does not exist succeeds."
     )
 
     @OptionGroup var target: TargetOptions
 
-    @Option(help: ArgumentHelp("Only if this is the key's version.", valueName: "version"))
+    @Option(help: ArgumentHelp("Delete only if the key has this version.", valueName: "version"))
     var ifVersion: String?
 
-    @Option(help: "Send it to this node.")
+    @Option(help: "Send the request to this node.")
     var node: String?
 
     @Argument var key: String

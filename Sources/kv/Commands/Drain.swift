@@ -6,27 +6,28 @@ import KVServer
 /// `kv drain`
 struct Drain: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Move everything away from a node, which keeps running.",
-        discussion: "Returns when the controller has stored the intention; `kv nodes` shows the progress.")
+        abstract: "Move all replicas off a node, which keeps running.",
+        discussion: "Returns as soon as the controller has saved the request. Run `kv nodes` to see the progress.")
 
     @OptionGroup var target: TargetOptions
     @Argument(help: "The node's name.") var name: String
 
     func run() async throws {
         _ = try await target.client.request(.post, "/nodes/\(name.percentEncoded)/drain")
-        Terminal.say("\(name) is being drained; `kv nodes` shows how many replicas it still holds")
+        Terminal.say("\(name) is being drained; run `kv nodes` to see how many replicas remain")
     }
 }
 
 /// `kv undrain`
 struct Undrain: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Let a drained node hold data again.")
+    static let configuration = CommandConfiguration(
+        abstract: "Cancel a drain so that the node can hold replicas again.")
 
     @OptionGroup var target: TargetOptions
     @Argument(help: "The node's name.") var name: String
 
     func run() async throws {
         _ = try await target.client.request(.post, "/nodes/\(name.percentEncoded)/undrain")
-        Terminal.say("\(name) takes part again")
+        Terminal.say("\(name) can hold replicas again")
     }
 }

@@ -5,21 +5,21 @@ import KVServer
 
 /// `kv events`
 struct Events: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Show what happened to the cluster, oldest first.")
+    static let configuration = CommandConfiguration(abstract: "Show cluster events, oldest first.")
 
     private static let interval = Duration.milliseconds(500)
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Flag(help: "Go on with what happens from now on, until Ctrl-C.")
+    @Flag(help: "Keep printing new events until interrupted.")
     var follow = false
 
-    @Option(help: "How many past events at most.")
+    @Option(help: "The maximum number of past events.")
     var limit = 100
 
     func validate() throws {
-        guard 1...1_000 ~= limit else { throw ValidationError("--limit takes 1 to 1000") }
+        guard 1...1_000 ~= limit else { throw ValidationError("--limit must be between 1 and 1000") }
     }
 
     func run() async throws {

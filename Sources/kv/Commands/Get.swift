@@ -9,10 +9,10 @@ struct Get: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(help: "Ask this node.")
+    @Option(help: "Send the request to this node.")
     var node: String?
 
-    @Flag(help: "Print what the node itself holds, which may be old; needs --node at the controller.")
+    @Flag(help: "Read the node's local replica, which may be stale. Requires --node unless --url is a node.")
     var local = false
 
     @Argument var key: String

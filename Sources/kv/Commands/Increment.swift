@@ -5,8 +5,8 @@ import KVClient
 /// `kv incr`
 struct Increment: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "incr", abstract: "Add to a number and print the sum.",
-        discussion: "A key without a value counts as 0. A negative amount goes behind --: kv incr -- stock -1")
+        commandName: "incr", abstract: "Atomically increment a counter and print its new value.",
+        discussion: "A key that does not exist starts at 0. Put -- before a negative amount: kv incr -- stock -1")
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
@@ -16,10 +16,10 @@ struct Increment: AsyncParsableCommand {
     var ttl: Double?
 
     @Argument var key: String
-    @Argument(help: "How much.") var by: Int64 = 1
+    @Argument(help: "The amount to add.") var by: Int64 = 1
 
     func validate() throws {
-        if let ttl, !(ttl > 0 && ttl.isFinite) { throw ValidationError("--ttl must be a number of seconds above 0") }
+        if let ttl, !(ttl > 0 && ttl.isFinite) { throw ValidationError("--ttl must be greater than 0") }
     }
 
     func run() async throws {

@@ -6,7 +6,7 @@ import KVServer
 /// `kv ls`
 struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ls", abstract: "List keys in order of their bytes.")
+        commandName: "ls", abstract: "List keys in byte order.")
 
     /// The number of keys per request.
     static let pageLength = 1_000
@@ -14,20 +14,20 @@ struct List: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(help: "At most so many.")
+    @Option(help: "The maximum number of keys.")
     var limit: Int?
 
-    @Flag(help: "With values.")
+    @Flag(help: "Also print the values.")
     var values = false
 
-    @Option(help: "Ask this node.")
+    @Option(help: "Send the request to this node.")
     var node: String?
 
-    @Argument(help: "Only keys that start so.")
+    @Argument(help: "List only keys with this prefix.")
     var prefix: String?
 
     func validate() throws {
-        if let limit, limit < 1 { throw ValidationError("--limit takes 1 or more") }
+        if let limit, limit < 1 { throw ValidationError("--limit must be at least 1") }
     }
 
     func run() async throws {
@@ -64,7 +64,10 @@ struct List: AsyncParsableCommand {
         guard incomplete.isEmpty else {
             throw CommandFailure(
                 .error,
-                "the list is incomplete: \(incomplete.count) partitions could not be asked, their keys are missing")
+                """
+                the list is incomplete: keys from \(counted(incomplete.count, "unavailable partition")) are \
+                missing; run `kv status` for details
+                """)
         }
     }
 

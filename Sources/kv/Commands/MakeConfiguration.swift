@@ -8,24 +8,27 @@ import KVServer
 /// `kv init`
 struct MakeConfiguration: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "init", abstract: "Write a first configuration, and say what to type next.",
+        commandName: "init", abstract: "Create a configuration file and print the next steps.",
         discussion: """
-            Without hosts it is for nodes on this machine. With one host for each node it is for several machines, encrypted: \
-            kv init --hosts 10.0.0.1 10.0.0.2 10.0.0.3
+            By default, all nodes run on this machine. With --hosts, each host runs one node, and the cluster uses \
+            TLS and authentication:
+
+              kv init --hosts 10.0.0.1 10.0.0.2 10.0.0.3
             """)
 
     @Argument(help: "The file to write.", completion: .file(extensions: ["json"])) var file = "cluster.json"
     @Option(help: "The cluster's name.") var name = "demo"
-    @Option(help: "How many nodes, on this machine.") var nodes: Int?
-    @Option(help: "file, sqlite or lmdb.") var backend = "sqlite"
-    @Option(parsing: .upToNextOption, help: "Addresses of the machines, the controller's first.") var hosts: [String] =
+    @Option(help: "The number of nodes on this machine. (default: 3)") var nodes: Int?
+    @Option(help: "The storage backend: file, sqlite or lmdb.") var backend = "sqlite"
+    @Option(parsing: .upToNextOption, help: "The address of each machine. The first also runs the controller.")
+    var hosts: [String] =
         []
 
     func validate() throws {
         guard nodes == nil || hosts.isEmpty else {
-            throw ValidationError("--nodes is for one machine, --hosts for several: there is a node on each")
+            throw ValidationError("--nodes and --hosts cannot be combined, because --hosts creates one node per host")
         }
-        guard 1...50 ~= nodes ?? max(1, hosts.count) else { throw ValidationError("a cluster has 1 to 50 nodes") }
+        guard 1...50 ~= nodes ?? max(1, hosts.count) else { throw ValidationError("a cluster must have 1 to 50 nodes") }
     }
 
     func run() async throws {
@@ -39,10 +42,13 @@ struct MakeConfiguration: AsyncParsableCommand {
             let exists = FileManager.default.fileExists(atPath: file)
             throw CommandFailure(
                 .error,
-                "\(file) \(exists ? "exists already; name another file" : "can't be written: \(error.localizedDescription)")"
+                """
+                cannot write \(file): \
+                \(exists ? "it already exists; choose another name" : error.localizedDescription)
+                """
             )
         }
-        Terminal.say("\(file) is written. \(next)")
+        Terminal.say("Created \(file). \(next)")
     }
 
     private var next: String {

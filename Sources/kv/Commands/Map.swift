@@ -6,7 +6,7 @@ import KVServer
 /// `kv map`
 struct Map: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show which nodes hold a key, or every partition.")
+        abstract: "Show the replica placement of a key or of all partitions.")
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
@@ -22,13 +22,13 @@ struct Map: AsyncParsableCommand {
                 "slot \(map.slot), partition \(map.partition), epoch \(map.epoch), leader \(map.leader ?? "none")")
             var table = Table("node", "address", "role")
             for name in map.replicas {
-                let role = name == map.leader ? "leader" : name == map.primary ? "preferred leader" : "member"
+                let role = name == map.leader ? "leader" : name == map.primary ? "preferred leader" : "follower"
                 table.add(name, map.addresses[name] ?? "-", role)
             }
             return table.print()
         }
         let map = try target.client.decode(MapDocument.self, from: answer)
-        var table = Table("partition", "epoch", "leader", "members", "moving from")
+        var table = Table("partition", "epoch", "leader", "replicas", "moving from")
         for partition in map.partitions {
             table.add(
                 String(partition.partition), String(partition.epoch), partition.leader ?? "none",

@@ -6,8 +6,8 @@ import KVServer
 /// `kv moves`
 struct Moves: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show what is being copied to where, and how long it will take.",
-        discussion: "Keys and bytes that are left, and times, are estimates.")
+        abstract: "Show replica moves and their progress.",
+        discussion: "The remaining keys, bytes and time are estimates.")
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
@@ -20,7 +20,8 @@ struct Moves: AsyncParsableCommand {
         let moving = document.partitions.filter { $0.previous != nil || $0.progress != nil }
         guard !moving.isEmpty else {
             let waiting = document.summary.waiting
-            return Terminal.print(waiting == 0 ? "nothing moves" : "nothing moves; \(waiting) partitions wait to")
+            return Terminal.print(
+                waiting == 0 ? "no moves in progress" : "no moves in progress; \(counted(waiting, "partition")) queued")
         }
         var table = Table("partition", "from", "to", "copied by", "keys", "left", "bytes", "left", "time left")
         for partition in moving {
@@ -28,13 +29,15 @@ struct Moves: AsyncParsableCommand {
             let progress = partition.progress
             table.add(
                 String(partition.partition), old.filter { !partition.members.contains($0) }.joined(separator: " "),
-                partition.members.filter { !old.contains($0) }.joined(separator: " "), partition.leader ?? "nobody",
+                partition.members.filter { !old.contains($0) }.joined(separator: " "), partition.leader ?? "none",
                 progress.map { String($0.keys) } ?? "-", progress.map { String($0.keysLeft) } ?? "-",
                 progress.map { String($0.bytes) } ?? "-", progress.map { String($0.bytesLeft) } ?? "-",
                 progress?.msLeft.map(Moves.seconds) ?? "-")
         }
         table.print()
-        if document.summary.waiting > 0 { Terminal.print("\(document.summary.waiting) more partitions wait") }
+        if document.summary.waiting > 0 {
+            Terminal.print("\(counted(document.summary.waiting, "more partition")) queued")
+        }
     }
 
     /// Describes one task in a sentence.

@@ -9,21 +9,23 @@ import KVServer
 /// `kv policy`
 struct Policy: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show or change how many copies each key has.",
+        abstract: "Show or change the replication factor and quorums.",
         discussion: """
-            Without options it shows what counts. With them the running cluster changes to it, one partition after the other, and \
-            goes on serving; `kv moves` shows the progress. From then on the configuration file's `replication` no longer counts.
+            Without options, shows the current policy. With options, changes the policy partition by partition \
+            while the cluster keeps serving requests. Run `kv moves` to see the progress. The new policy overrides \
+            `replication` in the configuration file.
             """)
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
-    @Option(help: "Copies of each key, on as many nodes: 1 to 9.") var replicas: Int?
-    @Option(help: "Copies on disk before a write is acknowledged. A majority unless given.") var writeQuorum: Int?
-    @Option(help: "Replicas that must answer before a value is shown. A majority unless given.") var readQuorum: Int?
+    @Option(help: "The replication factor, from 1 to 9. Each replica is on a different node.") var replicas: Int?
+    @Option(help: "Replicas that must have a write on disk before it is acknowledged. Defaults to a majority.")
+    var writeQuorum: Int?
+    @Option(help: "Replicas that must respond to a read. Defaults to a majority.") var readQuorum: Int?
 
     func validate() throws {
         guard replicas != nil || writeQuorum == nil && readQuorum == nil else {
-            throw ValidationError("say --replicas, too: quorums depend on it")
+            throw ValidationError("--write-quorum and --read-quorum require --replicas")
         }
     }
 
@@ -47,11 +49,14 @@ struct Policy: AsyncParsableCommand {
         if output.output == .json { return answer.printJSON() }
         Terminal.print(
             "replicas \(policy.replicas), write quorum \(policy.writeQuorum), read quorum \(policy.readQuorum) "
-                + (policy.source == "command" ? "(set by kv policy)" : "(by the configuration)"))
+                + (policy.source == "command" ? "(set by kv policy)" : "(from the configuration)"))
         if policy.nodes < policy.replicas {
-            Terminal.print("there are \(policy.nodes) nodes to hold copies; more copies follow when nodes are added")
+            Terminal.print(
+                "only \(counted(policy.nodes, "node")) can hold replicas; the rest are created when you add nodes")
         }
-        if policy.partitionsLeft > 0 { Terminal.print("\(policy.partitionsLeft) partitions have yet to change to it") }
+        if policy.partitionsLeft > 0 {
+            Terminal.print("\(counted(policy.partitionsLeft, "partition")) still to be updated")
+        }
         if let pending = policy.pending { Terminal.print(Terminal.printable(pending)) }
     }
 }

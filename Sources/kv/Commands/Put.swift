@@ -6,12 +6,14 @@ import KVServer
 /// `kv put`
 struct Put: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Give a key a value.",
+        abstract: "Set the value of a key.",
         discussion: """
-            Prints the version once the write quorum has it on disk.
+            Prints the new version once a write quorum has the value on disk.
 
-            A value that begins with - goes behind --: kv put delta -- -5
-            One that begins with @ comes through standard input: printf %s @alice | kv put owner -
+            Put -- before a value that begins with -. Pass a value that begins with @ on standard input:
+
+              kv put delta -- -5
+              printf %s @alice | kv put owner
             """)
 
     @OptionGroup var target: TargetOptions
@@ -20,22 +22,22 @@ struct Put: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Seconds after which the key expires.", valueName: "seconds"))
     var ttl: String?
 
-    @Flag(help: "Only if the key has no value.")
+    @Flag(help: "Write only if the key does not exist.")
     var ifAbsent = false
 
-    @Option(help: ArgumentHelp("Only if this is the key's version.", valueName: "version"))
+    @Option(help: ArgumentHelp("Write only if the key has this version.", valueName: "version"))
     var ifVersion: String?
 
-    @Option(help: "Send it to this node.")
+    @Option(help: "Send the request to this node.")
     var node: String?
 
     @Argument var key: String
 
-    @Argument(help: "The value; - reads it from standard input, @file from a file.")
+    @Argument(help: "The value, or @FILE to read a file. If omitted or -, it is read from standard input.")
     var value: String
 
     func validate() throws {
-        if ifAbsent, ifVersion != nil { throw ValidationError("--if-absent and --if-version exclude each other") }
+        if ifAbsent, ifVersion != nil { throw ValidationError("--if-absent and --if-version cannot be combined") }
     }
 
     func run() async throws {

@@ -6,24 +6,25 @@ import KVServer
 /// `kv recover`
 struct Recover: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Let the controller learn the cluster from its nodes, when its folder or theirs were lost.",
+        abstract: "Rebuild the cluster map from the nodes after a data directory was lost.",
         discussion: """
-            Says what would happen; `--yes` does it. For a controller that starts with an empty folder or an old copy, and for nodes \
-            that were put back from copies. Nodes go on serving meanwhile. If it breaks off, call it again.
+            Prints a recovery plan; --yes applies it. Use this command if the controller's data directory is empty \
+            or outdated, or if nodes were restored from backups. Nodes keep serving requests during recovery. If \
+            it is interrupted, run it again.
             """)
 
     @OptionGroup var target: TargetOptions
 
-    @Flag(help: "Do it.")
+    @Flag(help: "Apply the recovery plan.")
     var yes = false
 
-    @Flag(help: "Go on with what is left where the newest writes may be missing.")
+    @Flag(help: "Recover from the remaining data even if recent writes may be lost.")
     var acceptLoss = false
 
     @Option(
         parsing: .upToNextOption,
         help: ArgumentHelp(
-            "Nodes whose data folders were put back from copies, where nobody else remembers it.", valueName: "node"))
+            "Nodes that were restored from backups, if the rest of the cluster cannot detect this.", valueName: "node"))
     var restored: [String] = []
 
     @OptionGroup var output: OutputOptions
@@ -50,7 +51,9 @@ struct Recover: AsyncParsableCommand {
         for line in sentences(document) { Terminal.print(line) }
     }
 
-    private static let words = ["answered": "has answered", "put_back": "is an older copy", "silent": "is silent"]
+    private static let words = [
+        "answered": "responded", "put_back": "restored from backup", "silent": "not responding",
+    ]
 
     private static func text(_ number: UInt64?) -> String { number.map { String($0) } ?? "-" }
 
@@ -58,26 +61,32 @@ struct Recover: AsyncParsableCommand {
         let cluster = Terminal.printable(document.cluster)
         if document.done {
             return [
-                "cluster \(cluster) was recovered: \(document.partitions) partitions are being compared and copied; `kv status "
-                    + "--wait 60` returns when all is well"
+                """
+                cluster \(cluster) was recovered: resyncing \(counted(document.partitions, "partition")); run \
+                `kv status --wait 60` to wait until it is healthy
+                """
             ]
         }
-        guard document.needed || !document.incomplete.isEmpty else { return ["nothing needs a recovery"] }
+        guard document.needed || !document.incomplete.isEmpty else { return ["no recovery is needed"] }
         var lines: [String] = []
         if document.incomplete.isEmpty {
-            lines.append("nothing that was acknowledged is missing in any of the \(document.partitions) partitions")
+            lines.append("no acknowledged writes are missing from any of the \(document.partitions) partitions")
         } else {
             lines.append(
-                "the newest writes may be missing, and deleted keys come back, in \(document.incomplete.count) of "
-                    + "\(document.partitions) partitions: the newest of what is left counts")
+                """
+                recent writes may be lost and deleted keys may reappear in \(document.incomplete.count) of \
+                \(document.partitions) partitions; recovery keeps the newest remaining data
+                """)
             if !document.mustBeOff.isEmpty {
                 let names = document.mustBeOff.map { Terminal.printable($0) }.joined(separator: ", ")
-                lines.append("\(names) must be off. Better start them, if they still have their data")
+                lines.append(
+                    "\(names) must be stopped. If a node still has its data, start it before recovering instead")
             }
         }
-        lines.append("programs that don't know level \(document.level) can't be started in this cluster afterwards")
+        lines.append(
+            "after recovery, only releases that support cluster level \(document.level) can run in this cluster")
         let options =
             (document.incomplete.isEmpty ? "" : " --accept-loss") + restored.map { " --restored \($0)" }.joined()
-        return lines + ["to do it: kv recover --yes\(options)"]
+        return lines + ["to apply this plan: kv recover --yes\(options)"]
     }
 }

@@ -6,11 +6,11 @@ import KVServer
 /// `kv remove`
 struct Remove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Let a node leave the cluster for good, once its replicas are elsewhere.",
+        abstract: "Drain a node and permanently remove it from the cluster.",
         discussion: """
-            Returns when the controller has stored the intention; `kv moves` shows the progress. A node that is down is \
-            not waited for. Its data folder cannot join again, an emptied one can. `kv undrain` changes your mind while \
-            the node still holds something.
+            Returns as soon as the controller has saved the request. Run `kv moves` to see the progress. The \
+            controller does not wait for a node that is down. A removed node can rejoin only after its data \
+            directory is wiped. To cancel, run `kv undrain` while the node still has replicas.
             """)
 
     @OptionGroup var target: TargetOptions
@@ -18,6 +18,6 @@ struct Remove: AsyncParsableCommand {
 
     func run() async throws {
         _ = try await target.client.request(.delete, "/nodes/\(name.percentEncoded)")
-        Terminal.say("\(name) leaves the cluster once its replicas are elsewhere; `kv moves` shows how far that is")
+        Terminal.say("\(name) will be removed once its replicas have moved; run `kv moves` to see the progress")
     }
 }

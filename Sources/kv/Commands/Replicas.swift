@@ -5,7 +5,7 @@ import KVDocuments
 /// `kv replicas`
 struct Replicas: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show what each replica of a key holds, and whether they agree.")
+        abstract: "Show each replica of a key and whether the replicas agree.")
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions

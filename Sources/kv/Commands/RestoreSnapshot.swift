@@ -9,24 +9,27 @@ import KVSnapshot
 /// `kv snapshot restore`
 struct RestoreSnapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: "Put a snapshot's keys into a running cluster, of whatever shape.",
+        commandName: "restore", abstract: "Restore a snapshot into a running cluster of any size or backend.",
         discussion: """
-            Keys that exist keep their values unless --overwrite is given; those that differ are told of and the exit code is 4. \
-            Interrupted, the same command goes on: what is there already is not written again, but with --overwrite everything is. \
-            With --overwrite no one else should write these keys meanwhile: a write whose outcome is unknown is sent again, and may \
-            take effect late, over a newer value of another client. \
-            Keys get new versions, and expire when they would have. The snapshot is verified as a whole before the first key is \
-            written, unless it is standard input.
+            Existing keys keep their values unless --overwrite is set. If any differ from the snapshot, the \
+            command reports them and exits with status 4. To resume an interrupted restore, run the same command \
+            again. It skips keys that are already present, unless --overwrite is set.
+
+            With --overwrite, stop other clients from writing these keys. A write with an unknown outcome is \
+            retried and may take effect late, overwriting another client's newer value.
+
+            Restored keys get new versions and keep their expiry times. The whole snapshot is verified before the \
+            first write, unless it is read from standard input.
             """)
 
     /// The number of concurrent requests.
     private static let concurrency = 32
     @OptionGroup var target: TargetOptions
 
-    @Flag(help: "Replace the values of keys that exist, perhaps also what others write there meanwhile.")
+    @Flag(help: "Overwrite existing keys, possibly including concurrent writes by other clients.")
     var overwrite = false
 
-    @Argument(help: "The snapshot; - reads it from standard input.", completion: .file()) var file: String
+    @Argument(help: "The snapshot file, or - for standard input.", completion: .file()) var file: String
 
     func run() async throws {
         let total = try verify()
@@ -49,15 +52,17 @@ struct RestoreSnapshot: AsyncParsableCommand {
         }
         bar.end()
         Terminal.say(
-            "\(counts.written) written, \(counts.present) were there already"
-                + (counts.gone == 0 ? "" : ", \(counts.gone) deleted or expired ones left out"))
+            "\(counts.written) written, \(counts.present) already present"
+                + (counts.gone == 0 ? "" : ", \(counts.gone) skipped (deleted or expired)"))
         guard counts.different == 0 else {
             var examples = counts.examples.joined(separator: ", ")
             if counts.different > counts.examples.count { examples += ", ..." }
             throw CommandFailure(
                 .preconditionFailed,
-                "\(counts.different) keys exist with other values and were left as they are: \(examples); "
-                    + "--overwrite replaces them")
+                """
+                skipped \(counted(counts.different, "existing key")) with a different value: \(examples); use \
+                --overwrite to replace existing values
+                """)
         }
     }
 

@@ -56,7 +56,7 @@ struct RestoreWriter {
         _ key: String, _ repetition: Retry, ask: () async throws -> Outcome
     ) async throws -> Outcome {
         try await repetition.run {
-            "\(key) could not be written: \($0). The same command goes on from here"
+            "\(key) could not be written: \($0). Run the same command again to resume"
         } _: {
             do {
                 return try await ask()
@@ -85,7 +85,7 @@ struct RestoreWriter {
     private func compare(_ key: String, _ record: Record) async throws(CommandFailure) -> Outcome {
         let entry: Entry?
         do throws(StoreError) { entry = try await store.get(key) } catch { throw CommandFailure(error) }
-        guard let entry else { throw CommandFailure(.notFound, "it has no value any more") }
+        guard let entry else { throw CommandFailure(.notFound, "another client deleted the key") }
         return entry.value == record.value ? .present : .different
     }
 }

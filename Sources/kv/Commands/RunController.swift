@@ -6,14 +6,14 @@ import KVServer
 struct RunController: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "controller", abstract: "Run the controller in the foreground.",
-        discussion: "SIGTERM or Ctrl-C stops it cleanly.")
+        discussion: "SIGTERM or Ctrl-C shuts it down gracefully.")
 
     @OptionGroup var server: ServerOptions
 
-    @Option(help: ArgumentHelp("Where to listen.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("The address to listen on.", valueName: "host:port"))
     var listen: String?
 
-    @Option(help: ArgumentHelp("The data folder.", valueName: "folder"), completion: .directory)
+    @Option(help: ArgumentHelp("The data directory.", valueName: "dir"), completion: .directory)
     var data: String?
 
     func run() async throws {

@@ -6,20 +6,23 @@ import KVServer
 struct RunNode: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "node", abstract: "Run one node in the foreground.",
-        discussion: "SIGTERM or Ctrl-C stops it cleanly: what runs is answered, what is in memory goes to the backend.")
+        discussion: """
+            On SIGTERM or Ctrl-C, the node completes requests in flight, flushes buffered writes to the backend \
+            and exits.
+            """)
 
     @OptionGroup var server: ServerOptions
 
-    @Option(help: "Which node of the configuration this is; else KV_NODE_NAME.")
+    @Option(help: "The node's name in the configuration. Defaults to KV_NODE_NAME.")
     var name: String?
 
-    @Option(help: ArgumentHelp("Where to listen for clients.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("The address to listen on for clients.", valueName: "host:port"))
     var listen: String?
 
-    @Option(help: ArgumentHelp("Where to listen for other nodes.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("The address to listen on for peers.", valueName: "host:port"))
     var peerListen: String?
 
-    @Option(help: ArgumentHelp("The data folder.", valueName: "folder"), completion: .directory)
+    @Option(help: ArgumentHelp("The data directory.", valueName: "dir"), completion: .directory)
     var data: String?
 
     func run() async throws {
@@ -31,10 +34,10 @@ struct RunNode: AsyncParsableCommand {
         let cluster = try server.configuration.load(overrides)
         let names = cluster.nodes.map(\.name).joined(separator: ", ")
         guard let name = overrides.node ?? (cluster.nodes.count == 1 ? cluster.nodes[0].name : nil) else {
-            throw CommandFailure(.error, "which node is this? Say --name or KV_NODE_NAME, one of: \(names)")
+            throw CommandFailure(.error, "no node name was specified; set --name or KV_NODE_NAME to one of: \(names)")
         }
         guard let node = cluster.node(named: name) else {
-            throw CommandFailure(.error, "the configuration has no node '\(name)'; it has: \(names)")
+            throw CommandFailure(.error, "the configuration has no node '\(name)'; choose from: \(names)")
         }
         ProcessLimits.prepare()
         try await NodeProcess(cluster: cluster, configuration: node, logger: ProcessLog.logger(node.log))

@@ -10,11 +10,15 @@ import KVStorage
 /// `kv snapshot save`
 struct SaveSnapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "save", abstract: "Write a snapshot of a cluster, of one node, or of a stopped node's folder.",
+        commandName: "save", abstract: "Save a snapshot of a cluster, a node or a stopped node's data directory.",
         discussion: """
-            Of a cluster: every key's value, as a linearizable read of it gave at some moment while the snapshot was taken; \
-            writes go on meanwhile. Of a node (--node): what that node holds. Of a folder (--folder): what a stopped node's data \
-            folder holds, deleted keys and versions included.
+            A cluster snapshot contains a linearizable read of each key. Writes continue while it is saved.
+
+            Warning: a snapshot is not a point-in-time copy. It can contain only part of a transaction that \
+            commits while it is being saved. If keys must be consistent with each other, pause transactions first.
+
+            With --node, the snapshot contains that node's replicas. With --data-dir, it contains a stopped node's \
+            records, including tombstones and versions.
             """)
 
     /// How long a page is retried while some partition can't answer.
@@ -22,26 +26,27 @@ struct SaveSnapshot: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
 
-    @Option(help: "Only what this node holds.")
+    @Option(help: "Save only this node's replicas.")
     var node: String?
 
-    @Option(help: ArgumentHelp("A stopped node's data folder.", valueName: "folder"), completion: .directory)
+    @Option(help: ArgumentHelp("Save this data directory of a stopped node.", valueName: "dir"), completion: .directory)
     var folder: String?
 
-    @Option(help: ArgumentHelp("With --folder: an option of its backend; may be repeated.", valueName: "name=value"))
+    @Option(help: ArgumentHelp("A backend option for --data-dir. Can be repeated.", valueName: "name=value"))
     var option: [String] = []
 
-    @Option(help: "Only keys that start so.")
+    @Option(help: "Save only keys with this prefix.")
     var prefix: String?
 
     @Flag(help: "Replace the file if it exists.")
     var replace = false
 
-    @Argument(help: "The file to write; - writes to standard output.", completion: .file()) var file: String
+    @Argument(help: "The file to write, or - for standard output.", completion: .file()) var file: String
 
     func validate() throws {
         if folder != nil, node != nil || prefix != nil {
-            throw ValidationError("--folder takes everything in the folder, without --node and --prefix")
+            throw ValidationError(
+                "--data-dir (--folder) saves the whole directory and cannot be combined with --node or --prefix")
         }
     }
 
@@ -56,7 +61,10 @@ struct SaveSnapshot: AsyncParsableCommand {
             throw error
         }
         Terminal.say(
-            "\(end.records) records, \(end.bytes) bytes of keys and values, content \(String(end.content, radix: 16))")
+            """
+            \(counted(end.records, "record")), \(end.bytes) bytes of keys and values, content \
+            \(String(end.content, radix: 16))
+            """)
     }
 
     private func saveFolder(_ path: String, to output: SnapshotOutput) throws -> SnapshotEnd {
@@ -105,12 +113,12 @@ struct SaveSnapshot: AsyncParsableCommand {
     /// A complete page: the request is repeated when a partition could not answer.
     static func page(_ repetition: Retry, ask: () async throws -> KeysDocument) async throws -> KeysDocument {
         try await repetition.run {
-            "\($0), and a snapshot without some keys would be none; `kv health` says why"
+            "cannot save a complete snapshot: \($0); run `kv status` for details"
         } _: {
             let page = try await ask()
             guard page.incomplete.isEmpty else {
                 throw CommandFailure(
-                    .noQuorum, "\(page.incomplete.count) partitions can't tell all their keys", isTransient: true)
+                    .noQuorum, "\(counted(page.incomplete.count, "partition")) could not be listed", isTransient: true)
             }
             return page
         }
@@ -119,7 +127,8 @@ struct SaveSnapshot: AsyncParsableCommand {
     private static func add(_ entry: EntryDocument, to writer: inout SnapshotWriter) throws {
         guard let version = KVProtocols.Version(entry.version), let value = entry.bytes else {
             throw CommandFailure(
-                .error, "the answer about \(entry.key) can't be read; is the server of another version?")
+                .error,
+                "cannot parse the response for the key \(entry.key); check that the server version is compatible")
         }
         let key = try Key(entry.key)
         try writer.add(

@@ -7,10 +7,10 @@ import KVServer
 /// `kv security`
 struct Security: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Make certificates and tokens, for clusters that others can reach.",
+        abstract: "Manage TLS certificates and access tokens.",
         discussion: """
-            The folder is the one that cluster.security_folder names. A running cluster takes changed tokens over within seconds, and \
-            new certificates, too.
+            The files are stored in the directory set by cluster.security_folder. Running processes reload changed \
+            tokens and certificates within seconds.
             """,
         subcommands: [Initialise.self, AddToken.self, RemoveToken.self, ListTokens.self])
 
@@ -23,7 +23,10 @@ struct Security: AsyncParsableCommand {
             guard let path = cluster.securityFolder else {
                 throw CommandFailure(
                     .error,
-                    "the configuration names no folder for it; set $.cluster.security_folder, to \"security\" for instance"
+                    """
+                    the configuration has no security directory; set $.cluster.security_folder, for example to \
+                    /etc/kv/security
+                    """
                 )
             }
             return (cluster, SecurityFolder(path: path))
@@ -33,58 +36,64 @@ struct Security: AsyncParsableCommand {
     struct Initialise: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "init",
-            abstract: "Make what is missing: an authority, certificates for all processes, a first token.",
-            discussion: "Needs openssl. Certificates that end within 30 days are made anew.")
+            abstract: "Create the CA, process certificates and admin token if they are missing.",
+            discussion: "Requires openssl. Certificates that expire within 30 days are renewed.")
 
         @OptionGroup var place: Place
-        @Flag(help: "Make the certificates of all processes anew, for instance for other host names.") var renew = false
+        @Flag(help: "Renew all process certificates, for example after host names change.") var renew = false
 
         func run() async throws {
             let (cluster, folder) = try place.load()
             try folder.create()
             try folder.makeAuthority(cluster: cluster.name)
             for process in cluster.securityMembers where try folder.makeCertificate(process, anew: renew) {
-                Terminal.say("made \(folder.path)/\(process.name).crt")
+                Terminal.say("created \(folder.path)/\(process.name).crt")
             }
             if !folder.has("tokens.json") {
                 let token = AccessToken(name: "admin")
                 try folder.write(token.text + "\n", to: "admin.token")
                 try TokenFile([.init(token, name: "admin", rights: .admin, prefix: nil)]).write(to: folder.tokens)
-                Terminal.say("made \(folder.path)/admin.token, which may do everything")
+                Terminal.say("created \(folder.path)/admin.token with admin permissions")
             }
             Terminal.say(
                 """
-                \(folder.path) is complete. Clients need:
-                  export KV_URL=\(cluster.controller.publicURL) KV_CA=\(folder.path)/ca.crt KV_TOKEN=$(cat \(folder.path)/admin.token)
-                Each machine needs ca.crt, tokens.json, and the .crt and .key of its own processes; ca.key belongs on none of them.
+                \(folder.path) is ready. Configure clients with:
+                  export KV_URL=\(cluster.controller.publicURL) KV_CA=\(folder.path)/ca.crt KV_TOKEN=$(cat \
+                \(folder.path)/admin.token)
+                Each machine needs ca.crt, tokens.json, and the .crt and .key of its own processes. Keep \
+                ca.key off these machines.
                 """)
         }
     }
 
     struct AddToken: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Make a token and print it; it can't be shown again.",
-            discussion: "A token that has the name already is replaced.")
+            commandName: "add", abstract: "Create a token and print it. It cannot be shown again.",
+            discussion: "Replaces any existing token with the same name.")
 
         @OptionGroup var place: Place
-        @Argument(help: "\(AccessToken.names).") var name: String
-        @Option(help: "read, write, or admin.", transform: AddToken.rights(of:)) var rights = Grant.Rights.read
-        @Option(help: "Only for keys that begin so.") var prefix: String?
+        @Argument(help: "The token's name: \(AccessToken.names).") var name: String
+        @Option(help: "The token's permissions: read, write or admin.", transform: AddToken.rights(of:)) var rights =
+            Grant.Rights.read
+        @Option(help: "Restrict the token to keys with this prefix.") var prefix: String?
 
         private static func rights(of text: String) throws -> Grant.Rights {
             guard let rights = Grant.Rights(rawValue: text) else {
-                throw ValidationError("there are read, write and admin")
+                throw ValidationError("expected read, write or admin")
             }
             return rights
         }
 
         func validate() throws {
-            guard AccessToken.isName(name) else { throw ValidationError("a name has \(AccessToken.names)") }
+            guard AccessToken.isName(name) else {
+                throw ValidationError("invalid token name; use \(AccessToken.names)")
+            }
             guard rights != .admin || prefix == nil else {
-                throw ValidationError("admin is for the whole cluster, and takes no --prefix")
+                throw ValidationError("--prefix cannot be used with admin tokens, which apply to the whole cluster")
             }
             guard prefix != "" else {
-                throw ValidationError("the prefix is empty, is a variable unset? For all keys leave --prefix out")
+                throw ValidationError(
+                    "--prefix is empty, possibly because a variable is unset; omit it to allow all keys")
             }
         }
 
@@ -100,7 +109,7 @@ struct Security: AsyncParsableCommand {
 
     struct RemoveToken: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "remove", abstract: "Forget a token: nobody gets in with it any more.")
+            commandName: "remove", abstract: "Revoke a token.")
 
         @OptionGroup var place: Place
         @Argument var name: String
@@ -108,7 +117,9 @@ struct Security: AsyncParsableCommand {
         func run() async throws {
             let folder = try place.load().folder
             var file = try TokenFile(path: folder.tokens)
-            guard file.remove(name) else { throw CommandFailure(.notFound, "there is no token '\(name)'") }
+            guard file.remove(name) else {
+                throw CommandFailure(.notFound, "there is no token '\(name)'; run `kv security list` to see the names")
+            }
             try file.write(to: folder.tokens)
         }
     }
@@ -120,7 +131,7 @@ struct Security: AsyncParsableCommand {
         @OptionGroup var place: Place
 
         func run() async throws {
-            var table = Table("token", "rights", "keys")
+            var table = Table("token", "permissions", "keys")
             for entry in try TokenFile(path: try place.load().folder.tokens).entries {
                 table.add(
                     entry.name, entry.rights.rawValue, (entry.prefix ?? "").isEmpty ? "all" : "\(entry.prefix ?? "")…")

@@ -9,21 +9,21 @@ struct Snapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot", abstract: "Save, restore and inspect snapshots.",
         discussion:
-            "A snapshot is one file, independent of backends and of the shape of the cluster, checksummed throughout.",
+            "A snapshot is a single checksummed file that does not depend on the backend or cluster layout.",
         subcommands: [SaveSnapshot.self, RestoreSnapshot.self, InspectSnapshot.self])
 }
 
 /// `kv snapshot inspect`
 struct InspectSnapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "inspect", abstract: "Verify a snapshot as a whole and say what it holds.")
+        commandName: "inspect", abstract: "Verify a snapshot and summarize its contents.")
 
-    @Flag(help: "List the keys with their versions; deleted ones are marked.")
+    @Flag(help: "List the keys and their versions, marking deleted keys.")
     var keys = false
 
     @OptionGroup var output: OutputOptions
 
-    @Argument(help: "The snapshot; - reads it from standard input.", completion: .file()) var file: String
+    @Argument(help: "The snapshot file, or - for standard input.", completion: .file()) var file: String
 
     func run() async throws {
         let input = try SnapshotInput(file)
@@ -52,12 +52,12 @@ struct InspectSnapshot: AsyncParsableCommand {
             return Terminal.write(Array(try encoder.encode(document)) + [UInt8(ascii: "\n")])
         }
         let date = Date(timeIntervalSince1970: Double(head.createdAt) / 1_000)
-        var table = Table("what", "value")
-        table.add("of", "\(head.source.rawValue) \(head.name)")
+        var table = Table("field", "value")
+        table.add("source", "\(head.source.rawValue) \(head.name)")
         table.add("created", date.ISO8601Format())
         if !head.prefix.isEmpty { table.add("prefix", head.prefix) }
         table.add("records", String(end.records))
-        table.add("of them deleted", String(end.tombstones))
+        table.add("tombstones", String(end.tombstones))
         table.add("bytes of keys and values", String(end.bytes))
         table.add("content", content)
         table.print()

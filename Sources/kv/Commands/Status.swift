@@ -6,10 +6,11 @@ import KVServer
 /// `kv status`
 struct Status: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Say how the cluster is, problems first.",
+        abstract: "Show cluster health, problems first.",
         discussion: """
-            Exits with 0 whatever the verdict is. With `--wait` it does so only when the verdict is ok, all nodes are up and every \
-            partition has all its copies: then the next node may be stopped.
+            By default, exits with status 0 even if the cluster is unhealthy. With --wait, exits with 0 only when \
+            the health status is ok, all nodes are up and all partitions are fully replicated. It is then safe to \
+            stop the next node. Use --wait 0 to check once.
             """)
 
     @OptionGroup var target: TargetOptions
@@ -21,13 +22,13 @@ struct Status: AsyncParsableCommand {
     var wait: Int?
 
     func validate() throws {
-        if let wait, !(0...86_400).contains(wait) { throw ValidationError("--wait takes 0 to 86400 seconds.") }
+        if let wait, !(0...86_400).contains(wait) { throw ValidationError("--wait must be between 0 and 24h") }
     }
 
     func run() async throws {
         guard let wait else { return try await show(target.client.request(.get, "/health")) }
         let answer = try await Retry(for: .seconds(wait)).run(
-            explanation: { "\($0) (for \(wait) s)" },
+            explanation: { "\($0) (waited \(wait))" },
             {
                 let answer = try await target.client.request(.get, "/health")
                 let health = try target.client.decode(HealthDocument.self, from: answer)
@@ -71,7 +72,8 @@ extension HealthDocument {
         if verdict != "ok" { return "the cluster is \(verdict): \(reasons.joined(separator: "; "))" }
         if nodes.down > 0 { return "\(nodes.down) of \(nodes.total) nodes are not up" }
         if partitions.ok < partitions.total {
-            return "\(partitions.total - partitions.ok) of \(partitions.total) partitions are moving or lack copies"
+            return
+                "\(partitions.total - partitions.ok) of \(partitions.total) partitions are moving or under-replicated"
         }
         return nil
     }
@@ -79,7 +81,8 @@ extension HealthDocument {
 
 extension NodesDocument {
     fileprivate var table: Table {
-        var table = Table("node", "state", "address", "backend", "keys", "bytes", "replicas", "leading", "heard", "why")
+        var table = Table(
+            "node", "state", "address", "backend", "keys", "bytes", "replicas", "leading", "last seen", "reason")
         for node in nodes {
             table.add(
                 node.name, node.state.rawValue, node.address, node.backend, String(node.keys), String(node.bytesOnDisk),

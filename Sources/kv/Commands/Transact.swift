@@ -7,33 +7,39 @@ import KVServer
 /// `kv txn`
 struct Transact: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "txn", abstract: "Compare and change several keys, all or nothing.",
+        commandName: "txn", abstract: "Atomically compare and update several keys.",
         discussion: """
-            The keys share a tag in braces, so that they lie together:
+            All keys must share a hash tag in braces, so that they hash to the same slot:
 
-            kv txn --if "{cart7}state=open" --put "{cart7}state=paid" --incr "{cart7}payments=1"
+              kv txn --if '{cart7}state=open' --put '{cart7}state=paid'
 
-            Prints what each key was given, or had, and ends with 4 when a comparison does not hold: then nothing was written. A \
-            key that has a = in its name, and what is to happen otherwise, are written in JSON, in a file or on standard input \
-            (-): {"if": [{"key", "value"}], "then": [{"op", "key", "value"}], "else": []}; docs/http.md has all of it.
+            Prints the result of each operation. If a comparison fails, the operations are not applied and the \
+            exit status is 4.
+
+            For an else branch, or a key that contains =, pass the transaction as JSON in a file or on standard \
+            input (-). Every server describes the full format at /openapi.json, under POST /txn.
+
+              {"if": [{"key": "{a}x", "value": "1"}],
+               "then": [{"op": "put", "key": "{a}x", "value": "2"}],
+               "else": [{"op": "get", "key": "{a}x"}]}
             """)
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(name: .customLong("if"), help: ArgumentHelp("Only if the key has this value.", valueName: "key=value"))
+    @Option(name: .customLong("if"), help: ArgumentHelp("Require the key to have this value.", valueName: "key=value"))
     var ifValue: [String] = []
-    @Option(help: ArgumentHelp("Only if this is the key's version.", valueName: "key=version"))
+    @Option(help: ArgumentHelp("Require the key to have this version.", valueName: "key=version"))
     var ifVersion: [String] = []
-    @Option(help: ArgumentHelp("Only if the key has a value.", valueName: "key")) var ifExists: [String] = []
-    @Option(help: ArgumentHelp("Only if the key has no value.", valueName: "key")) var ifAbsent: [String] = []
+    @Option(help: ArgumentHelp("Require the key to exist.", valueName: "key")) var ifExists: [String] = []
+    @Option(help: ArgumentHelp("Require the key to be absent.", valueName: "key")) var ifAbsent: [String] = []
 
-    @Option(help: ArgumentHelp("Give the key this value.", valueName: "key=value")) var put: [String] = []
-    @Option(help: ArgumentHelp("Add to a number.", valueName: "key=amount")) var incr: [String] = []
+    @Option(help: ArgumentHelp("Set the key to this value.", valueName: "key=value")) var put: [String] = []
+    @Option(help: ArgumentHelp("Increment a counter.", valueName: "key=amount")) var incr: [String] = []
     @Option(help: ArgumentHelp("Delete the key.", valueName: "key")) var del: [String] = []
     @Option(help: ArgumentHelp("Read the key.", valueName: "key")) var get: [String] = []
 
-    @Argument(help: "A file with the transaction in JSON; - reads it from standard input.", completion: .file())
+    @Argument(help: "A JSON transaction file, or - for standard input.", completion: .file())
     var file: String?
 
     private var hasOptions: Bool {
@@ -44,8 +50,8 @@ struct Transact: AsyncParsableCommand {
         if hasOptions == (file != nil) {
             throw ValidationError(
                 file == nil
-                    ? "there is nothing to do: name operations such as --put, or a file with JSON (- is standard input)"
-                    : "a file has the whole transaction: leave out the other options")
+                    ? "the transaction is empty; specify operations such as --put, or a JSON file (- for standard input)"
+                    : "a transaction file cannot be combined with comparison or operation options")
         }
         if !hasOptions { return }
         _ = try document()
@@ -62,7 +68,7 @@ struct Transact: AsyncParsableCommand {
         let transacted = try target.client.decode(TransactedDocument.self, from: answer)
         show(transacted, answer)
         guard transacted.committed else {
-            throw CommandFailure(.preconditionFailed, "a comparison does not hold")
+            throw CommandFailure(.preconditionFailed, "a comparison failed")
         }
     }
 
@@ -108,7 +114,9 @@ struct Transact: AsyncParsableCommand {
             }
                 + incr.map { text in
                     let (key, amount) = try Transact.pair(text, "--incr")
-                    guard let by = Int64(amount) else { throw ValidationError("--incr takes key=amount: \(text)") }
+                    guard let by = Int64(amount) else {
+                        throw ValidationError("--incr expects key=integer, not '\(text)'")
+                    }
                     return BatchDocument.Operation(op: "increment", key: key, by: by)
                 } + del.map { BatchDocument.Operation(op: "delete", key: $0) }
                 + get.map { BatchDocument.Operation(op: "get", key: $0) })
@@ -116,7 +124,7 @@ struct Transact: AsyncParsableCommand {
 
     private static func pair(_ text: String, _ option: String) throws -> (String, String) {
         guard let equals = text.firstIndex(of: "="), equals > text.startIndex else {
-            throw ValidationError("\(option) takes a key, = and what belongs to it: \(text)")
+            throw ValidationError("\(option) expects a key and a value separated by =, not '\(text)'")
         }
         return (String(text[..<equals]), String(text[text.index(after: equals)...]))
     }

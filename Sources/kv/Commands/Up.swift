@@ -13,14 +13,14 @@ struct Up: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run a whole cluster on this machine, one process per node.",
         discussion: """
-            Ctrl-C stops it cleanly: the nodes first, then the controller. A process that dies is started again. \
-            Warnings and errors of all processes appear here; everything they say is in a file beside each data \
-            folder, such as data/worker1.log.
+            Ctrl-C shuts down the nodes and then the controller. Processes that exit are restarted. Warnings and \
+            errors from all processes are printed here. Full logs are written next to each data directory, for \
+            example to data/worker1.log.
             """)
 
     @OptionGroup var source: ConfigurationOptions
 
-    @Flag(help: "Leave a process that died as it is.")
+    @Flag(help: "Do not restart processes that exit.")
     var noRestart = false
 
     func run() async throws {
@@ -31,9 +31,12 @@ struct Up: AsyncParsableCommand {
         let lock = try InstanceLock(path: ClusterSupervisor.beside(cluster.controller.backend.path, ".up"))
         defer { withExtendedLifetime(lock) {} }
         Terminal.say(
-            "cluster '\(cluster.name)': \(cluster.nodes.count) nodes, \(cluster.policy.replicas) replicas, "
-                + "write quorum \(cluster.policy.write), read quorum \(cluster.policy.read), "
-                + (path.map { "from \($0)" } ?? "standard configuration"))
+            """
+            cluster '\(cluster.name)': \(counted(cluster.nodes.count, "node")), \
+            \(counted(cluster.policy.replicas, "replica")), write quorum \(cluster.policy.write), read quorum \
+            \(cluster.policy.read),
+            """
+                + (path.map { " from \($0)" } ?? " built-in configuration"))
         if let remark = cluster.policy.remark(nodes: cluster.nodes.count) { Terminal.say(remark) }
         for line in FolderReport.lines(of: cluster) { Terminal.say(Terminal.printable(line)) }
         let supervisor = try ClusterSupervisor(
@@ -54,7 +57,7 @@ struct Up: AsyncParsableCommand {
     /// The path of this program.
     private static func executable() throws(CommandFailure) -> String {
         guard let path = Bundle.main.executablePath else {
-            throw CommandFailure(.error, "can't find this program's own file, which its processes run")
+            throw CommandFailure(.error, "cannot start the cluster: the path of the kv binary is unknown")
         }
         return path
     }

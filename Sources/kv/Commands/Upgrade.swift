@@ -7,16 +7,17 @@ import KVServer
 /// `kv upgrade`
 struct Upgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show how far an upgrade to this release is, and go on with it.",
+        abstract: "Show and perform the steps of a rolling upgrade.",
         discussion: """
-            Replace the controller first, then one node after the other: `kv upgrade next NODE`, stop it, start the new program. \
-            Until `kv upgrade finish` the old program can be started again; afterwards it is refused.
+            Upgrade the controller first, then one node at a time: run `kv upgrade next NODE`, stop the node and \
+            start the new binary. You can roll back until you run `kv upgrade finish`. After that, the cluster \
+            rejects the old release.
             """,
         subcommands: [Show.self, Next.self, Finish.self], defaultSubcommand: Show.self)
 
     /// `kv upgrade show`
     struct Show: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Say what is to be done next.")
+        static let configuration = CommandConfiguration(abstract: "Show the upgrade status and the next step.")
 
         @OptionGroup var target: TargetOptions
         @OptionGroup var output: OutputOptions
@@ -25,17 +26,17 @@ struct Upgrade: AsyncParsableCommand {
             let answer = try await target.client.request(.get, "/upgrade")
             if output.output == .json { return answer.printJSON() }
             let upgrade = try target.client.decode(UpgradeDocument.self, from: answer)
-            Terminal.print("the cluster has level \(upgrade.level), this release knows level \(upgrade.newest)")
+            Terminal.print("the cluster level is \(upgrade.level); this release supports level \(upgrade.newest)")
             if upgrade.finished {
-                Terminal.print("no upgrade is under way")
+                Terminal.print("no upgrade is in progress")
             } else if let next = upgrade.waitingFor.first {
                 let names = upgrade.waitingFor.map { Terminal.printable($0) }.joined(separator: ", ")
-                Terminal.print("still on the old release, or not heard of: \(names)")
+                Terminal.print("still on the old release, or not sending heartbeats: \(names)")
                 Terminal.print(
-                    "next: kv upgrade next \(Terminal.printable(next)), then stop it and start the new program")
+                    "next: kv upgrade next \(next), then restart the node with the new binary")
             } else {
                 Terminal.print(
-                    "all nodes run the new release; next: kv upgrade finish (there is no way back afterwards)")
+                    "all nodes run the new release; next: kv upgrade finish (you cannot roll back afterwards)")
             }
         }
     }
@@ -43,8 +44,11 @@ struct Upgrade: AsyncParsableCommand {
     /// `kv upgrade next`
     struct Next: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Let others lead what a node leads, so that it can be stopped without a failed request.",
-            discussion: "Returns when the node leads nothing. That lasts until it was started again, or for 10 minutes."
+            abstract: "Transfer leadership away from a node so that it can be stopped without failing requests.",
+            discussion: """
+                Returns when the node is no longer the leader of any partition. It does not become a leader again \
+                until it restarts or 10 minutes pass.
+                """
         )
 
         @OptionGroup var target: TargetOptions
@@ -72,7 +76,7 @@ struct Upgrade: AsyncParsableCommand {
                 // Clients that asked the node before learn of it with their next request.
                 try await Task.sleep(for: .seconds(1))
             }
-            Terminal.say("\(name) leads nothing: stop it, and start the new program in its place")
+            Terminal.say("\(name) is no longer a leader; restart it with the new binary")
         }
 
         private func until(_ isDone: () async throws -> Bool) async throws {
@@ -81,7 +85,7 @@ struct Upgrade: AsyncParsableCommand {
                 try await Task.sleep(for: .milliseconds(250))
             }
             throw CommandFailure(
-                .error, "\(name) still leads partitions after \(Self.timeout) s: kv status says what is wrong")
+                .error, "\(name) is still a leader after \(Self.timeout) s; run `kv status` for details")
         }
 
         /// Makes every other node learn the new leaders. Nodes without a copy of a partition remember its last leader,
@@ -92,7 +96,7 @@ struct Upgrade: AsyncParsableCommand {
                 do throws(CommandFailure) {
                     _ = try await client.request(.get, "/keys?limit=1&values=false&node=\(other.name.percentEncoded)")
                 } catch {
-                    Terminal.say("\(Terminal.printable(other.name)) may still ask \(name): \(error.message)")
+                    Terminal.say("\(other.name) may still forward requests to \(name): \(error.message)")
                 }
             }
         }
@@ -101,14 +105,14 @@ struct Upgrade: AsyncParsableCommand {
     /// `kv upgrade finish`
     struct Finish: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Use what the new release brought: from then on the old one is refused.")
+            abstract: "Finalize the upgrade by raising the cluster level. This prevents rollback.")
 
         @OptionGroup var target: TargetOptions
 
         func run() async throws {
             let answer = try await target.client.request(.post, "/upgrade/finish")
             let level = try target.client.decode(UpgradeDocument.self, from: answer).level
-            Terminal.say("the upgrade is finished: the cluster has level \(level)")
+            Terminal.say("the upgrade is finished: the cluster level is \(level)")
         }
     }
 }

@@ -8,37 +8,38 @@ import KVServer
 /// `kv backend verify`
 struct VerifyBackend: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Prove that a storage backend keeps its promises on this machine and disk.",
+        commandName: "verify", abstract: "Run the conformance suite against a storage backend on this machine.",
         discussion: """
-            Runs the conformance suite in a new folder below DIR, which is removed afterwards. Engines are also run in \
-            processes of their own, whose system calls are traced and made to fail: that needs Linux and the permission to \
-            use ptrace; cases that can't run here are shown as skipped. Exit code 1 when a case fails.
+            Runs in a temporary directory under --path. Some cases run the backend in a child process to trace its \
+            system calls and inject faults. They require Linux and permission to use ptrace, and are otherwise \
+            reported as skipped. Exits with status 1 if a case fails.
             """)
 
-    @Argument(help: "The type of the backend; kv backend list shows them.")
+    @Argument(help: "The backend type, as shown by `kv backend list`.")
     var type: String
 
-    @Option(name: .customLong("path"), help: ArgumentHelp("A folder on the disk to test on.", valueName: "dir"))
+    @Option(name: .customLong("path"), help: ArgumentHelp("A directory on the disk to test.", valueName: "dir"))
     var path: String
 
     @Option(
         name: .customLong("option"),
         help: ArgumentHelp(
-            "An option of the backend, as in the configuration file; may be repeated.", valueName: "name=value"))
+            "A backend option, as in the configuration file. Can be repeated.", valueName: "name=value"))
     var options: [String] = []
 
-    @Option(help: "Where random choices start; the same seed repeats them.")
+    @Option(help: "The random seed. The same seed reproduces a run.")
     var seed: UInt64 = 1
 
-    @Flag(help: "Take minutes or hours: a million keys, many more power cuts, faults and random calls.")
+    @Flag(help: "Use a million keys and many more power cuts, faults and random calls. Can take hours.")
     var long = false
 
-    @Option(help: ArgumentHelp("Run only the cases whose names contain this.", valueName: "text"))
+    @Option(help: ArgumentHelp("Run only the cases whose names contain this text.", valueName: "text"))
     var only: String = ""
 
     @Option(
         help: ArgumentHelp(
-            "Run the calls in this file, as a failure prints them, instead of the cases.", valueName: "file"))
+            "Replay the calls in this file, as printed by a failed case, instead of running the suite.",
+            valueName: "file"))
     var script: String?
 
     func run() async throws {
@@ -54,7 +55,7 @@ struct VerifyBackend: AsyncParsableCommand {
         if let script { return try run(script, suite) }
         let verification = ConformanceVerification(suite, only: only)
         guard !verification.cases.isEmpty else {
-            throw CommandFailure(.error, "no case has \"\(only)\" in its name; leave out --only to see them all")
+            throw CommandFailure(.error, "no case name contains \"\(only)\"; omit --only to run all cases")
         }
         let summary = verification.run { Terminal.print(Terminal.printable($0.text, keepingLines: true)) }
         Terminal.print(summary.text)
@@ -66,11 +67,11 @@ struct VerifyBackend: AsyncParsableCommand {
         do {
             let text = try String(contentsOfFile: file, encoding: .utf8)
             try suite.run(OperationScript(text))
-            Terminal.print("the answers are right")
+            Terminal.print("all results are correct")
         } catch let failure as ConformanceFailure {
             throw CommandFailure(.error, failure.message)
         } catch {
-            throw CommandFailure(.error, "\(file) can't be read: \(error.localizedDescription)")
+            throw CommandFailure(.error, "cannot read \(file): \(error.localizedDescription)")
         }
     }
 
@@ -79,7 +80,7 @@ struct VerifyBackend: AsyncParsableCommand {
         let parsed = try BackendOption.parse(options)
         for name in parsed.keys.sorted() where !factory.loadsLibrary && !factory.options.contains(name) {
             let known = factory.options.isEmpty ? "none" : factory.options.joined(separator: ", ")
-            throw ValidationError("the backend \"\(factory.type)\" has no option \(name); it has: \(known)")
+            throw ValidationError("the backend \"\(factory.type)\" has no option \(name); available options: \(known)")
         }
         return parsed
     }
@@ -90,7 +91,7 @@ struct VerifyBackend: AsyncParsableCommand {
             try FileManager.default.createDirectory(
                 atPath: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         } catch {
-            throw CommandFailure(.error, "no folder can be created in \(path): \(error.localizedDescription)")
+            throw CommandFailure(.error, "cannot create a directory in \(path): \(error.localizedDescription)")
         }
         return folder
     }
@@ -99,7 +100,7 @@ struct VerifyBackend: AsyncParsableCommand {
         do {
             try FileManager.default.removeItem(atPath: folder)
         } catch {
-            Terminal.complain("\(folder) can't be removed: \(error.localizedDescription)")
+            Terminal.complain("cannot remove \(folder): \(error.localizedDescription)")
         }
     }
 }

@@ -16,11 +16,11 @@ struct Completion: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Print a completion script for a shell.", discussion: "For example: source <(kv completion bash)")
 
-    @Argument(help: "bash, zsh or fish.") var shell: String
+    @Argument(help: "The shell: bash, zsh or fish.") var shell: String
 
     func run() async throws {
         let shells: [String: CompletionShell] = ["bash": .bash, "zsh": .zsh, "fish": .fish]
-        guard let known = shells[shell] else { throw ValidationError("there are scripts for bash, zsh and fish") }
+        guard let known = shells[shell] else { throw ValidationError("unsupported shell; choose bash, zsh or fish") }
         Terminal.print(KV.completionScript(for: known))
     }
 }

@@ -7,11 +7,14 @@ import KVServer
 /// `kv watch`
 struct Watch: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show changes of keys as they happen, until Ctrl-C.",
+        abstract: "Stream changes to keys until interrupted.",
         discussion: """
-            Every change that is acknowledged after "watching" was said is shown, those of one key in order: put, delete or expire, \
-            the key and the value, separated by tabulators. When the connection breaks, it is made again and nothing is missed; \
-            where that can't be had, it says so. A change may then be shown twice: -o json shows versions, which tell.
+            Prints every change that is acknowledged after the message "watching" appears. Changes to the same key \
+            are in order. Each line contains the event (put, delete or expire), key and value, separated by tabs.
+
+            If the connection drops, the watch reconnects and resumes where it left off. It prints a warning if \
+            events were missed. Events may repeat after a reconnect; use the versions in -o json to deduplicate \
+            them.
             """)
 
     private static let pause = Duration.milliseconds(500)
@@ -19,19 +22,19 @@ struct Watch: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(help: "End after so many changes.")
+    @Option(help: "Exit after this many changes.")
     var count: Int?
 
-    @Option(help: "Ask this node.")
+    @Option(help: "Send the request to this node.")
     var node: String?
 
-    @Argument(help: "Only keys that start so.")
+    @Argument(help: "Watch only keys with this prefix.")
     var prefix: String?
 
     func validate() throws {
-        if let count, count < 1 { throw ValidationError("--count takes 1 or more") }
+        if let count, count < 1 { throw ValidationError("--count must be at least 1") }
         if output.output == .table {
-            throw ValidationError("a watch has no end, so it can't be a table: -o raw or json")
+            throw ValidationError("kv watch does not support -o table; use -o raw or -o json")
         }
     }
 
@@ -45,7 +48,7 @@ struct Watch: AsyncParsableCommand {
                 while let event = try await client.next(&events) {
                     if !watching.take(event) { return }
                 }
-                watching.interrupted("the server ended the stream")
+                watching.interrupted("the server closed the stream")
             } catch {
                 // A failure of the first connection is reported to the person, as the address may be wrong.
                 guard error.isTransient, watching.hasBegun else { throw error }
@@ -73,11 +76,11 @@ private struct Watching {
     /// Returns whether there is more to show.
     mutating func take(_ event: EventParser.Event) -> Bool {
         id = event.id ?? id
-        if isInterrupted { Terminal.say("connected again") }
+        if isInterrupted { Terminal.say("reconnected") }
         isInterrupted = false
         switch event.name {
         case "reset":
-            Terminal.say(hasBegun ? "some changes are lost: look at the keys again with kv ls" : "watching")
+            Terminal.say(hasBegun ? "some change events were lost; run `kv ls` to read the current keys" : "watching")
             hasBegun = true
         case "put", "delete", "expire":
             show(event)
@@ -88,7 +91,7 @@ private struct Watching {
     }
 
     mutating func interrupted(_ why: String) {
-        if !isInterrupted { Terminal.complain(why + "; trying again") }
+        if !isInterrupted { Terminal.complain(why + "; reconnecting") }
         isInterrupted = true
     }
 
@@ -99,7 +102,7 @@ private struct Watching {
             return Terminal.write(Array("{\"event\":\"\(event.name)\",".utf8) + rest + [UInt8(ascii: "\n")])
         }
         guard let change = Change(event) else {
-            return Terminal.complain("a change can't be read: the server is of another version")
+            return Terminal.complain("cannot parse a change event; check that the server version is compatible")
         }
         var line = Array("\(event.name)\t\(change.key)".utf8)
         if let value = change.value {

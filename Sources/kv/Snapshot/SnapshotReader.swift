@@ -20,12 +20,15 @@ public struct SnapshotReader {
             throw SnapshotError(.foreign, "this is not a snapshot")
         }
         let (kind, payload) = try source.frame(0)
-        guard kind == SnapshotFormat.Kind.head else { throw SnapshotReader.damaged("it does not begin with its head") }
-        head = try SnapshotReader.decode(SnapshotHead.self, payload, "head")
+        guard kind == SnapshotFormat.Kind.head else { throw SnapshotReader.damaged("the header is missing") }
+        head = try SnapshotReader.decode(SnapshotHead.self, payload, "header")
         guard head.format == SnapshotFormat.version else {
             throw SnapshotError(
                 .foreign,
-                "the snapshot has format \(head.format), this program knows \(SnapshotFormat.version); use the program that wrote it"
+                """
+                the snapshot has format \(head.format), but this version of kv supports format \
+                \(SnapshotFormat.version); use the version that wrote it
+                """
             )
         }
     }
@@ -42,15 +45,16 @@ public struct SnapshotReader {
             for entry in records { counts.count(entry.key, entry.record) }
             return records
         case SnapshotFormat.Kind.end:
-            let said = try SnapshotReader.decode(SnapshotEnd.self, payload, "end")
+            let said = try SnapshotReader.decode(SnapshotEnd.self, payload, "trailer")
             guard said == counts else {
-                throw SnapshotReader.damaged("it holds \(counts.records) records, not \(said.records)")
+                throw SnapshotReader.damaged(
+                    "its content (\(counts.records) records) does not match its trailer (\(said.records) records)")
             }
-            guard try source.isAtEnd() else { throw SnapshotReader.damaged("something follows its end") }
+            guard try source.isAtEnd() else { throw SnapshotReader.damaged("unexpected data follows the trailer") }
             end = said
             return nil
         default:
-            throw SnapshotReader.damaged("a frame is of no known kind")
+            throw SnapshotReader.damaged("a frame has an unknown type")
         }
     }
 
@@ -58,22 +62,22 @@ public struct SnapshotReader {
         var records: [SnapshotRecord] = []
         var rest = payload[...]
         while !rest.isEmpty {
-            guard rest.count >= 2 else { throw damaged("a record is cut off") }
+            guard rest.count >= 2 else { throw damaged("a record is truncated") }
             let keyLength = Int(rest[rest.startIndex]) | Int(rest[rest.startIndex + 1]) << 8
             rest = rest.dropFirst(2)
-            guard rest.count >= keyLength + RecordHeader.length else { throw damaged("a record is cut off") }
+            guard rest.count >= keyLength + RecordHeader.length else { throw damaged("a record is truncated") }
             let keyBytes = Array(rest.prefix(keyLength))
             rest = rest.dropFirst(keyLength)
             guard let header = Array(rest.prefix(RecordHeader.length)).withUnsafeBytes({ RecordHeader($0) }) else {
-                throw damaged("a record's header can't be read")
+                throw damaged("a record header is invalid")
             }
             rest = rest.dropFirst(RecordHeader.length)
-            guard rest.count >= header.valueLength else { throw damaged("a record is cut off") }
+            guard rest.count >= header.valueLength else { throw damaged("a record is truncated") }
             let record = header.record(value: Array(rest.prefix(header.valueLength)))
             rest = rest.dropFirst(header.valueLength)
             let key: Key
-            do { key = try Key(validating: keyBytes) } catch { throw damaged("a key is none: \(error)") }
-            guard record.isIntact(for: key) else { throw damaged("the record of a key fails verification") }
+            do { key = try Key(validating: keyBytes) } catch { throw damaged("a key is invalid: \(error)") }
+            guard record.isIntact(for: key) else { throw damaged("a record does not match its checksum") }
             records.append(SnapshotRecord(key: key, record: record))
         }
         return records
@@ -84,12 +88,12 @@ public struct SnapshotReader {
         do {
             return try JSONDecoder().decode(type, from: Data(payload))
         } catch {
-            throw damaged("its \(what) can't be read")
+            throw damaged("its \(what) is invalid")
         }
     }
 
     fileprivate static func damaged(_ what: String) -> SnapshotError {
-        SnapshotError(.damaged, "the snapshot is damaged: \(what)")
+        SnapshotError(.damaged, "the snapshot is corrupt: \(what)")
     }
 }
 
@@ -102,7 +106,7 @@ private struct Source {
         while bytes.count < count {
             let more = try read(min(count - bytes.count, 1 << 20))
             guard !more.isEmpty else {
-                throw SnapshotError(.cutOff, "the snapshot is not whole: it ends before its end")
+                throw SnapshotError(.cutOff, "the snapshot is truncated; copy or save it again")
             }
             bytes += more
         }
@@ -115,7 +119,7 @@ private struct Source {
         let head = try exactly(5)
         let length = Source.integer(head[1...])
         guard length <= SnapshotFormat.maximumFrameLength else {
-            throw SnapshotReader.damaged("a frame claims \(length) bytes")
+            throw SnapshotReader.damaged("a frame has an invalid length of \(length) bytes")
         }
         let payload = try exactly(length)
         guard Source.integer(try exactly(4)[...]) == Int(SnapshotFormat.checksum(number, head[0], payload)) else {

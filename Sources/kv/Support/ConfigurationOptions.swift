@@ -7,7 +7,8 @@ import KVConfiguration
 struct ConfigurationOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The configuration of the cluster; else KV_CONFIG, else four nodes on this machine.", valueName: "file"),
+            "The cluster configuration file. Defaults to KV_CONFIG, or a built-in local cluster of four nodes.",
+            valueName: "file"),
         completion: .file(extensions: ["json"]))
     var config: String?
 
@@ -27,7 +28,7 @@ struct ConfigurationOptions: ParsableArguments {
     func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
         guard let path = path(overrides) else {
             return try ClusterConfiguration.load(
-                text: ClusterConfiguration.standardText, source: "(standard configuration)", overrides: overrides,
+                text: ClusterConfiguration.standardText, source: "(built-in configuration)", overrides: overrides,
                 knownBackends: BackendRegistry.standard)
         }
         return try ClusterConfiguration.load(path: path, overrides: overrides, knownBackends: BackendRegistry.standard)
@@ -38,13 +39,15 @@ struct ConfigurationOptions: ParsableArguments {
 struct ServerOptions: ParsableArguments {
     @OptionGroup var configuration: ConfigurationOptions
 
-    @Option(help: ArgumentHelp("trace, debug, info, notice, warning, error or critical.", valueName: "level"))
+    @Option(
+        help: ArgumentHelp("The log level: trace, debug, info, notice, warning, error or critical.", valueName: "level")
+    )
     var logLevel: String?
 
-    @Option(help: ArgumentHelp("text or json.", valueName: "format"))
+    @Option(help: ArgumentHelp("The log format: text or json.", valueName: "format"))
     var logFormat: String?
 
-    @Flag(help: "Stop cleanly when standard input ends, as `kv up` tells its processes to stop.")
+    @Flag(help: "Shut down gracefully when standard input closes. Used by `kv up`.")
     var stopOnEndOfInput = false
 
     func overrides() -> Overrides {

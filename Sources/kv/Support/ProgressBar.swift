@@ -40,6 +40,6 @@ final class ProgressBar {
         let share = min(1, Double(done) / Double(total))
         let filled = Int(share * Double(width))
         let bar = String(repeating: "#", count: filled) + String(repeating: ".", count: width - filled)
-        return "\(stage) [\(bar)] \(Int(share * 100)) %  \(done) of \(total)\(rate)"
+        return "\(stage) [\(bar)] \(Int(share * 100))%  \(done) of \(total)\(rate)"
     }
 }

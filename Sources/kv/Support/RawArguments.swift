@@ -32,8 +32,10 @@ enum RawArguments {
         let value = (command as? Put)?.value
         guard let wrong = invalid.keys.first(where: { $0 != value || (command as? Put)?.key == $0 }) else { return }
         throw ValidationError(
-            "the argument \"\(Terminal.printable(wrong))\" is no UTF-8 text. Only values may be any bytes; convert the others: "
-                + "iconv -f latin1 -t utf8")
+            """
+            the argument \"\(Terminal.printable(wrong))\" is not valid UTF-8. Only values may contain \
+            arbitrary bytes. Convert other arguments, for example with: iconv -f latin1 -t utf8
+            """)
     }
 
     /// A hint in addition to the parser's message when one of these begins like an option.
@@ -41,6 +43,6 @@ enum RawArguments {
         let typed = arguments.prefix { $0 != "--" }
         guard let likeOption = typed.first(where: { $0.hasPrefix("-") && $0.dropFirst().first?.isNumber == true })
         else { return nil }
-        return "keys, values and amounts that begin with - go behind --, such as: kv put KEY -- \(likeOption)"
+        return "keys, values and amounts that begin with - must follow --, for example: kv put KEY -- \(likeOption)"
     }
 }

@@ -20,7 +20,7 @@ struct SnapshotInput {
         name = path
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
-            throw CommandFailure(.error, "\(path) can't be opened: \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
         }
     }
 
@@ -41,7 +41,7 @@ struct SnapshotInput {
             filled = max(0, result)
         }
         guard failure == 0 else {
-            throw CommandFailure(.error, "\(name) can't be read: \(String(cString: strerror(failure)))")
+            throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(failure)))")
         }
         return bytes
     }

@@ -21,7 +21,7 @@ final class ChildProcess: Sendable {
 
         var description: String {
             switch self {
-            case .status(let status): "ended with status \(status)"
+            case .status(let status): "exited with status \(status)"
             case .signal(let signal): "was killed by signal \(signal) (\(String(cString: strsignal(signal))))"
             }
         }
@@ -146,7 +146,8 @@ extension ChildProcess {
     private static func makePipe() throws(CommandFailure) -> (read: Int32, write: Int32) {
         var ends: [Int32] = [-1, -1]
         guard pipe(&ends) == 0 else {
-            throw CommandFailure(.error, "no pipe for a process: \(String(cString: strerror(errno)))")
+            throw CommandFailure(
+                .error, "cannot create a pipe for a child process: \(String(cString: strerror(errno)))")
         }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         return (ends[0], ends[1])
@@ -188,7 +189,7 @@ extension ChildProcess {
         var process: pid_t = 0
         let result = posix_spawn(&process, executable, &actions, &attributes, &argumentPointers, &environmentPointers)
         guard result == 0 else {
-            throw CommandFailure(.error, "can't start \(executable): \(String(cString: strerror(result)))")
+            throw CommandFailure(.error, "cannot start \(executable): \(String(cString: strerror(result)))")
         }
         return process
     }

@@ -24,7 +24,7 @@ final class LogFile {
         try LogFile.createParents(of: path)
         // A full disk doesn't prevent the start: the log begins once there is room.
         guard open() || errno == ENOSPC || errno == EDQUOT else {
-            throw CommandFailure(.error, "can't write the log \(path): \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot write the log file \(path): \(String(cString: strerror(errno)))")
         }
     }
 
@@ -61,7 +61,8 @@ final class LogFile {
         for part in path.split(separator: "/", omittingEmptySubsequences: false).dropLast() {
             folder += part + "/"
             guard folder == "/" || mkdir(folder, 0o700) == 0 || errno == EEXIST else {
-                throw CommandFailure(.error, "can't create the folder \(folder): \(String(cString: strerror(errno)))")
+                throw CommandFailure(
+                    .error, "cannot create the directory \(folder): \(String(cString: strerror(errno)))")
             }
         }
     }

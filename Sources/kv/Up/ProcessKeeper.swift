@@ -57,9 +57,9 @@ struct ProcessKeeper: Sendable {
                 guard wasHealthy() else { throw error }
                 trouble = error.message
             }
-            guard restarts else { return show("\(trouble); it is not started again (--no-restart)") }
+            guard restarts else { return show("\(trouble); not restarting (--no-restart)") }
             let delay = backOff.delay(afterRunning: ContinuousClock.now - begun)
-            show("\(trouble); it is started again in \(delay.milliseconds) ms")
+            show("\(trouble); restarting in \(delay.milliseconds) ms")
             do { try await Task.sleep(for: delay) } catch { return }
         }
     }

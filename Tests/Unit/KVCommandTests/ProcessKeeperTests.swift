@@ -37,14 +37,14 @@ import Testing
         let lines = Mutex<[String]>([])
         let script = #"test -e "$0.ran" && echo second && exec cat; touch "$0.ran"; rm "$0"; echo first; exit 7"#
         try await keep(script, wasHealthy: true) { program, line in
-            if line.contains("can't start") { #expect(throws: Never.self) { try link(program) } }
+            if line.contains("cannot start") { #expect(throws: Never.self) { try link(program) } }
             lines.withLock { $0.append(line) }
             return line == "second"
         }
         let shown = lines.withLock { $0 }
         #expect(shown.count == 4)
-        #expect(shown.prefix(2) == ["first", "ended with status 7; it is started again in 250 ms"])
-        #expect(shown.dropFirst(2).first?.hasSuffix("it is started again in 500 ms") == true, "\(shown)")
+        #expect(shown.prefix(2) == ["first", "exited with status 7; restarting in 250 ms"])
+        #expect(shown.dropFirst(2).first?.hasSuffix("restarting in 500 ms") == true, "\(shown)")
         #expect(shown.last == "second")
     }
 
@@ -52,7 +52,7 @@ import Testing
         let failure = await #expect(throws: CommandFailure.self) {
             try await keep("exit 7", wasHealthy: false) { _, _ in false }
         }
-        #expect(failure?.message == "worker1 could not start: it ended with status 7")
+        #expect(failure?.message == "worker1 could not start: it exited with status 7")
     }
 }
 

@@ -56,13 +56,13 @@ import Testing
         }
         #expect(clock.pauses == 60)
         #expect(failure?.code == .error)
-        #expect(failure?.message.hasPrefix("no answer, and a snapshot without some keys") == true)
+        #expect(failure?.message.hasPrefix("cannot save a complete snapshot: no answer") == true)
 
         let incomplete = await #expect(throws: CommandFailure.self) {
             try await SaveSnapshot.page(Clock().repetition(.seconds(1))) { page(incomplete: [1, 2]) }
         }
         #expect(incomplete?.code == .noQuorum)
-        #expect(incomplete?.message.hasPrefix("2 partitions can't tell") == true)
+        #expect(incomplete?.message.contains("2 partitions could not be listed") == true)
     }
 
     @Test func `what won't pass is an end, and told as it is`() async throws {
