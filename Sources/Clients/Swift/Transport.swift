@@ -10,9 +10,6 @@ package final class Transport: Sendable {
     package static let maximumAnswerLength = 100 << 20
     /// The connect timeout: a running server accepts connections at once, even far away.
     private static let connecting = TimeAmount.seconds(2)
-    /// The idle timeout. Servers close idle connections after 15 s, and a request sent at that moment would have an
-    /// unknown outcome.
-    private static let rest = TimeAmount.seconds(5)
     /// The connections to one server. Further concurrent requests wait for a free one.
     private static let connections = 64
     /// The maximum number of streams. No server allows more, and a further one would wait for ever for another to end.
@@ -26,19 +23,13 @@ package final class Transport: Sendable {
 
     package init(_ access: Access) {
         self.access = access
-        // Redirects are not followed, as the target is no answer of this store.
-        var configuration = HTTPClient.Configuration(
-            tlsConfiguration: access.encryption, redirectConfiguration: .disallow,
-            timeout: .init(connect: Transport.connecting),
-            connectionPool: .init(
-                idleTimeout: Transport.rest, concurrentHTTP1ConnectionsPerHostSoftLimit: Transport.connections))
-        // Refused connections are reported at once.
-        configuration.connectionPool.retryConnectionEstablishment = false
-        configuration.httpVersion = .http1Only
-        requests = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
-        configuration.timeout.read = Transport.silence
-        configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = Transport.streamsOfServer
-        streams = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
+        let group = HTTPClient.defaultEventLoopGroup
+        requests = ConnectionSettings(connectTimeout: Transport.connecting, connectionsPerHost: Transport.connections)
+            .makeClient(on: group, tls: access.encryption)
+        streams = ConnectionSettings(
+            connectTimeout: Transport.connecting, readTimeout: Transport.silence,
+            connectionsPerHost: Transport.streamsOfServer
+        ).makeClient(on: group, tls: access.encryption)
     }
 
     deinit {

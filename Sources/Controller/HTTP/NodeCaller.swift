@@ -32,23 +32,12 @@ struct NodeCaller: Sendable {
 
     init(_ group: any EventLoopGroup, _ security: ServerSecurity, streams: EventStreams) {
         certificates = security.certificates
-        client = NodeCaller.makeClient(group, certificates?.client)
-        streamClient = NodeCaller.makeClient(group, certificates?.client)
+        // Nodes limit the connections that they accept, so no request needs to wait for one here.
+        let settings = ConnectionSettings(connectTimeout: .seconds(1), connectionsPerHost: 4_096)
+        client = settings.makeClient(on: group, tls: certificates?.client)
+        streamClient = settings.makeClient(on: group, tls: certificates?.client)
         scheme = security.scheme
         self.streams = streams
-    }
-
-    /// Idle connections are dropped long before nodes close them, so that no request meets a closing connection. The
-    /// number of connections is unlimited, as nodes limit what they accept: no request waits here for one.
-    private static func makeClient(_ group: any EventLoopGroup, _ encryption: TLSConfiguration?) -> HTTPClient {
-        var configuration = HTTPClient.Configuration(
-            redirectConfiguration: .disallow, timeout: .init(connect: .seconds(1)),
-            connectionPool: .init(idleTimeout: .seconds(5)))
-        configuration.connectionPool.retryConnectionEstablishment = false
-        configuration.connectionPool.concurrentHTTP1ConnectionsPerHostSoftLimit = 4_096
-        configuration.httpVersion = .http1Only
-        configuration.tlsConfiguration = encryption
-        return HTTPClient(eventLoopGroup: group, configuration: configuration)
     }
 
     func shutdown() async throws {

@@ -40,13 +40,8 @@ struct HTTPControllerLink: ControllerLink {
     private static func withClient(
         _ group: any EventLoopGroup, _ encryption: TLSConfiguration?, _ body: (HTTPClient) async throws -> Void
     ) async throws {
-        var configuration = HTTPClient.Configuration(
-            redirectConfiguration: .disallow, timeout: .init(connect: .seconds(1), read: timeout),
-            connectionPool: .init(idleTimeout: .seconds(10)))
-        configuration.connectionPool.retryConnectionEstablishment = false
-        configuration.httpVersion = .http1Only
-        configuration.tlsConfiguration = encryption
-        let client = HTTPClient(eventLoopGroup: group, configuration: configuration)
+        let client = ConnectionSettings(connectTimeout: .seconds(1), readTimeout: timeout, connectionsPerHost: 8)
+            .makeClient(on: group, tls: encryption)
         do {
             try await body(client)
         } catch {

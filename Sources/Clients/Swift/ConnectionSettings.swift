@@ -1,0 +1,33 @@
+package import AsyncHTTPClient
+package import NIOCore
+package import NIOSSL
+
+/// The settings of an HTTP client. The client library, the CLI, the controller and nodes all create theirs here.
+package struct ConnectionSettings: Sendable {
+    /// Servers close idle connections after 15 s, and a request sent at that moment would have an unknown outcome.
+    private static let idleTimeout = TimeAmount.seconds(5)
+
+    private let timeout: HTTPClient.Configuration.Timeout
+    private let connectionsPerHost: Int
+
+    /// - Parameters:
+    ///   - readTimeout: the longest pause in a response; `nil` leaves it to the request's deadline.
+    ///   - connectionsPerHost: further concurrent requests wait for a free connection.
+    package init(connectTimeout: TimeAmount, readTimeout: TimeAmount? = nil, connectionsPerHost: Int) {
+        timeout = .init(connect: connectTimeout, read: readTimeout)
+        self.connectionsPerHost = connectionsPerHost
+    }
+
+    /// The caller must shut the client down.
+    package func makeClient(on group: any EventLoopGroup, tls: TLSConfiguration?) -> HTTPClient {
+        // Our servers never redirect, so a redirect would take the request and its token somewhere else.
+        var configuration = HTTPClient.Configuration(
+            tlsConfiguration: tls, redirectConfiguration: .disallow, timeout: timeout,
+            connectionPool: .init(
+                idleTimeout: Self.idleTimeout, concurrentHTTP1ConnectionsPerHostSoftLimit: connectionsPerHost))
+        // Report a refused connection immediately, so that the caller can fail over.
+        configuration.connectionPool.retryConnectionEstablishment = false
+        configuration.httpVersion = .http1Only
+        return HTTPClient(eventLoopGroup: group, configuration: configuration)
+    }
+}
