@@ -29,6 +29,9 @@ func tests(
         swiftSettings: strict)
 }
 
+/// `KV_COMMIT` sets the commit that `kv version` prints, for builds outside a git clone.
+let commit = (Context.environment["KV_COMMIT"] ?? "").filter { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
+
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
@@ -178,17 +181,20 @@ let package = Package(
         // The command
         room("KVSnapshot", "kv/Snapshot", ["KVProtocols"]),
         .target(name: "CArguments", path: "Sources/kv/CArguments"),
+        .target(
+            name: "CCommit", path: "Sources/kv/CCommit",
+            cxxSettings: commit.isEmpty ? [] : [.define("KV_COMMIT", to: "\"\(commit)\"")]),
         .executableTarget(
             name: "kv",
             dependencies: [
-                "CArguments",
+                "CArguments", "CCommit",
                 "KVProtocols", "KVConfiguration", "KVConformance", "KVBackends", "KVBackendBench", "KVBackendBaselines",
                 "KVLoad", "KVClient", "KVDocuments", "KVServer", "KVReplication", "KVStorage", "KVSnapshot",
                 "KVTransport",
                 "KVSecurity", "KVHTTP",
-                argumentParser, asyncHTTPClient, logging, nioCore, nioHTTP1, nioPosix, nioSSL,
+                argumentParser, asyncHTTPClient, lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL,
             ],
-            path: "Sources/kv", exclude: ["CArguments", "Snapshot"], swiftSettings: strict),
+            path: "Sources/kv", exclude: ["CArguments", "CCommit", "Snapshot"], swiftSettings: strict),
 
         // Tests
         .target(name: "KVTestSupport", path: "Tests/Support/KVTestSupport", swiftSettings: strict),
@@ -264,7 +270,7 @@ let package = Package(
             [
                 "kv", "KVServer", "KVBackends", "KVClient", "KVConfiguration", "KVDocuments", "KVProtocols",
                 argumentParser,
-                asyncHTTPClient, logging, nioCore, nioHTTP1,
+                asyncHTTPClient, logging, nioCore, nioHTTP1, nioPosix,
             ]),
         tests(
             "KVServerTests",

@@ -1,7 +1,7 @@
 /// The known name that was probably meant; `nil` when none is similar. Names are compared by the number of single
 /// characters to insert, delete, replace or swap with their neighbour; up to a third of the name, at least one, may
 /// differ. O(names × length²), lengths bounded.
-func nearestName(to name: String, among known: [String]) -> String? {
+package func nearestName(to name: String, among known: [String]) -> String? {
     let wanted = Array(name.lowercased().unicodeScalars.prefix(64))
     var best: (name: String, distance: Int)?
     for candidate in known {
