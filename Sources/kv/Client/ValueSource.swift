@@ -1,3 +1,5 @@
+import ArgumentParser
+
 #if canImport(Glibc)
 import Glibc
 #else
@@ -36,12 +38,25 @@ enum ValueSource: Hashable {
             guard descriptor >= 0 else {
                 throw CommandFailure(
                     .error,
-                    "the file \(path) can't be opened: \(String(cString: strerror(errno))). A value that itself begins with @ comes "
-                        + "through standard input: printf %s '@\(path)' | kv put KEY -")
+                    """
+                    cannot open \(path): \(String(cString: strerror(errno))). To store a value that begins \
+                    with @, pass it on standard input: printf %s '@\(path)' | kv put KEY
+                    """)
             }
             defer { close(descriptor) }
             return try ValueSource.read(descriptor, path)
         }
+    }
+
+    /// Reads a value that was omitted from the command line. Empty input is rejected, so that `kv put KEY $UNSET` in a
+    /// script does not erase the value.
+    static func omitted(from descriptor: Int32 = STDIN_FILENO) throws -> [UInt8] {
+        let bytes = isatty(descriptor) == 1 ? [] : try read(descriptor, "standard input")
+        guard !bytes.isEmpty else {
+            throw ValidationError(
+                "the value is missing; pass it as an argument or on standard input. For an empty value, pass '' or -")
+        }
+        return bytes
     }
 
     private static func read(_ descriptor: Int32, _ name: String) throws(CommandFailure) -> [UInt8] {
@@ -55,12 +70,12 @@ enum ValueSource: Hashable {
             #endif
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else {
-                throw CommandFailure(.error, "\(name) can't be read: \(String(cString: strerror(errno)))")
+                throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errno)))")
             }
             if count == 0 { return bytes }
             bytes += chunk[..<count]
             guard bytes.count <= maximumLength else {
-                throw CommandFailure(.error, "\(name) has more than the \(maximumLength) bytes that a value may have")
+                throw CommandFailure(.error, "\(name) exceeds the maximum value size of \(maximumLength) bytes")
             }
         }
     }

@@ -1,23 +1,22 @@
 import ArgumentParser
 import KVBackends
 import KVProtocols
-import KVServer
 
 /// `kv backend`
 struct Backends: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backend", abstract: "Storage backends.",
+        commandName: "backend", abstract: "List, verify and convert storage backends.",
         subcommands: [ListBackends.self, VerifyBackend.self, ConvertBackend.self])
 
     struct ListBackends: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the backends of this program and their options.")
+            commandName: "list", abstract: "List the available backends and their options.", aliases: ["ls"])
 
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             if output.output == .raw {
-                for factory in BackendRegistry.standard { Terminal.print(factory.type) }
+                for factory in BackendRegistry.standard { Output.line(factory.type) }
                 return
             }
             var table = Table("type", "options", "summary")

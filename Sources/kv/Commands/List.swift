@@ -6,7 +6,7 @@ import KVServer
 /// `kv ls`
 struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ls", abstract: "List keys in order of their bytes.")
+        commandName: "ls", abstract: "List keys in byte order.", aliases: ["list"])
 
     /// The number of keys per request.
     static let pageLength = 1_000
@@ -14,23 +14,24 @@ struct List: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(help: "At most so many.")
+    @Option(help: "The maximum number of keys.")
     var limit: Int?
 
-    @Flag(help: "With values.")
+    @Flag(help: "Also print the values.")
     var values = false
 
-    @Option(help: "Ask this node.")
+    @Option(help: "Send the request to this node.")
     var node: String?
 
-    @Argument(help: "Only keys that start so.")
+    @Argument(help: "List only keys with this prefix.")
     var prefix: String?
 
     func validate() throws {
-        if let limit, limit < 1 { throw ValidationError("--limit takes 1 or more") }
+        if let limit, limit < 1 { throw ValidationError("--limit must be at least 1") }
     }
 
     func run() async throws {
+        let client = target.client(node: node)
         var left = limit ?? Int.max
         var cursor: String?
         var incomplete: Set<Int> = []
@@ -42,8 +43,8 @@ struct List: AsyncParsableCommand {
                     ("prefix", prefix), ("limit", String(min(left, List.pageLength))), ("cursor", cursor),
                     ("values", values ? "true" : nil), ("node", node),
                 ])
-            let answer = try await target.client.request(.get, path)
-            let page = try target.client.decode(KeysDocument.self, from: answer)
+            let answer = try await client.request(.get, path)
+            let page = try client.decode(KeysDocument.self, from: answer)
             switch output.output ?? .raw {
             case .json: answer.printJSON()
             case .raw: printRaw(page)
@@ -64,7 +65,10 @@ struct List: AsyncParsableCommand {
         guard incomplete.isEmpty else {
             throw CommandFailure(
                 .error,
-                "the list is incomplete: \(incomplete.count) partitions could not be asked, their keys are missing")
+                """
+                the list is incomplete: keys from \(counted(incomplete.count, "unavailable partition")) are \
+                missing; run `kv status` for details
+                """)
         }
     }
 
@@ -72,12 +76,7 @@ struct List: AsyncParsableCommand {
     private func printRaw(_ page: KeysDocument) {
         var bytes: [UInt8] = []
         for entry in page.keys {
-            var line = Array(entry.key.utf8)
-            if values {
-                line.append(UInt8(ascii: "\t"))
-                line += entry.bytes ?? []
-            }
-            bytes += Terminal.line(line)
+            bytes += Output.row([Array(entry.key.utf8)] + (values ? [entry.bytes ?? []] : []))
         }
         Terminal.write(bytes)
     }

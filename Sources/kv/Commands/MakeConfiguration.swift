@@ -3,29 +3,40 @@ import Foundation
 import KVBackends
 import KVConfiguration
 import KVProtocols
-import KVServer
 
 /// `kv init`
 struct MakeConfiguration: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "init", abstract: "Write a first configuration, and say what to type next.",
+        commandName: "init", abstract: "Create a configuration file and print the next steps.",
         discussion: """
-            Without hosts it is for nodes on this machine. With one host for each node it is for several machines, encrypted: \
-            kv init --hosts 10.0.0.1 10.0.0.2 10.0.0.3
+            By default, all nodes run on this machine. With --hosts, each host runs one node, and the cluster uses \
+            TLS and authentication:
+
+              kv init --hosts 10.0.0.1 10.0.0.2 10.0.0.3
             """)
 
     @Argument(help: "The file to write.", completion: .file(extensions: ["json"])) var file = "cluster.json"
     @Option(help: "The cluster's name.") var name = "demo"
-    @Option(help: "How many nodes, on this machine.") var nodes: Int?
-    @Option(help: "file, sqlite or lmdb.") var backend = "sqlite"
-    @Option(parsing: .upToNextOption, help: "Addresses of the machines, the controller's first.") var hosts: [String] =
+    @Option(help: "The number of nodes on this machine. (default: 3)") var nodes: Int?
+    @Option(help: "The storage backend: file, sqlite or lmdb.") var backend = "sqlite"
+    @Option(parsing: .upToNextOption, help: "The address of each machine. The first also runs the controller.")
+    var hosts: [String] =
         []
+    @Option(
+        help: ArgumentHelp(
+            "With --hosts, the directory for certificates and tokens on every machine.", valueName: "dir"),
+        completion: .directory)
+    var securityDir = "/etc/kv/security"
 
     func validate() throws {
-        guard nodes == nil || hosts.isEmpty else {
-            throw ValidationError("--nodes is for one machine, --hosts for several: there is a node on each")
+        // A relative path would depend on each process's working directory.
+        guard securityDir.hasPrefix("/"), !securityDir.contains(where: { "\"\\".contains($0) }) else {
+            throw ValidationError("--security-dir must be an absolute path without quotes or backslashes")
         }
-        guard 1...50 ~= nodes ?? max(1, hosts.count) else { throw ValidationError("a cluster has 1 to 50 nodes") }
+        guard nodes == nil || hosts.isEmpty else {
+            throw ValidationError("--nodes and --hosts cannot be combined, because --hosts creates one node per host")
+        }
+        guard 1...50 ~= nodes ?? max(1, hosts.count) else { throw ValidationError("a cluster must have 1 to 50 nodes") }
     }
 
     func run() async throws {
@@ -39,10 +50,13 @@ struct MakeConfiguration: AsyncParsableCommand {
             let exists = FileManager.default.fileExists(atPath: file)
             throw CommandFailure(
                 .error,
-                "\(file) \(exists ? "exists already; name another file" : "can't be written: \(error.localizedDescription)")"
+                """
+                cannot write \(file): \
+                \(exists ? "it already exists; choose another name" : error.localizedDescription)
+                """
             )
         }
-        Terminal.say("\(file) is written. \(next)")
+        Output.note("Created \(file). \(next)")
     }
 
     private var next: String {
@@ -55,9 +69,10 @@ struct MakeConfiguration: AsyncParsableCommand {
             : """
             Next:
               kv security init --config \(file)
-            It says which files each machine needs. Copy \(file) to all of them, then type on each:
-              kv node --config \(file) --name worker1     (worker2, ... on the others)
-            and on \(hosts[0]) also:
+            This needs write access to \(securityDir), and lists the files that each machine needs.
+            Copy those files and \(file) to the machines, then run on each:
+              kv node --config \(file) --name worker1     (worker2, ... on the other machines)
+            On \(hosts[0]), also run:
               kv controller --config \(file)
             """
     }
@@ -79,7 +94,7 @@ struct MakeConfiguration: AsyncParsableCommand {
             return process(
                 "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[index], 8000 + number, peer: 9000 + number)
         }
-        let security = hosts.isEmpty ? "" : ", \"security_folder\": \"security\""
+        let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         return """
             {
               "cluster": { "name": "\(name)"\(security) },

@@ -1,34 +1,34 @@
 import ArgumentParser
 import KVClient
 import KVDocuments
-import KVServer
 
 /// `kv map`
 struct Map: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show which nodes hold a key, or every partition.")
+        abstract: "Show the replica placement of a key or of all partitions.")
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Argument var key: String?
+    @Argument(help: "The key. If omitted, all partitions are shown.") var key: String?
 
     func run() async throws {
-        let answer = try await target.client.request(.get, target.query("/map", [("key", key)]))
+        let client = target.controller()
+        let answer = try await client.request(.get, target.query("/map", [("key", key)]))
         if output.output == .json { return answer.printJSON() }
         if key != nil {
-            let map = try target.client.decode(KeyMapDocument.self, from: answer)
-            Terminal.print(
+            let map = try client.decode(KeyMapDocument.self, from: answer)
+            Output.line(
                 "slot \(map.slot), partition \(map.partition), epoch \(map.epoch), leader \(map.leader ?? "none")")
             var table = Table("node", "address", "role")
             for name in map.replicas {
-                let role = name == map.leader ? "leader" : name == map.primary ? "preferred leader" : "member"
+                let role = name == map.leader ? "leader" : name == map.primary ? "preferred leader" : "follower"
                 table.add(name, map.addresses[name] ?? "-", role)
             }
             return table.print()
         }
-        let map = try target.client.decode(MapDocument.self, from: answer)
-        var table = Table("partition", "epoch", "leader", "members", "moving from")
+        let map = try client.decode(MapDocument.self, from: answer)
+        var table = Table("partition", "epoch", "leader", "replicas", "moving from")
         for partition in map.partitions {
             table.add(
                 String(partition.partition), String(partition.epoch), partition.leader ?? "none",

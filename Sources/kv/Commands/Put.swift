@@ -6,46 +6,49 @@ import KVServer
 /// `kv put`
 struct Put: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Give a key a value.",
+        abstract: "Set the value of a key.",
         discussion: """
-            Prints the version once the write quorum has it on disk.
+            Prints the new version once a write quorum has the value on disk.
 
-            A value that begins with - goes behind --: kv put delta -- -5
-            One that begins with @ comes through standard input: printf %s @alice | kv put owner -
-            """)
+            Put -- before a value that begins with -. Pass a value that begins with @ on standard input:
+
+              kv put delta -- -5
+              printf %s @alice | kv put owner
+            """, aliases: ["set"])
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(help: ArgumentHelp("Seconds after which the key expires.", valueName: "seconds"))
-    var ttl: String?
+    @Option(help: .duration("The time to live, after which the key expires."))
+    var ttl: DurationArgument<Seconds>?
 
-    @Flag(help: "Only if the key has no value.")
+    @Flag(help: "Write only if the key does not exist.")
     var ifAbsent = false
 
-    @Option(help: ArgumentHelp("Only if this is the key's version.", valueName: "version"))
+    @Option(help: ArgumentHelp("Write only if the key has this version.", valueName: "version"))
     var ifVersion: String?
 
-    @Option(help: "Send it to this node.")
+    @Option(help: "Send the request to this node.")
     var node: String?
 
-    @Argument var key: String
+    @Argument(help: "The key.") var key: String
 
-    @Argument(help: "The value; - reads it from standard input, @file from a file.")
-    var value: String
+    @Argument(help: "The value, or @FILE to read a file. If omitted or -, it is read from standard input.")
+    var value: String?
 
     func validate() throws {
-        if ifAbsent, ifVersion != nil { throw ValidationError("--if-absent and --if-version exclude each other") }
+        if ifAbsent, ifVersion != nil { throw ValidationError("--if-absent and --if-version cannot be combined") }
     }
 
     func run() async throws {
+        let client = target.client(node: node)
         var headers = [("content-type", "application/octet-stream")]
         if ifAbsent { headers.append(("if-none-match", "*")) }
         if let ifVersion { headers.append(("if-match", "\"\(ifVersion)\"")) }
-        let path = try target.target(key, [("ttl", ttl), ("node", node)])
-        let answer = try await target.client.request(
-            .put, path, headers: headers, body: try ValueSource(value).bytes())
-        try target.client.printWritten(answer, output.output ?? .raw) { $0.version }
+        let path = try target.target(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
+        let body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.omitted()
+        let answer = try await client.request(.put, path, headers: headers, body: body)
+        try client.printWritten(answer, output.output ?? .raw) { $0.version }
     }
 }
 
@@ -56,7 +59,7 @@ extension CommandClient {
     ) throws(CommandFailure) {
         if format == .json { return answer.printJSON() }
         let written = try decode(WrittenDocument.self, from: answer)
-        if format == .raw { return Terminal.print(raw(written)) }
+        if format == .raw { return Output.line(raw(written)) }
         var table = Table("key", "version", "acks", "required")
         table.add(written.key, written.version, String(written.acks), String(written.required))
         table.print()

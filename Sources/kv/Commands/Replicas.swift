@@ -5,17 +5,18 @@ import KVDocuments
 /// `kv replicas`
 struct Replicas: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Show what each replica of a key holds, and whether they agree.")
+        abstract: "Show each replica of a key and whether the replicas agree.")
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Argument var key: String
+    @Argument(help: "The key.") var key: String
 
     func run() async throws {
-        let answer = try await target.client.request(.get, target.query("/replicas", [("key", key)]))
+        let client = target.client()
+        let answer = try await client.request(.get, target.query("/replicas", [("key", key)]))
         if output.output == .json { return answer.printJSON() }
-        let document = try target.client.decode(ReplicasDocument.self, from: answer)
+        let document = try client.decode(ReplicasDocument.self, from: answer)
         var table = Table("node", "role", "state", "agrees", "version", "size", "hash")
         for replica in document.replicas {
             table.add(

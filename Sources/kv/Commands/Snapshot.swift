@@ -9,33 +9,31 @@ struct Snapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot", abstract: "Save, restore and inspect snapshots.",
         discussion:
-            "A snapshot is one file, independent of backends and of the shape of the cluster, checksummed throughout.",
+            "A snapshot is a single checksummed file that does not depend on the backend or cluster layout.",
         subcommands: [SaveSnapshot.self, RestoreSnapshot.self, InspectSnapshot.self])
 }
 
 /// `kv snapshot inspect`
 struct InspectSnapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "inspect", abstract: "Verify a snapshot as a whole and say what it holds.")
+        commandName: "inspect", abstract: "Verify a snapshot and summarize its contents.")
 
-    @Flag(help: "List the keys with their versions; deleted ones are marked.")
+    @Flag(help: "List the keys and their versions, marking deleted keys.")
     var keys = false
 
     @OptionGroup var output: OutputOptions
 
-    @Argument(help: "The snapshot; - reads it from standard input.", completion: .file()) var file: String
+    @Argument(help: "The snapshot file, or - for standard input.", completion: .file()) var file: String
 
     func run() async throws {
         let input = try SnapshotInput(file)
         var reader = try SnapshotReader(read: input.read)
         var lines: [UInt8] = []
-        let isTerminal = Terminal.Stream.output.isTerminal
         while let records = try reader.next() {
             guard keys else { continue }
             for entry in records {
-                let mark = entry.record.isTombstone ? "\tdeleted" : ""
-                let name = isTerminal ? Array(Terminal.printable(entry.key.description).utf8) : entry.key.bytes
-                lines += name + Array("\t\(entry.record.version)\(mark)\n".utf8)
+                let mark = entry.record.isTombstone ? [Array("deleted".utf8)] : []
+                lines += Output.row([entry.key.bytes, Array("\(entry.record.version)".utf8)] + mark)
             }
             Terminal.write(lines)
             lines.removeAll(keepingCapacity: true)
@@ -49,15 +47,15 @@ struct InspectSnapshot: AsyncParsableCommand {
             let document = InspectSnapshot.Document(
                 source: head.source.rawValue, name: head.name, createdAt: head.createdAt, prefix: head.prefix,
                 records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: content)
-            return Terminal.write(Array(try encoder.encode(document)) + [UInt8(ascii: "\n")])
+            return Terminal.write(Output.json(Array(try encoder.encode(document))))
         }
         let date = Date(timeIntervalSince1970: Double(head.createdAt) / 1_000)
-        var table = Table("what", "value")
-        table.add("of", "\(head.source.rawValue) \(head.name)")
+        var table = Table("field", "value")
+        table.add("source", "\(head.source.rawValue) \(head.name)")
         table.add("created", date.ISO8601Format())
         if !head.prefix.isEmpty { table.add("prefix", head.prefix) }
         table.add("records", String(end.records))
-        table.add("of them deleted", String(end.tombstones))
+        table.add("tombstones", String(end.tombstones))
         table.add("bytes of keys and values", String(end.bytes))
         table.add("content", content)
         table.print()

@@ -7,12 +7,13 @@ import KVConfiguration
 struct ConfigurationOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "The configuration of the cluster; else KV_CONFIG, else four nodes on this machine.", valueName: "file"),
+            "The cluster configuration file. Defaults to KV_CONFIG, or a built-in local cluster of four nodes.",
+            valueName: "file"),
         completion: .file(extensions: ["json"]))
     var config: String?
 
-    /// The client's variables, which a server ignores.
-    private static let clientVariables = ["KV_URL", "KV_CA", "KV_TOKEN"]
+    /// The variables of the client and the build, which a server ignores.
+    private static let clientVariables = ["KV_URL", "KV_CA", "KV_TOKEN", "KV_COMMIT"]
 
     /// The values from flags and environment, without those of the file.
     func overrides() -> Overrides {
@@ -24,10 +25,14 @@ struct ConfigurationOptions: ParsableArguments {
 
     /// Reads and validates the file, or the default configuration without one.
     /// - Throws: `ConfigurationProblems`, all at once.
-    func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
+    func load(_ overrides: Overrides, warns: Bool = true) throws(ConfigurationProblems) -> ClusterConfiguration {
         guard let path = path(overrides) else {
+            if warns, FileManager.default.fileExists(atPath: "cluster.json") {
+                Output.note(
+                    "warning: using the built-in configuration; to use ./cluster.json, add --config cluster.json")
+            }
             return try ClusterConfiguration.load(
-                text: ClusterConfiguration.standardText, source: "(standard configuration)", overrides: overrides,
+                text: ClusterConfiguration.standardText, source: "(built-in configuration)", overrides: overrides,
                 knownBackends: BackendRegistry.standard)
         }
         return try ClusterConfiguration.load(path: path, overrides: overrides, knownBackends: BackendRegistry.standard)
@@ -38,14 +43,21 @@ struct ConfigurationOptions: ParsableArguments {
 struct ServerOptions: ParsableArguments {
     @OptionGroup var configuration: ConfigurationOptions
 
-    @Option(help: ArgumentHelp("trace, debug, info, notice, warning, error or critical.", valueName: "level"))
+    @Option(
+        help: ArgumentHelp("The log level: trace, debug, info, notice, warning, error or critical.", valueName: "level")
+    )
     var logLevel: String?
 
-    @Option(help: ArgumentHelp("text or json.", valueName: "format"))
+    @Option(help: ArgumentHelp("The log format: text or json.", valueName: "format"))
     var logFormat: String?
 
-    @Flag(help: "Stop cleanly when standard input ends, as `kv up` tells its processes to stop.")
+    @Flag(help: "Shut down gracefully when standard input closes. Used by `kv up`.")
     var stopOnEndOfInput = false
+
+    /// Processes started by `kv up` do not repeat its warning about the choice of configuration.
+    func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
+        try configuration.load(overrides, warns: !stopOnEndOfInput)
+    }
 
     func overrides() -> Overrides {
         var overrides = configuration.overrides()
