@@ -19,7 +19,7 @@ import Darwin
 /// reached the disk. While another program, such as a shell, is in the middle of a write transaction, opening and
 /// `apply` wait a moment and then throw `.inUse`: nothing was written, and the call may be repeated.
 public final class SQLiteBackend: StorageBackend {
-    /// The entry for the registry: type `sqlite`, option `readers` (connections for reading, 1 to 64; 4 unless given).
+    /// The entry for the registry: type `sqlite`, option `readers` (connections for reading, 1 to 64; default 16).
     public static let factory = BackendFactory(
         type: "sqlite", summary: "SQLite in WAL mode: one file, readable with the sqlite3 shell", options: ["readers"]
     ) { context throws(StorageError) in
@@ -50,7 +50,7 @@ public final class SQLiteBackend: StorageBackend {
         partitions = context.partitions
         path = context.path
         file = "\(path)/\(SQLiteSchema.fileName)"
-        var readerCount = 4
+        var readerCount = 16
         if let option = context.options["readers"] {
             guard let count = option.integer, 1...64 ~= count else {
                 throw StorageError(.invalid, "option readers is a whole number from 1 to 64")
