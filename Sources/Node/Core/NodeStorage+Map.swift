@@ -86,7 +86,7 @@ extension Node {
     /// The names of all metadata that a node keeps in its backend, apart from the storage's own.
     /// - Throws: what `metadata` throws.
     public static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
-        var names = [NodeCore.identityName, NodeCore.fenceName, NodeStorage.headName]
+        var names = [ClusterState.identityName, ClusterState.fenceName, NodeStorage.headName]
         for set in 0...1 {
             var part = 0
             while try backend.metadata(.node, NodeStorage.name(set, part)) != nil {
