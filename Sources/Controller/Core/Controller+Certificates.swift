@@ -10,8 +10,8 @@ extension Controller {
             else { return nil }
             let day = ControllerClock.text(ofWall: min(end, 253_402_300_799) * 1_000).prefix(10)
             return
-                "The certificate of \(member.name) \(end < now ? "has ended" : "ends") on \(day): type kv security init, and copy "
-                + "its new files to the machine. It takes them over by itself"
+                "The certificate of \(member.name) \(end < now ? "expired" : "expires") on \(day). Run kv "
+                + "security init and copy the new files to its machine. The node reloads them automatically"
         }
     }
 }

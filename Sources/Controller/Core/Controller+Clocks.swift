@@ -28,7 +28,7 @@ extension Controller {
         if isWrong {
             log(.alarmRaised, .warning, clockReasons().joined(separator: ". "))
         } else {
-            log(.alarmCleared, .info, "The clocks of all nodes and of the controller agree again")
+            log(.alarmCleared, .info, "The clocks of the controller and all nodes are synchronized again")
         }
     }
 
@@ -40,18 +40,19 @@ extension Controller {
         let name = deviation.node.map(name) ?? "the controller"
         let apart = "\((abs(deviation.milliseconds) + 500) / 1_000) s"
         let isAhead = deviation.milliseconds > 0
-        let remedy = "Set it right, best by a time service such as chrony"
+        let remedy = "Synchronize it with a time service such as chrony"
         guard deviation.isCertain else {
             return
-                "The clock of \(name) is \(apart) \(isAhead ? "ahead of" : "behind") the controller's, and one of them is "
-                + "wrong: values with a time to live vanish too early or too late. \(remedy)"
+                "The clock of \(name) is \(apart) \(isAhead ? "ahead of" : "behind") the controller's, so one "
+                + "of them is wrong. Keys with a TTL may expire too early or too late. \(remedy)"
         }
         guard deviation.node != nil else {
             return
-                "The clock of the controller is \(apart) \(isAhead ? "ahead" : "behind"): its events show the wrong time. \(remedy)"
+                "The clock of the controller is \(apart) \(isAhead ? "ahead" : "behind"), so event timestamps "
+                + "are wrong. \(remedy)"
         }
         return
-            "The clock of \(name) is \(apart) \(isAhead ? "ahead" : "behind"): where it leads, values with a time to live vanish "
-            + "too \(isAhead ? "early" : "late"). \(remedy)"
+            "The clock of \(name) is \(apart) \(isAhead ? "ahead" : "behind"), so keys with a TTL expire "
+            + "too \(isAhead ? "early" : "late") in the partitions that it leads. \(remedy)"
     }
 }

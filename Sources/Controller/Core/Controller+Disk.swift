@@ -12,13 +12,13 @@ extension Controller {
         guard isFull != (diskProblem != nil) else { return }
         if isFull {
             let problem =
-                "The disk of the controller's data folder is full; free some space. Until then the state is stored in room that "
-                + "was kept for that"
+                "The controller's disk is full. It is using reserved space to save its state. Free some disk "
+                + "space"
             diskProblem = problem
             log(.alarmRaised, .warning, problem)
         } else {
             diskProblem = nil
-            log(.alarmCleared, .info, "The disk of the controller's data folder has room again")
+            log(.alarmCleared, .info, "The controller's disk has free space again")
         }
     }
 }

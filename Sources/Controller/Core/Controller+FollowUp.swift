@@ -27,13 +27,13 @@ extension Controller {
             if held == 0 {
                 log(
                     .rereplicationFinished, .info,
-                    "\(Controller.partitions(repair.partitions)) of \(repair.name) "
-                        + "\(repair.partitions == 1 ? "has" : "have") all replicas again after \(took)",
+                    "Re-replicated \(Controller.partitions(repair.partitions)) of \(repair.name) in \(took)",
                     node: repair.name, end(repair, partitions: repair.partitions, now: now))
             } else if detector.isLive(repair.node), reports[repair.node] != nil, !isUnderWay {
                 log(
                     .rereplicationFinished, .info,
-                    "\(repair.name) came back after \(took) and keeps \(held) of its "
+                    "Re-replication of \(repair.name) was cancelled because it is no longer needed. The node keeps "
+                        + "\(held) of its "
                         + Controller.partitions(repair.partitions),
                     node: repair.name, end(repair, partitions: max(0, repair.partitions - held), now: now))
             }
@@ -51,7 +51,7 @@ extension Controller {
         let rebalance = state.work[index]
         log(
             .rebalanceFinished, .info,
-            "\(Controller.partitions(rebalance.partitions)) changed, in "
+            "Rebalanced \(Controller.partitions(rebalance.partitions)) in "
                 + Controller.seconds(now - rebalance.startedAt),
             end(rebalance, partitions: rebalance.partitions, now: now))
     }
@@ -62,7 +62,7 @@ extension Controller {
             do {
                 try endDrain(of: record, now: now)
             } catch {
-                logger.debug("The end of a drain waits", metadata: ["reason": "\(error)"])
+                logger.debug("drain completion postponed", metadata: ["reason": "\(error)"])
             }
         }
     }
@@ -80,12 +80,12 @@ extension Controller {
         let figures = work.map { end($0, partitions: $0.partitions, now: now) } ?? ClusterEvent.Figures(partitions: 0)
         if !node.isDrained {
             let took = figures.durationMs.map { " after \(Controller.seconds($0))" } ?? ""
-            log(.nodeDrained, .info, "\(node.name) holds no replicas any more\(took)", node: node.name, figures)
+            log(.nodeDrained, .info, "\(node.name) is drained\(took) and is safe to stop", node: node.name, figures)
         }
         guard node.isRemoving else { return }
         forget(node.id)
         refusals[node.name] = nil
-        log(.nodeRemoved, .info, "\(node.name) is no longer a member of the cluster", node: node.name)
+        log(.nodeRemoved, .info, "\(node.name) was removed from the cluster", node: node.name)
     }
 
     private func forgetFormer(_ map: ClusterMap) {

@@ -34,13 +34,14 @@ extension Controller {
         case .unclear:
             return HeartbeatReply(
                 verdict: .refused,
-                reason: "Its folder is not what it was, and too few other nodes have been heard of yet.",
+                reason: "The node cannot rejoin yet: its data directory was replaced or rolled back, and too few other "
+                    + "nodes have sent a heartbeat.",
                 cluster: state.cluster, node: NodeID(0))
         }
         recovery.outdated.remove(heartbeat.name)
         recovery.doubts[heartbeat.name] = nil
         if refusals.removeValue(forKey: heartbeat.name) != nil {
-            log(.alarmCleared, .info, "\(heartbeat.name) is no longer refused", node: heartbeat.name)
+            log(.alarmCleared, .info, "\(heartbeat.name) is no longer rejected", node: heartbeat.name)
         }
         if endsMove(heartbeat) {
             planMoves(now: now)
@@ -99,18 +100,20 @@ extension Controller {
         }
         guard settings.nodes.isEmpty || settings.nodes.contains(name) else {
             return
-                "The controller's configuration has no node named \(name). Add it there and start the controller again."
+                "The controller's configuration has no node named \(name). Add the node and restart the "
+                + "controller."
         }
         guard state.node(named: name) != nil || state.nodes.count < ControllerSettings.maximumNodes else {
-            return "The cluster has \(ControllerSettings.maximumNodes) nodes already, which is the limit."
+            return "The node cannot join: the cluster has reached its limit of \(ControllerSettings.maximumNodes) "
+                + "nodes."
         }
         if let level = clusterMap?.level, heartbeat.level ?? ClusterLevel.oldest < level {
-            return "\(name) runs an older release than the cluster: install the one that the other nodes run."
+            return "\(name) runs an older release than the cluster. Install the release that the other nodes run."
         }
         guard !isForeign(heartbeat) else {
-            return "The data folder of \(name) belongs to another cluster (\(heartbeat.cluster), this one is "
-                + "\(state.cluster)). To let the node join this one, move its data folder away, and keep it until nobody misses "
-                + "what it holds."
+            return "The data directory of \(name) belongs to another cluster (ID \(heartbeat.cluster), expected "
+                + "\(state.cluster)). To join this cluster, move the directory away. Keep it until you are sure "
+                + "that its data is not needed."
         }
         return nil
     }
@@ -125,16 +128,18 @@ extension Controller {
         guard let known = state.node(named: name) else { return .new("it is new") }
         if known.isRemoved, known.incarnation == heartbeat.incarnation {
             return .refused(
-                "\(name) was removed from the cluster. Stop it; to let it join anew, move its data folder away first.")
+                "\(name) was removed from the cluster. Stop the process. To add it as a new node, move its "
+                    + "data directory away first.")
         }
         if known.retired.contains(heartbeat.incarnation) {
             return .refused(
-                "This data folder was \(name) once and has been replaced since. Move it away to let the node join anew."
+                "This data directory of \(name) has been replaced by a newer one. Move it away to rejoin as a "
+                    + "new node."
             )
         }
         if known.isRemoved { return .new("it is new") }
         if try isContested(known, by: heartbeat, now: now) {
-            return .refused("Two processes run as \(name), the other one at \(known.address). Stop one of them.")
+            return .refused("Two processes are running as \(name); the first is at \(known.address). Stop one of them.")
         }
         guard let reason = whyNot(known, heartbeat) else { return .known }
         let since = recovery.doubt(heartbeat, now: now)
@@ -142,24 +147,25 @@ extension Controller {
             guard now - max(startedAt, since) >= settings.failAfterMilliseconds else { return .unclear }
             recovery.outdated.insert(name)
             return .refused(
-                "\(name) is not what it was: \(reason). It can't vote like that, and partition \(partition) has no read quorum "
-                    + "without it. Put the newest folder back or start the other nodes; if there is neither, go on with what is "
-                    + "there: kv recover")
+                "\(name) cannot rejoin: \(reason), and partition \(partition) has no read quorum without it. "
+                    + "Restore its latest data directory or start the other nodes. If neither is possible, run kv "
+                    + "recover")
         }
         return .new(reason)
     }
 
     /// Why a process that claims the name can't be the member; `nil` when it can.
     private func whyNot(_ known: NodeRecord, _ heartbeat: Heartbeat) -> String? {
-        if heartbeat.incarnation != known.incarnation { return "its data folder was emptied or swapped" }
+        if heartbeat.incarnation != known.incarnation { return "its data directory was wiped or replaced" }
         if heartbeat.node != known.id || heartbeat.cluster != state.cluster {
-            return "its data folder is of a time before it became member \(known.id)"
+            return "its data directory predates its node ID \(known.id)"
         }
         if heartbeat.boot < known.boot {
-            return "its data folder was rolled back to boot \(heartbeat.boot) of \(known.boot)"
+            return "its data directory was rolled back from boot \(known.boot) to \(heartbeat.boot)"
         }
         if heartbeat.durable < known.durable {
-            return "its data folder was rolled back to position \(heartbeat.durable) of \(known.durable)"
+            return "its data directory was rolled back from journal position \(known.durable) to "
+                + "\(heartbeat.durable)"
         }
         return nil
     }
@@ -186,7 +192,7 @@ extension Controller {
             contender.since = contender == earlier ? earlier.since : now
         }
         contenders[known.name] = contender
-        throw ControllerError(.notReady, "Another process was \(known.name) a moment ago; ask again.")
+        throw ControllerError(.notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
     }
 
     /// A partition that would lack a read quorum without this node. Only members count whose heartbeats arrived after

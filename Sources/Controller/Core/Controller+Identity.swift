@@ -9,9 +9,9 @@ extension Controller {
         let isOurs = settings.nodes.contains(heartbeat.name) || state.node(named: heartbeat.name) != nil
         if isOurs, refusals[heartbeat.name] != reason {
             refusals[heartbeat.name] = reason
-            log(.alarmRaised, .error, "\(heartbeat.name) is refused: \(reason)", node: heartbeat.name)
+            log(.alarmRaised, .error, "\(heartbeat.name) was rejected: \(reason)", node: heartbeat.name)
         } else if !isOurs {
-            logger.debug("Refused a heartbeat", metadata: ["reason": "\(reason)"])
+            logger.debug("heartbeat rejected", metadata: ["reason": "\(reason)"])
         }
         return HeartbeatReply(verdict: .refused, reason: reason, cluster: state.cluster, node: NodeID(0))
     }
@@ -62,12 +62,12 @@ extension Controller {
             forget(old.id)
             log(
                 .nodeReplaced, .warning,
-                "\(record.name) came back with another data folder\(exchange): it starts empty as member \(id), the replicas of "
-                    + "member \(old.id) are lost", node: record.name,
+                "\(record.name) rejoined with a different data directory\(exchange). It starts empty with node "
+                    + "ID \(id); the replicas of node ID \(old.id) are lost", node: record.name,
                 ClusterEvent.Figures(partitions: holding(old.id)))
         } else {
             log(
-                .nodeJoined, .info, "\(record.name) at \(record.address) joined as member \(id)", node: record.name)
+                .nodeJoined, .info, "\(record.name) at \(record.address) joined with node ID \(id)", node: record.name)
         }
         hear(heartbeat, now: now)
     }
@@ -91,7 +91,7 @@ extension Controller {
                 map?.nodes[position] = new.info
             }
             if new.boot > old.boot, detector.isLive(new.id) {
-                log(.nodeUp, .info, "\(new.name) was started again (boot \(new.boot))", node: new.name)
+                log(.nodeUp, .info, "\(new.name) restarted (boot \(new.boot))", node: new.name)
             }
         } else if new != old {
             state.nodes[index] = new
@@ -129,8 +129,8 @@ extension Controller {
             if degraded.updateValue(now, forKey: node) == nil {
                 log(
                     .alarmRaised, .warning,
-                    "\(name) is degraded: \(healthReasons(of: node).joined(separator: "; ")). It keeps its replicas and "
-                        + "is given no more", node: name, code: conditions(of: node).first?.code,
+                    "\(name) is degraded: \(healthReasons(of: node).joined(separator: "; ")). It keeps its "
+                        + "replicas but receives no new ones", node: name, code: conditions(of: node).first?.code,
                     ClusterEvent.Figures(partitions: holding(node)))
             }
         } else if let last = degraded[node], !heartbeat.health.ok || now - last >= settings.failAfterMilliseconds {
@@ -160,7 +160,7 @@ extension Controller {
             log(
                 .failureDetected, .warning,
                 (isFailing
-                    ? "\(name) can't make writes durable\(reasons.isEmpty ? "" : ": " + reasons)"
+                    ? "\(name) cannot persist writes\(reasons.isEmpty ? "" : ": " + reasons)"
                     : "\(name) has sent no heartbeat for \(Controller.seconds(silentFor))")
                     + "; it holds \(Controller.partitions(holding(node)))",
                 node: name, ClusterEvent.Figures(partitions: holding(node), durationMs: silentFor))
@@ -171,7 +171,7 @@ extension Controller {
                 "\(name) is back after \(Controller.seconds(downFor)) and holds \(Controller.partitions(holding(node)))",
                 node: name, ClusterEvent.Figures(partitions: holding(node), durationMs: downFor))
         case .replaceDue(let node):
-            logger.debug("Replicas are due to be replaced", metadata: ["kv.node": "\(name(of: node))"])
+            logger.debug("re-replication due", metadata: ["kv.node": "\(name(of: node))"])
         }
     }
 }

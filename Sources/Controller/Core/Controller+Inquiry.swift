@@ -108,8 +108,8 @@ extension Controller {
         guard holdings.fence >= renewal.fence else {
             return refuse(
                 heartbeat,
-                "A copy of this data folder was put back elsewhere and goes on as \(heartbeat.name). Stop this process, and keep its "
-                    + "folder until nobody misses what it holds.")
+                "A copy of this data directory was restored elsewhere and now runs as \(heartbeat.name). Stop "
+                    + "this process. Keep its directory until you are sure that its data is not needed.")
         }
         return HeartbeatReply(verdict: .welcome, cluster: state.cluster, node: heartbeat.node, map: clusterMap)
     }

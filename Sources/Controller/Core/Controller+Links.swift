@@ -19,8 +19,8 @@ extension Controller {
             let to = isTarget ? [targets.key] : links.map(\.to)
             let addresses = to.compactMap(map.node).map { "\($0.name) at \($0.peerAddress)" }
             reasons.append(
-                "\(Self.list(from.map(name))) \(from.count == 1 ? "has" : "have") no link to \(Self.list(addresses)): let nodes "
-                    + "through to \(to.count == 1 ? "that address" : "those addresses"), or correct peer_advertise")
+                "\(Self.list(from.map(name))) cannot connect to \(Self.list(addresses)). Allow peer traffic to "
+                    + "\(to.count == 1 ? "that address" : "those addresses"), or correct peer_advertise")
             lost.removeAll { isTarget ? $0.to == targets.key : $0.from == sources.key }
         }
         return reasons

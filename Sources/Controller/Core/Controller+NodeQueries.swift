@@ -43,7 +43,7 @@ extension Controller {
     private func waiting(_ name: String) -> NodeDocument {
         NodeDocument(
             name: name, state: refusals[name] == nil ? .waiting : .failed,
-            reasons: [refusals[name] ?? "It is in the configuration and has not been heard of yet."],
+            reasons: [refusals[name] ?? "It has not sent its first heartbeat yet."],
             weight: PlacementNode.standardWeight)
     }
 
@@ -73,7 +73,8 @@ extension Controller {
         if record.isDraining, status?.condition == .up {
             reasons.append(
                 replicas == 0
-                    ? "It holds no replicas any more." : "\(replicas) replicas are still to be moved away.")
+                    ? "Drained: safe to stop."
+                    : "Draining: \(replicas) \(replicas == 1 ? "replica" : "replicas") left to move.")
         }
         if let refusal = refusals[record.name] { reasons.insert(refusal, at: 0) }
         var answer = NodeDocument(

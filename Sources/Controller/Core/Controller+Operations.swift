@@ -14,7 +14,7 @@ extension Controller {
         try setDraining(node, removing: false)
         let held = beginDrain(of: node)
         log(
-            .nodeDraining, .info, "The replicas of \(name) are being moved to other nodes", node: name,
+            .nodeDraining, .info, "Draining \(name): its replicas are moving to other nodes", node: name,
             ClusterEvent.Figures(partitions: held))
     }
 
@@ -35,7 +35,7 @@ extension Controller {
         let work = state.work.first { $0.kind == .drain && $0.node == node.id }
         let figures = work.map { end($0, partitions: max(0, $0.partitions - held), now: clock.monotonic()) }
         log(
-            .nodeUndrained, .info, "\(name) may hold replicas again; it kept \(Controller.partitions(held))",
+            .nodeUndrained, .info, "The drain of \(name) was cancelled. The node keeps \(Controller.partitions(held))",
             node: name, figures ?? ClusterEvent.Figures(partitions: 0))
     }
 
@@ -51,7 +51,7 @@ extension Controller {
         try setDraining(node, removing: true)
         let held = beginDrain(of: node)
         log(
-            .nodeDraining, .info, "\(name) leaves the cluster once its replicas are elsewhere", node: name,
+            .nodeDraining, .info, "Draining \(name) before removing it from the cluster", node: name,
             ClusterEvent.Figures(partitions: held))
     }
 
@@ -79,13 +79,14 @@ extension Controller {
     public func acknowledgeAlarm() throws(ControllerError) -> [String] {
         let names = alarm.nodes.map(name)
         guard alarm.acknowledge() else {
-            throw ControllerError(.conflict, "There is no alarm about lost nodes to acknowledge.")
+            throw ControllerError(.conflict, "There is no alarm to acknowledge.")
         }
         keepAcknowledged()
         let lasted = max(0, clock.monotonic() - alarmedAt)
         log(
             .alarmCleared, .warning,
-            "A person acknowledged the alarm: the others take over the lost nodes' replicas where a majority is left",
+            "An operator acknowledged the alarm. Re-replication resumes for the partitions that still have "
+                + "a quorum",
             ClusterEvent.Figures(durationMs: lasted))
         return names
     }

@@ -69,10 +69,11 @@ extension Controller {
             }
             log(
                 .clusterCreated, .info,
-                "Cluster \(state.name) has \(settings.partitions) partitions with "
-                    + "\(min(policy.replicas, present.count)) replicas on \(present.count) nodes")
+                "Created cluster \(state.name) with \(Controller.partitions(settings.partitions)) and "
+                    + "replication factor \(min(policy.replicas, present.count)) on \(present.count) "
+                    + "\(present.count == 1 ? "node" : "nodes")")
         } catch {
-            logger.debug("The first map waits", metadata: ["reason": "\(error)"])
+            logger.debug("cluster creation postponed", metadata: ["reason": "\(error)"])
         }
     }
 
@@ -101,14 +102,16 @@ extension Controller {
             alarmedAt = now
             log(
                 .alarmRaised, .error,
-                "\(nodes.map(name).joined(separator: ", ")) were lost at once, half of the nodes or more: nothing is "
-                    + "moved until they are back or a person acknowledges the alarm",
+                "At least half of the nodes failed together (\(nodes.map(name).joined(separator: ", "))). "
+                    + "Re-replication is paused until they return or you acknowledge the alarm (kv alarm)",
                 ClusterEvent.Figures(
                     partitions: map.partitions.count { $0.everyone.contains(where: nodes.contains) }))
         case .cleared:
             let lasted = max(0, now - alarmedAt)
             log(
-                .alarmCleared, .info, "Enough nodes are back after \(Controller.seconds(lasted)): moves go on",
+                .alarmCleared, .info,
+                "Enough nodes have returned after \(Controller.seconds(lasted)). Re-replication is no longer "
+                    + "paused",
                 ClusterEvent.Figures(durationMs: lasted))
         case nil:
             break
@@ -165,7 +168,7 @@ extension Controller {
                 for step in steps { map?.partitions[step.partition] = step.membership }
             }
         } catch {
-            logger.debug("Moves wait", metadata: ["reason": "\(error)"])
+            logger.debug("partition moves postponed", metadata: ["reason": "\(error)"])
             return
         }
         announce(steps, before: input.partitions, now: now)
@@ -174,7 +177,7 @@ extension Controller {
     private func announce(_ steps: [MovePlanner.Step], before: [Membership], now: Int) {
         for step in steps {
             logger.debug(
-                "A partition has a new membership",
+                "partition membership changed",
                 metadata: [
                     "kv.partition": "\(step.partition)", "kv.epoch": "\(step.membership.epoch)",
                     "kind": "\(step.kind)",

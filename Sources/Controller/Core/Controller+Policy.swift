@@ -71,13 +71,14 @@ extension Controller {
         guard map.level >= ClusterLevel.quorums else {
             throw ControllerError(
                 .conflict,
-                "Nodes of the old release count by their own files, so that the policy can't change before the upgrade is "
-                    + "finished: kv upgrade")
+                "The replication policy cannot change during this upgrade, because nodes of the old release "
+                    + "take quorum sizes from their own configuration. Finish the upgrade first: kv upgrade")
         }
         guard policy.replicas <= takers else {
             throw ControllerError(
                 .conflict,
-                "\(policy.replicas) replicas need as many nodes that take replicas, and there are \(takers). Add nodes first."
+                "Replication factor \(policy.replicas) needs that many nodes that are not draining, but the "
+                    + "cluster has \(takers). Add nodes first."
             )
         }
         try commit { state, _ in state.policy = policy }
@@ -91,10 +92,10 @@ extension Controller {
         do {
             try commit { _, map in map?.policy = policy }
         } catch {
-            logger.debug("The policy waits", metadata: ["reason": "\(error)"])
+            logger.debug("policy change postponed", metadata: ["reason": "\(error)"])
             return
         }
-        log(.policyChanged, .info, "Partitions change to \(Controller.words(policy))")
+        log(.policyChanged, .info, "The policy is changing to \(Controller.words(policy))")
     }
 
     /// Remarks about copies that are wanted but impossible, and about configuration files with another policy.
@@ -103,16 +104,17 @@ extension Controller {
         var notes: [String] = []
         if map.policy != wantedPolicy {
             notes.append(
-                "Keys have \(Controller.copies(map.policy.replicas)), \(wantedPolicy.replicas) are wanted: that begins when the upgrade is "
-                    + "finished (kv upgrade)")
+                "The policy changes from \(Controller.words(map.policy)) to \(Controller.words(wantedPolicy)) "
+                    + "when the upgrade is finished (kv upgrade)")
         } else if let remark = wantedPolicy.remark(nodes: takers) {
             notes.append(remark)
         }
         if let pending = pendingChange(in: map) { notes.append(pending) }
         if state.policy == nil, isFileWeaker(than: map.policy) {
             notes.append(
-                "The controller's file asks for \(Controller.words(settings.policy)). That is less than there is, so it has to be said: "
-                    + "kv policy --replicas \(settings.policy.replicas) --write-quorum \(settings.policy.write) --read-quorum "
+                "The controller's configuration specifies \(Controller.words(settings.policy)), which is "
+                    + "weaker than the current policy and is not applied automatically. To apply it, run kv policy "
+                    + "--replicas \(settings.policy.replicas) --write-quorum \(settings.policy.write) --read-quorum "
                     + "\(settings.policy.read)")
         }
         let others = state.members.filter { member in
@@ -120,8 +122,8 @@ extension Controller {
         }
         if !others.isEmpty {
             notes.append(
-                "The files of \(others.map(\.name).joined(separator: ", ")) say something else than the controller's under "
-                    + "cluster.replication. It changes nothing: the cluster's policy counts (kv policy)")
+                "The cluster.replication setting of \(others.map(\.name).joined(separator: ", ")) differs from "
+                    + "the controller's. It is ignored, because the cluster's policy takes precedence (kv policy)")
         }
         return notes
     }
@@ -133,8 +135,8 @@ extension Controller {
         return state.members.compactMap { member in
             guard let name = reports[member.id]?.clusterName, name != settings.cluster else { return nil }
             return
-                "\(member.name) is a member, and its file names the cluster \(name), the controller's \(settings.cluster). If it belongs "
-                + "elsewhere: kv remove \(member.name)"
+                "\(member.name) is configured for cluster \(name) but has joined cluster \(settings.cluster). "
+                + "If that is a mistake, run kv remove \(member.name)"
         }
     }
 
@@ -146,9 +148,8 @@ extension Controller {
             && (partition.quorum ?? clusterMap?.unsizedPolicy.quorum) == policy.quorum
     }
 
-    private static func copies(_ count: Int) -> String { "\(count) \(count == 1 ? "copy" : "copies")" }
-
     private static func words(_ policy: ReplicationPolicy) -> String {
-        "\(copies(policy.replicas)) of each key, \(policy.write) for a write and \(policy.read) for a read"
+        "replication factor \(policy.replicas) (write quorum \(policy.write), read quorum "
+            + "\(policy.read))"
     }
 }

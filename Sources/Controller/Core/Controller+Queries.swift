@@ -118,7 +118,8 @@ extension Controller {
 
     private func currentMap() throws(ControllerError) -> ClusterMap {
         guard let map = clusterMap else {
-            throw ControllerError(.notReady, "There is no cluster map yet: nodes are still missing.")
+            throw ControllerError(
+                .notReady, "There is no cluster map yet: the controller is waiting for nodes to join.")
         }
         return map
     }

@@ -37,7 +37,8 @@ extension Controller {
         guard case .unknownCluster? = recoveryNeed else { return state.cluster }
         let votes = Dictionary(grouping: recovery.strangers) { recovery.heard[$0]?.heartbeat.cluster ?? 0 }
         guard let most = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), most.key != 0 else {
-            throw ControllerError(.notReady, "No node with data has been heard of yet.")
+            throw ControllerError(
+                .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start the nodes.")
         }
         return most.key
     }
@@ -61,7 +62,9 @@ extension Controller {
         if let own = clusterMap, state.cluster == cluster { maps.append(own) }
         guard let newest = maps.max(by: { $0.epoch < $1.epoch }) else {
             throw ControllerError(
-                .notReady, "No node that has answered knows a cluster map; start those that are down.")
+                .notReady,
+                "Cannot recover: none of the nodes that responded has a cluster map. Start the nodes that are "
+                    + "down.")
         }
         let ordered = answers.sorted { $0.value.heartbeat.node < $1.value.heartbeat.node }.map(\.value)
         let putBack = Set(
@@ -132,24 +135,26 @@ extension Controller {
         guard old.isEmpty else {
             throw ControllerError(
                 .conflict,
-                "All nodes must run this release for a recovery; still on an old one: \(old.joined(separator: ", ")). Start them "
-                    + "with the new program, one after the other, then try again.")
+                "Cannot recover while nodes run an older release: \(old.joined(separator: ", ")). Restart them "
+                    + "with this release, one at a time, then retry.")
         }
         for name in request.restored where answers[name] == nil {
-            throw ControllerError(.unknownNode, "No node named \(name) has answered.")
+            throw ControllerError(
+                .unknownNode, "No node named \(name) responded. Check the name and that the node is running.")
         }
         guard !answers.isEmpty else {
             throw ControllerError(
                 .notReady,
-                "No node has answered. Are they up? Does another controller run? Stop that one, and try again after 5 seconds."
+                "Cannot recover: no node responded. Check that the nodes are running. If another controller is "
+                    + "running, stop it and retry after 5 seconds."
             )
         }
         let ordered = answers.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
         for (one, next) in zip(ordered, ordered.dropFirst()) where one.heartbeat.node == next.heartbeat.node {
             throw ControllerError(
                 .conflict,
-                "Two controllers gave \(one.heartbeat.name) and \(next.heartbeat.name) the same number. Stop the one that has less, "
-                    + "move its data folder away, and try again.")
+                "Cannot recover: two controllers assigned the same node ID to \(one.heartbeat.name) and "
+                    + "\(next.heartbeat.name). Stop the node with less data, move its data directory away, and retry.")
         }
     }
 
@@ -178,16 +183,19 @@ extension Controller {
 
     private func check(_ answer: RecoveryDocument, _ request: RecoveryRequest) throws(ControllerError) {
         guard answer.needed || !answer.incomplete.isEmpty else {
-            throw ControllerError(.conflict, "Nothing needs a recovery: the controller and all nodes know the same.")
+            throw ControllerError(.conflict, "No recovery is needed: the controller's state matches all nodes.")
         }
         guard request.acceptsLoss || answer.incomplete.isEmpty else {
             let off =
                 answer.mustBeOff.isEmpty
-                ? "" : " \(answer.mustBeOff.joined(separator: ", ")) must be off, and can only come back empty."
+                ? ""
+                : " \(answer.mustBeOff.joined(separator: ", ")) must be stopped, and can only rejoin without "
+                    + "data."
             throw ControllerError(
                 .conflict,
-                "The newest writes of \(Controller.partitions(answer.incomplete.count)) may be missing in what is left. Start the "
-                    + "nodes that are down, or accept that: kv recover --yes --accept-loss.\(off)")
+                "The remaining replicas of \(Controller.partitions(answer.incomplete.count)) may lack the "
+                    + "latest writes. Start the nodes that are down, or accept the loss with kv recover --yes "
+                    + "--accept-loss.\(off)")
         }
     }
 
@@ -210,8 +218,8 @@ extension Controller {
             .alarmCleared, .warning,
             "The cluster was recovered from \(draft.records.count) nodes"
                 + (draft.answer.incomplete.isEmpty
-                    ? "; nothing that was acknowledged is missing"
-                    : "; the newest writes of \(Controller.partitions(draft.answer.incomplete.count)) may be missing"))
+                    ? "; no acknowledged writes were lost"
+                    : "; the latest writes to \(Controller.partitions(draft.answer.incomplete.count)) may be lost"))
         var answer = draft.answer
         answer.done = true
         return answer

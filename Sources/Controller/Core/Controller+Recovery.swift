@@ -17,21 +17,24 @@ enum RecoveryNeed: Hashable, Sendable {
     var reason: String {
         switch self {
         case .unknownCluster(let nodes):
-            "\(nodes.joined(separator: ", ")) \(nodes.count == 1 ? "holds" : "hold") data of a cluster that the controller's folder "
-                + "doesn't know. They go on serving, but nothing is repaired or moved. Put the controller's own folder back, or let "
-                + "it learn from the nodes: kv recover"
+            "\(nodes.joined(separator: ", ")) \(nodes.count == 1 ? "holds" : "hold") data of a cluster "
+                + "that is unknown to the controller. The nodes continue to serve requests, but re-replication "
+                + "and rebalancing are paused. Restore the controller's data directory, or rebuild the cluster "
+                + "map from the nodes with kv recover"
         case .oldFolder(let node, let theirs, let ours):
-            "The controller's folder is an old copy: \(node) knows map \(theirs), the folder map \(ours). The nodes go on serving, "
-                + "but nothing is repaired or moved. Put the newest folder back, or let the controller learn from the nodes: "
-                + "kv recover"
+            "The controller's data directory is outdated: it has map epoch \(ours), but \(node) has epoch "
+                + "\(theirs). The nodes continue to serve requests, but re-replication and rebalancing are "
+                + "paused. Restore the latest data directory, or rebuild the cluster map from the nodes with kv "
+                + "recover"
         case .otherMap(let node, let epoch):
-            "Another controller works with a copy of this one's folder: \(node) has a map \(epoch) that is not from here. This "
-                + "controller changes nothing any more. Stop the other one, then type: kv recover"
+            "Another controller is using a copy of this controller's data directory: \(node) has a "
+                + "different map for epoch \(epoch). This controller has stopped making changes. Stop the other "
+                + "controller, then run kv recover"
         case .unfinished(let nodes):
-            "A recovery was begun and has not ended: \(nodes.joined(separator: ", ")) take no other changes until it has. Run it "
-                + "again: kv recover"
+            "A recovery was interrupted. Until it completes, no other changes are accepted by "
+                + "\(nodes.joined(separator: ", ")). Run kv recover again"
         case .underWay:
-            "A recovery is under way: nothing else is changed meanwhile (kv recover)"
+            "A recovery is in progress (kv recover). Other changes are paused"
         }
     }
 
@@ -144,7 +147,7 @@ extension Controller {
             log(.alarmRaised, .error, need.reason)
         } else if need == nil, recovery.announced != nil {
             recovery.announced = nil
-            log(.alarmCleared, .info, "The controller's folder and the nodes belong together again")
+            log(.alarmCleared, .info, "The controller's state matches the nodes again")
         }
     }
 
@@ -178,9 +181,9 @@ extension Controller {
         }
         guard stuck > 0 else { return [] }
         return [
-            "The data folders of \(outdated.joined(separator: ", ")) are older copies, and \(Controller.partitions(stuck)) can't be "
-                + "read without them. Put the newest folders back or start the nodes that are down; if there are none, go on "
-                + "with what is there: kv recover"
+            "The data directories of \(outdated.joined(separator: ", ")) are outdated, and "
+                + "\(Controller.partitions(stuck)) cannot be read without them. Restore the latest directories "
+                + "or start the nodes that are down. If neither is possible, run kv recover"
         ]
     }
 
@@ -211,7 +214,8 @@ extension Controller {
         let isUp = silent < settings.failAfterMilliseconds
         let reason =
             isUp
-            ? "The controller doesn't know its cluster." : "It has sent no heartbeat for \(silent / 1000) s."
+            ? "It belongs to a cluster that is unknown to the controller."
+            : "It has sent no heartbeat for \(silent / 1000) s."
         var answer = NodeDocument(
             name: name, state: isUp ? .up : .down, reasons: [reason],
             weight: heartbeat.weight ?? PlacementNode.standardWeight)
@@ -229,8 +233,8 @@ extension Controller {
         state.members.compactMap { member in
             guard let folders = reports[member.id]?.setAside, !folders.isEmpty else { return nil }
             return
-                "\(member.name) keeps what it held before it began anew: \(folders.joined(separator: ", ")). Remove that when "
-                + "nothing is missing"
+                "\(member.name) keeps its previous data in \(folders.joined(separator: ", ")). Delete it after "
+                + "you have verified that no data is missing"
         }
     }
 }

@@ -23,8 +23,8 @@ extension Controller {
         guard old.isEmpty else {
             throw ControllerError(
                 .conflict,
-                "Not heard of with the new release yet: \(old.joined(separator: ", ")). Start it there, or remove what doesn't come "
-                    + "back (kv remove NODE).")
+                "Cannot finish the upgrade: \(old.joined(separator: ", ")) did not report the new release yet. "
+                    + "Upgrade each node, or remove it with kv remove NODE if it is permanently down.")
         }
         try commit { _, map in
             guard var next = map else { return }
@@ -34,7 +34,7 @@ extension Controller {
             next.partitions = next.partitions.map { $0.sized(by: next.unsizedPolicy) }
             map = next
         }
-        log(.upgraded, .info, "The upgrade is finished: the cluster has level \(ClusterLevel.newest)")
+        log(.upgraded, .info, "The upgrade is finished: the cluster level is now \(ClusterLevel.newest)")
         adoptPolicy()
     }
 
@@ -80,7 +80,7 @@ extension Controller {
         guard heartbeat.level == nil, heartbeat.leading.isEmpty, yieldingNodes(now: now).contains(heartbeat.node),
             yielding[heartbeat.node]?.sendsClientsAway == true
         else { return nil }
-        return "it leads nothing and is about to be stopped (kv upgrade next)"
+        return "it has transferred its leadership and is about to be stopped (kv upgrade next)"
     }
 
     /// Nodes that are about to be stopped, or reported that they were told to stop.
@@ -103,8 +103,8 @@ extension Controller {
         let old = membersBelow(ClusterLevel.newest)
         let next =
             old.isEmpty
-            ? "all nodes run the new release: kv upgrade finish ends it"
+            ? "all nodes run the new release, so you can run kv upgrade finish"
             : "still on the old release: \(old.joined(separator: ", "))"
-        return ["An upgrade to level \(ClusterLevel.newest) is unfinished; \(next)"]
+        return ["The upgrade to cluster level \(ClusterLevel.newest) is unfinished; \(next)"]
     }
 }

@@ -130,13 +130,15 @@ extension Controller {
     /// Remarks about planned changes in progress.
     func changeNotes() -> [String] {
         var notes = state.members.filter { isRestarting($0.id) }.map { node in
-            "\(node.name) was stopped: unless it is started again within "
-                + "\(Controller.seconds(settings.replaceAfterMilliseconds)), its replicas are made again elsewhere"
+            "\(node.name) was stopped. Its partitions will be re-replicated unless it restarts within "
+                + "\(Controller.seconds(settings.replaceAfterMilliseconds))"
         }
-        notes += settings.nodes.filter(isBeingAdded).map { "\($0) is in the configuration; start it to let it join" }
+        notes += settings.nodes.filter(isBeingAdded).map {
+            "\($0) is configured but has not joined yet. Start it to add it to the cluster"
+        }
         let growing = incompletePartitions().growing
         if growing > 0 {
-            notes.append("\(Controller.partitions(growing)) \(growing == 1 ? "is" : "are") getting more copies")
+            notes.append("Adding replicas to \(Controller.partitions(growing))")
         }
         return notes
     }

@@ -37,7 +37,7 @@ extension Controller {
         state.work.append(Work(.repair, node: node, name: name, partitions: count, now: now, wall: clock.wall()))
         log(
             .rereplicationStarted, .warning,
-            "\(Controller.partitions(count)) of \(name) \(count == 1 ? "gets" : "get") a new replica on other nodes",
+            "Re-replicating \(Controller.partitions(count)) of \(name) to other nodes",
             node: name, ClusterEvent.Figures(partitions: count))
     }
 
@@ -46,7 +46,7 @@ extension Controller {
             state.work.append(Work(.rebalance, partitions: 0, now: now, wall: clock.wall()))
             let count = max(1, planner.waiting)
             log(
-                .rebalanceStarted, .info, "Replicas and leaders are being spread evenly over the nodes",
+                .rebalanceStarted, .info, "Rebalancing replicas and leaders across the nodes",
                 ClusterEvent.Figures(partitions: count))
         }
         if let index = work(.rebalance) { state.work[index].partitions += 1 }

@@ -50,8 +50,8 @@ struct ControllerStore {
         guard 1...newest ~= head.state.format else {
             throw StorageError(
                 .foreign,
-                "The controller's folder has format \(head.state.format), this program knows those up to "
-                    + "\(newest). Use the version of the program that wrote it.")
+                "The controller's data directory has format \(head.state.format), but this release supports "
+                    + "formats up to \(newest). Use the release that wrote it.")
         }
         loaded.state = head.state
         pointer = head.map
@@ -69,13 +69,18 @@ struct ControllerStore {
         var checksum = CRC32C()
         for part in 0..<pointer.parts {
             guard let piece = try backend.metadata(.node, ControllerStore.partName(pointer.slot, part)) else {
-                throw StorageError(.damaged, "Part \(part) of the stored cluster map is missing. Restore the folder.")
+                throw StorageError(
+                    .damaged,
+                    "Part \(part) of the stored cluster map is missing. Restore the controller's data directory.")
             }
             bytes += piece
         }
         checksum.update(bytes)
         guard checksum.value == pointer.checksum else {
-            throw StorageError(.damaged, "The stored cluster map fails its checksum. Restore the folder.")
+            throw StorageError(
+                .damaged,
+                "The stored cluster map is corrupt (checksum mismatch). Restore the controller's data "
+                    + "directory.")
         }
         return try decode(bytes, "cluster map")
     }
@@ -117,7 +122,7 @@ struct ControllerStore {
         do {
             return Array(try encoder.encode(value))
         } catch {
-            throw StorageError(.invalid, "The controller's state can't be encoded: \(error)")
+            throw StorageError(.invalid, "Cannot encode the controller's state: \(error)")
         }
     }
 
@@ -125,7 +130,7 @@ struct ControllerStore {
         do {
             return try decoder.decode(Value.self, from: Data(bytes))
         } catch {
-            throw StorageError(.damaged, "The controller's stored \(what) can't be read. Restore the folder.")
+            throw StorageError(.damaged, "The controller's stored \(what) is corrupt. Restore its data directory.")
         }
     }
 }

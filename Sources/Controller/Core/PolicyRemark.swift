@@ -4,13 +4,13 @@ extension ReplicationPolicy {
     /// What a small number of nodes means for people; `nil` when there are enough for one to fail.
     public func remark(nodes: Int) -> String? {
         guard nodes > 0, replicas > 1 else { return nil }
-        let rest = nodes < replicas ? " Add nodes: up to \(replicas) copies follow by themselves." : ""
+        let rest = nodes < replicas ? " Add nodes, and the cluster automatically grows to \(replicas) replicas." : ""
         switch nodes {
-        case 1: return "With one node there is one copy of each key: what the node loses is lost.\(rest)"
-        case 2: return "With two nodes both must be up: while one is down, no key can be read or written.\(rest)"
+        case 1: return "With one node, each key has a single replica, so a disk failure loses data.\(rest)"
+        case 2: return "With two nodes, both must be up: while one is down, no key can be read or written.\(rest)"
         case _ where quorum.needsEveryReplica(of: min(nodes, replicas)): return "\(Quorum.noFailureWarning)\(rest)"
         case ..<replicas:
-            return "With \(nodes) nodes there are \(nodes) copies of each key instead of \(replicas).\(rest)"
+            return "With \(nodes) nodes, each key has \(nodes) replicas instead of \(replicas).\(rest)"
         default: return nil
         }
     }

@@ -26,7 +26,7 @@ import Testing
     @Test func theOneThatIsWrongIsNamed() async throws {
         let ahead = try await reasons([0, Self.hour, 40])
         #expect(ahead.count == 1)
-        #expect(ahead.first?.hasPrefix("The clock of worker2 is 3600 s ahead: where it leads") == true)
+        #expect(ahead.first?.hasPrefix("The clock of worker2 is 3600 s ahead, so keys") == true)
         let behind = try await reasons([-Self.hour, 0, -40])
         #expect(behind.count == 1 && behind.first?.contains("worker1 is 3600 s behind") == true)
         #expect(try await reasons([1_500, 0, -400]).isEmpty)

@@ -201,7 +201,7 @@ import Testing
         #expect(await cluster.kinds("worker2").contains(.nodeRemoved))
         #expect(try await cluster.map().node(named: "worker2") == nil)
         #expect(cluster.nodes[1].verdicts.last == .refused)
-        #expect(cluster.nodes[1].reason.hasPrefix("worker2 was removed from the cluster. Stop it;"))
+        #expect(cluster.nodes[1].reason.hasPrefix("worker2 was removed from the cluster. Stop the process."))
         await #expect(throws: ControllerError.self) { _ = try await cluster.controller.node("worker2") }
         // With an emptied folder the process is a new node.
         try cluster.change("worker2") { $0.empty(incarnation: 77) }

@@ -17,7 +17,7 @@ import Testing
         var cluster = try await started(["worker1"], partitions: 8)
         #expect(try await copies(cluster) == [1])
         #expect(await cluster.controller.health().verdict == .ok)
-        #expect(await cluster.controller.health().remarks.contains { $0.contains("what the node loses is lost") })
+        #expect(await cluster.controller.health().remarks.contains { $0.contains("a disk failure loses data") })
         cluster.settings.nodes = ["worker1", "worker2", "worker3"]
         try await cluster.restartController()
         cluster.nodes += [FakeCluster.process("worker2", 1), FakeCluster.process("worker3", 2)]
@@ -67,7 +67,8 @@ import Testing
         try await cluster.run(until: isCalm)
         #expect(try await copies(cluster) == [3])
         #expect(try await cluster.controller.policy().says(.standard))
-        let note = try #require(await cluster.controller.health().remarks.first { $0.contains("has to be said") })
+        let note = try #require(
+            await cluster.controller.health().remarks.first { $0.contains("not applied automatically") })
         #expect(note.hasSuffix("kv policy --replicas \(replicas) --write-quorum \(write) --read-quorum \(read)"))
         try await cluster.controller.setPolicy(weaker)
         try await cluster.run(until: isCalm)
@@ -91,7 +92,7 @@ import Testing
         heartbeat.policy = try ReplicationPolicy(replicas: 3, write: 1, read: 3)
         _ = try await cluster.controller.heartbeat(heartbeat)
         let notes = await cluster.controller.health().remarks
-        #expect(notes.contains { $0.hasPrefix("The files of worker2 say something else") })
+        #expect(notes.contains { $0.hasPrefix("The cluster.replication setting of worker2 differs") })
         #expect(await cluster.controller.health().verdict == .ok)
     }
 
@@ -110,6 +111,6 @@ import Testing
         _ = try await cluster.controller.heartbeat(other)
         _ = try await cluster.controller.heartbeat(heartbeat)
         let notes = await cluster.controller.health().remarks
-        #expect(notes.count == 1 && notes[0].hasPrefix("worker2 is a member, and its file names the cluster staging"))
+        #expect(notes.count == 1 && notes[0].hasPrefix("worker2 is configured for cluster staging"))
     }
 }

@@ -82,7 +82,7 @@ import Testing
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
         let error = await #expect(throws: ControllerError.self) { _ = try await cluster.recover() }
-        #expect(error?.code == .conflict && error?.message.contains("worker2, worker3 must be off") == true)
+        #expect(error?.code == .conflict && error?.message.contains("worker2, worker3 must be stopped") == true)
         #expect(await cluster.controller.clusterMap == nil)
         let answer = try await cluster.recover(RecoveryRequest(acceptsLoss: true))
         #expect(answer.done && !answer.incomplete.isEmpty && answer.mustBeOff == ["worker2", "worker3"])
@@ -103,7 +103,7 @@ import Testing
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
         let error = await #expect(throws: ControllerError.self) { _ = try await cluster.recover() }
-        #expect(error?.message.contains("still on an old one: worker3") == true)
+        #expect(error?.message.contains("older release: worker3") == true)
     }
 
     @Test func aHealthyClusterIsLeftAlone() async throws {
@@ -147,7 +147,7 @@ import Testing
         }
         try await cluster.run(1000)
         let health = await cluster.controller.health()
-        #expect(health.needsRecovery && health.reasons.contains { $0.contains("has not ended") }, "\(health.reasons)")
+        #expect(health.needsRecovery && health.reasons.contains { $0.contains("was interrupted") }, "\(health.reasons)")
         #expect(try await cluster.recover().done)
         #expect(try await cluster.map().epoch > 9_000_000)
     }

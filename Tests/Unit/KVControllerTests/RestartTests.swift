@@ -56,7 +56,7 @@ import Testing
         try await cluster.restartController()
         // A refusal that is meant for a moment is not reported.
         #expect(try await cluster.controller.heartbeat(hello).verdict == .refused)
-        #expect(await !cluster.events(.alarmRaised).contains { $0.message.contains("is refused") })
+        #expect(await !cluster.events(.alarmRaised).contains { $0.message.contains("was rejected") })
         try await cluster.run(1000)
         let second = try await cluster.controller.heartbeat(hello)
         #expect(first.verdict == .newIdentity)

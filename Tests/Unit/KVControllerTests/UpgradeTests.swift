@@ -52,7 +52,7 @@ import Testing
         for index in cluster.nodes.indices { cluster.nodes[index].level = ClusterLevel.newest }
         try await cluster.run(5000)
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.count == 1 })
-        #expect(await cluster.controller.health().remarks.contains { $0.contains("3 are wanted") })
+        #expect(await cluster.controller.health().remarks.contains { $0.contains("to replication factor 3") })
         try await cluster.controller.finishUpgrade()
         try await cluster.run { try await isHealed($0) }
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.count == 3 })

@@ -114,7 +114,7 @@ import Testing
         #expect(await cluster.controller.health().verdict == .ok)
         try await cluster.run(4_000)
         let reasons = await cluster.controller.health().reasons
-        #expect(reasons.count == 1 && reasons.first?.contains("worker3 has no link to worker2 at") == true)
+        #expect(reasons.count == 1 && reasons.first?.contains("worker3 cannot connect to worker2 at") == true)
     }
 
     @Test func aControllerThatHasJustBegunSaysSo() async throws {
@@ -133,7 +133,7 @@ import Testing
             settings: settings, backend: cluster.backend, logger: FakeCluster.silent, clock: cluster.clock.clock)
         try await cluster.run(30_000)
         let health = await cluster.controller.health()
-        #expect(health.verdict == .ok && health.remarks.contains { $0.hasPrefix("worker5 is in the configuration") })
+        #expect(health.verdict == .ok && health.remarks.contains { $0.hasPrefix("worker5 is configured") })
         try await cluster.run(31_000)
         #expect(await cluster.controller.health().verdict == .degraded)
     }
@@ -148,7 +148,7 @@ import Testing
         let health = await cluster.controller.health()
         let notes = health.remarks.filter { $0.contains("certificate") }
         #expect(notes.count == 2 && notes.allSatisfy { $0.contains("kv security init") }, "\(notes)")
-        #expect(notes.contains { $0.contains("worker3 has ended") })
+        #expect(notes.contains { $0.contains("worker3 expired") })
         #expect(health.verdict == .ok)
     }
 }
