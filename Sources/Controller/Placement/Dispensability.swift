@@ -1,0 +1,120 @@
+package import KVProtocols
+
+/// Decides whether the cluster can do without a node. Each purpose needs something different from the other nodes.
+package struct Dispensability: Sendable {
+    package enum Purpose: Hashable, Sendable {
+        /// The node gives up data that it still has. Every other replica must be healthy and complete.
+        case wipe
+        /// The node has already lost data and rejoins empty. The other replicas must form a read quorum.
+        ///
+        /// Only nodes that sent a heartbeat after the loss was noticed are counted. When several machines are restored
+        /// from backups together, each looked intact a moment ago, and none may rely on the others.
+        case rejoin(doubtedSince: Int)
+        /// The node's replicas move away. Enough other nodes must accept replicas.
+        case drain
+        /// The node stops and keeps its data. The other replicas must form read and write quorums.
+        case stop
+    }
+
+    package enum Obstacle: Hashable, Sendable {
+        case moving(partition: Int)
+        case tooFewReplicas(partition: Int)
+        case quarantined(partition: Int, NodeID)
+        case unhealthy(partition: Int, NodeID)
+        case unsynced(partition: Int)
+        case lagging(partition: Int, NodeID)
+        case noReadQuorum(partition: Int)
+        case tooFewNodes(remaining: Int, needed: Int)
+        case onlyReplica(partitions: Int)
+        case noQuorum(partitions: Int)
+    }
+
+    package struct Node: Sendable {
+        package var condition: FailureDetector.Condition
+        /// In monotonic milliseconds; `nil` if there was none since the controller started.
+        package var lastHeartbeat: Int?
+        package var isDraining = false
+        /// Up but limited, for example by a full disk.
+        package var isDegraded = false
+        /// Sends heartbeats but cannot vote, for example because its disk hangs.
+        package var isUnresponsive = false
+        package var isRejected = false
+        /// The partitions whose replica on this node is corrupt.
+        package var quarantined: Set<Int> = []
+
+        package init(condition: FailureDetector.Condition, lastHeartbeat: Int?) {
+            self.condition = condition
+            self.lastHeartbeat = lastHeartbeat
+        }
+    }
+
+    private let partitions: [Membership]
+    private let policy: ReplicationPolicy
+    private let nodes: [NodeID: Node]
+    private let leaders: [MovePlanner.Leader?]
+
+    /// - Parameters:
+    ///   - policy: applies to memberships without quorum sizes of their own.
+    ///   - leaders: one entry per partition.
+    package init(
+        partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node], leaders: [MovePlanner.Leader?]
+    ) {
+        self.partitions = partitions
+        self.policy = policy
+        self.nodes = nodes
+        self.leaders = leaders
+    }
+
+    /// `nil` when the cluster can do without the node. O(partitions).
+    package func obstacle(to purpose: Purpose, _ node: NodeID) -> Obstacle? {
+        let held = partitions.indices.filter { partitions[$0].contains(node) }
+        switch purpose {
+        case .wipe:
+            return held.lazy.compactMap { obstacle(toWiping: node, in: $0) }.first
+        case .rejoin(let since):
+            return held.first { partition in
+                let witnesses = peers(of: node, in: partition) { !$0.isRejected && ($0.lastHeartbeat ?? since) > since }
+                return !partitions[partition].isReadQuorum(witnesses, policy: policy)
+            }.map { .noReadQuorum(partition: $0) }
+        case .drain:
+            let remaining = nodes.count { id, other in
+                id != node && other.condition.isLive && !other.isDraining && !other.isDegraded
+            }
+            // A cluster that was created with fewer nodes than replicas needs no more than its sets have.
+            let needed = max(1, partitions.map(\.members.count).max() ?? 1)
+            return remaining < needed ? .tooFewNodes(remaining: remaining, needed: needed) : nil
+        case .stop:
+            let alone = held.count { partitions[$0].everyone == [node] }
+            if alone > 0 { return .onlyReplica(partitions: alone) }
+            let stuck = held.count { partition in
+                let voters = peers(of: node, in: partition) { !$0.isUnresponsive }
+                return !partitions[partition].canWork(with: voters, policy: policy)
+            }
+            return stuck > 0 ? .noQuorum(partitions: stuck) : nil
+        }
+    }
+
+    /// The other replicas that are live, are not quarantined and qualify.
+    private func peers(of node: NodeID, in partition: Int, where qualifies: (Node) -> Bool) -> [NodeID] {
+        partitions[partition].everyone.filter { id in
+            guard id != node, let peer = nodes[id] else { return false }
+            return peer.condition.isLive && !peer.quarantined.contains(partition) && qualifies(peer)
+        }
+    }
+
+    private func obstacle(toWiping node: NodeID, in partition: Int) -> Obstacle? {
+        let membership = partitions[partition]
+        if membership.isJoint { return .moving(partition: partition) }
+        let others = membership.members.filter { $0 != node }
+        guard membership.canWork(with: others, policy: policy) else { return .tooFewReplicas(partition: partition) }
+        if let corrupt = others.first(where: { nodes[$0]?.quarantined.contains(partition) == true }) {
+            return .quarantined(partition: partition, corrupt)
+        }
+        let healthy = peers(of: node, in: partition) { $0.condition == .up && !$0.isDegraded }
+        if let peer = others.first(where: { !healthy.contains($0) }) { return .unhealthy(partition: partition, peer) }
+        guard let leader = leaders[partition], leader.isSynced, leader.epoch == membership.epoch else {
+            return .unsynced(partition: partition)
+        }
+        return leader.lagging.first { $0 != node }.map { .lagging(partition: partition, $0) }
+    }
+}
