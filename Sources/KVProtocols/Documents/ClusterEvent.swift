@@ -51,7 +51,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     package var message: String
     /// The name of the node concerned; absent when there is none.
     package var node: String?
-    /// The code of the node condition that raised an alarm; absent for other events.
+    /// A `ReasonCode` that refines `kind`, such as the cause of an alarm; absent when there is none.
     package var code: String?
     /// The partition concerned; absent when there is none.
     package var partition: Int?

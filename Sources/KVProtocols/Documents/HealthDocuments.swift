@@ -26,6 +26,10 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var verdict: Verdict
     /// Why the verdict is not `ok`, in sentences.
     package var reasons: [String]
+    /// The code of each entry of `reasons`. Older releases don't send it.
+    package var reasonCodes: [ReasonCode]?
+    /// The node that each entry of `reasons` is about; `nil` (null) unless its code begins with `node_`.
+    package var reasonNodes: [String?]?
     /// Remarks for people about conditions that limit nobody. Releases of level 5 don't send it.
     package var notes: [String]?
     package var cluster: String
@@ -53,6 +57,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions
+        case reasonCodes = "reason_codes"
+        case reasonNodes = "reason_nodes"
         case workersCount = "workers_count"
         case mapEpoch = "map_epoch"
         case recoveryNeeded = "recovery_needed"
@@ -100,6 +106,8 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     /// `ok`, `degraded` or `failed`.
     package var verdict: String
     package var reasons: [String]
+    /// The code of each entry of `reasons`. Older releases don't send it.
+    package var reasonCodes: [ReasonCode]?
     package var node: String
     /// `nil` (null) while it is no member.
     @OrNull package var id: UInt32?
@@ -128,6 +136,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case status, verdict, reasons, node, id, cluster, backend, partitions, peers, keys, conditions
+        case reasonCodes = "reason_codes"
         case mapEpoch = "map_epoch"
         case bytesOnDisk = "bytes_on_disk"
         case bytesFree = "bytes_free"

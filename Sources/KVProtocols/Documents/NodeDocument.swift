@@ -36,6 +36,10 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var state: State
     /// Sentences that explain the state or the node's limits.
     package var reasons: [String]
+    /// The code of each entry of `reasons`. Older releases don't send it.
+    package var reasonCodes: [ReasonCode]?
+    /// `true` when a draining node holds no replicas and is safe to stop; otherwise absent.
+    package var drained: Bool?
     /// `host:port` for clients, and for other nodes.
     package var address = ""
     package var peerAddress = ""
@@ -74,7 +78,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case name, id, state, reasons, address, zone, weight, backend, keys, replicas, leading, incarnation, boot
-        case version, partitions, unflushed, level, quarantines
+        case version, partitions, unflushed, level, quarantines, drained
+        case reasonCodes = "reason_codes"
         case verificationMismatches = "verification_mismatches"
         case peerAddress = "peer_address"
         case bytesOnDisk = "bytes_on_disk"

@@ -1,0 +1,36 @@
+/// The stable code of a health reason or an event; see docs/monitoring.md. Node condition codes are also valid.
+package struct ReasonCode: DocumentWord {
+    package let rawValue: String
+    package init(rawValue: String) { self.rawValue = rawValue }
+
+    // MARK: Cluster health
+
+    package static let recoveryNeeded: ReasonCode = "recovery_needed"
+    package static let controllerStorageFailed: ReasonCode = "controller_storage_failed"
+    package static let controllerDiskFull: ReasonCode = "controller_disk_full"
+    package static let controllerTokensStale: ReasonCode = "controller_tokens_stale"
+    package static let noQuorum: ReasonCode = "no_quorum"
+    package static let massFailure: ReasonCode = "mass_failure"
+    package static let noLeader: ReasonCode = "no_leader"
+    package static let underReplicated: ReasonCode = "under_replicated"
+    package static let nodeDown: ReasonCode = "node_down"
+    package static let nodeFailed: ReasonCode = "node_failed"
+    package static let nodeDegraded: ReasonCode = "node_degraded"
+    package static let nodeWaiting: ReasonCode = "node_waiting"
+    package static let nodeRejected: ReasonCode = "node_rejected"
+    package static let linkDown: ReasonCode = "link_down"
+    package static let clockSkew: ReasonCode = "clock_skew"
+
+    // MARK: Nodes only
+
+    package static let heartbeatMissing: ReasonCode = "heartbeat_missing"
+    package static let unknownCluster: ReasonCode = "unknown_cluster"
+    package static let draining: ReasonCode = "draining"
+    package static let drained: ReasonCode = "drained"
+    package static let nodeReported: ReasonCode = "node_reported"
+
+    // MARK: Events only
+
+    package static let firstStart: ReasonCode = "first_start"
+    package static let cancelled: ReasonCode = "cancelled"
+}
