@@ -1,5 +1,4 @@
-import KVDocuments
-import KVPlacement
+package import KVDocuments
 public import KVProtocols
 public import Logging
 
@@ -8,84 +7,12 @@ public import Logging
 /// It is never in the path of a client's read or write to a node. Every new map is durable before it is published. Runs
 /// on a queue of its own, because its backend blocks.
 public actor Controller {
-    let settings: ControllerSettings
-    let clock: ControllerClock
-    let logger: Logger
-    let startedAt: Int
-
-    var state: ControllerState
-    /// The newest published map; `nil` before the first one.
-    public internal(set) var clusterMap: ClusterMap?
-    var store: ControllerStore
-    var eventLog: EventLog
-    var detector: FailureDetector
-    var alarm: LossAlarm
+    private let core: ControllerCore
+    private let clock: ControllerClock
     private var isStopping = false
-    /// When the alarm was raised.
-    var alarmedAt = 0
-    var planner: MovePlanner
-
-    /// The newest heartbeat of each member, since this process started.
-    var reports: [NodeID: Heartbeat] = [:]
-    /// What the clients of each member did since this process started.
-    var history: [NodeID: TrafficHistory] = [:]
-    var clocks = ClockOffsets()
-    var hasToldOfClocks = false
-    /// When limited members last reported their limits, since they were announced as degraded.
-    var degraded: [NodeID: Int] = [:]
-    var quarantineTallies: [NodeID: QuarantineTally] = [:]
-    /// The last report of each member whose event loop is blocked.
-    var blockages: [NodeID: (condition: NodeCondition, at: Int)] = [:]
-    /// Identities that were offered and not yet taken, by name.
-    var offers: [String: Offer] = [:]
-    /// Processes that claim a name whose owner has sent a heartbeat recently.
-    var contenders: [String: Contender] = [:]
-    /// The reason for the last refusal of each name.
-    var refusals: [String: String] = [:]
-    var verdictMemory: VerdictMemory
-    /// Nodes that are about to be stopped: others lead what they hold.
-    var yielding: [NodeID: Yield] = [:]
-    /// The nodes' state as far as it does not match this folder.
-    var recovery = RecoveryState()
-    /// Why the state can't be stored, while that lasts.
-    var storageFailure: String?
-    /// The problem of the disk under its folder, although everything is stored.
-    var diskProblem: String?
-    var tokenProblem: String?
-
-    var firstContact: Int?
-    var speed = MoveSpeed()
-    var idlePlan: MovePlanner.Input?
-    /// Whether there are changes that a crash may lose: they are stored within seconds.
-    var isDirty = false
-    var lastSaved: Int
-    var lastEventsSaved: Int
-
     private let executor = QueueExecutor(label: "kv.controller")
 
     nonisolated public var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
-
-    struct Offer: Hashable {
-        var id: NodeID
-        var incarnation: UInt64
-        var boot: UInt64
-    }
-
-    struct Contender: Hashable {
-        var incarnation: UInt64
-        var boot: UInt64
-        var address: String
-        var since: Int
-    }
-
-    struct Yield: Hashable {
-        /// The node's boot counter when it was asked to hand over. The request holds until a new process reports a
-        /// higher one.
-        var boot: UInt64
-        var until: Int
-        /// Whether its clients are to turn to others: see `farewell`.
-        var sendsClientsAway = false
-    }
 
     /// Loads the state that an earlier process stored in `backend`, or creates a cluster with a random number. The
     /// caller closes the backend, after `flush`.
@@ -95,55 +22,16 @@ public actor Controller {
     public init(
         settings: ControllerSettings, backend: any StorageBackend, logger: Logger, clock: ControllerClock = .system
     ) throws(StorageError) {
-        var store = ControllerStore(backend: backend)
-        let loaded = try store.load()
-        let now = clock.monotonic()
-        var state =
-            loaded.state
-            ?? ControllerState(cluster: UInt64.random(in: 1...UInt64(Int64.max)), name: settings.cluster)
-        if loaded.state == nil { try store.save(state, map: nil) }
-        for index in state.work.indices { state.work[index].resume(now: now, wall: clock.wall()) }
-        self.state = state
-        alarm = LossAlarm(acknowledged: state.acknowledged)
-        self.settings = settings
         self.clock = clock
-        self.logger = logger
-        self.store = store
-        startedAt = now
-        lastSaved = now
-        lastEventsSaved = now
-        clusterMap = loaded.map
-        verdictMemory = VerdictMemory(settings, map: loaded.map, now: now)
-        let repairs = state.work.filter { $0.kind == .repair }
-        let repairing = loaded.map?.partitions.enumerated().filter { partition in
-            repairs.contains { $0.includes(partition.element) }
-        }
-        planner = MovePlanner(
-            limit: settings.movesInFlight, limitPerNode: settings.movesPerNode,
-            repairing: Set(repairing?.map(\.offset) ?? []))
-        var detector = FailureDetector(
-            limits: FailureDetector.Limits(
-                failAfter: settings.failAfterMilliseconds, replaceAfter: settings.replaceAfterMilliseconds))
-        for record in state.members { detector.watch(record.id, now: now) }
-        self.detector = detector
-        var log = EventLog(stored: loaded.events)
-        let event = log.append(
-            .controllerStarted, .info,
-            loaded.map.map { "The controller has started with map \($0.epoch) of cluster \(state.name)" }
-                ?? "The controller has started; there is no map yet",
-            node: nil, wall: clock.wall())
-        eventLog = log
-        Controller.write(event, to: logger)
-        // Values that were fixed when the cluster was created stay, whatever the configuration file says later.
-        if let map = loaded.map, map.partitions.count != settings.partitions {
-            logger.warning(
-                "The number of partitions is fixed when a cluster is created; the stored one counts",
-                metadata: ["kv.partitions": "\(map.partitions.count)"])
-        }
+        core = try ControllerCore(
+            settings: settings, backend: backend, logger: logger, clock: clock, random: SystemRandomNumberGenerator())
     }
 
+    /// The newest published map; `nil` before the first one.
+    public var clusterMap: ClusterMap? { core.clusterMap }
+
     /// The number drawn when the cluster was created.
-    public var cluster: UInt64 { state.cluster }
+    public var cluster: UInt64 { core.cluster }
 
     /// Calls `tick` every 100 ms until the task is cancelled, then stores the remaining changes.
     public func run() async {
@@ -163,53 +51,136 @@ public actor Controller {
 
     /// Lets time pass: judges the nodes, creates the first map, plans and publishes, and stores pending changes. Blocks
     /// on the backend when there is something to store.
-    public func tick(nowMilliseconds now: Int) {
-        for change in detector.step(now: now) { note(change) }
-        makeFirstMap(now: now)
-        watchForLosses(now: now)
-        adoptPolicy()
-        planMoves(now: now)
-        followUp(now: now)
-        rememberForVerdict(now: now)
-        tellOfClocks()
-        if now - lastEventsSaved >= 1000 { storeEvents(now: now) }
-        if isDirty, now - lastSaved >= 3000 { storeState(now: now) }
-    }
+    public func tick(nowMilliseconds now: Int) { core.tick(nowMilliseconds: now) }
 
     /// Stores all pending changes. A failure is logged: it loses only the newest events, and the newest boot counters
     /// and positions, which the next heartbeats bring again.
-    public func flush() {
-        let now = clock.monotonic()
-        storeEvents(now: now)
-        if isDirty { storeState(now: now) }
+    public func flush() { core.flush() }
+
+    /// Records a node's heartbeat and replies with the node's identity and, if it is newer than the node's, the map.
+    ///
+    /// A new identity is only an offer. It counts once the node has sent a heartbeat under it, so that a late request
+    /// from a process that has ended changes nothing. Blocks on the backend when an identity or an address is new, and
+    /// when a move has ended.
+    /// - Throws: `ControllerError`: `.notReady` while it is unclear which of two processes is the node, or
+    ///   `.unavailable`; the node then continues as if the controller were down, and asks again.
+    public func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+        try core.heartbeat(heartbeat)
     }
 
-    // MARK: Events
+    /// Records why the controller can't reload its token file, for the cluster's health; `nil` when it can.
+    public func note(tokenError error: String?) { core.note(tokenError: error) }
 
-    func log(
-        _ kind: ClusterEvent.Kind, _ severity: ClusterEvent.Severity, _ message: String, node: String? = nil,
-        code: NodeCondition.Code? = nil, _ figures: ClusterEvent.Figures = ClusterEvent.Figures()
-    ) {
-        let event = eventLog.append(
-            kind, severity, message, node: node, code: code?.rawValue, figures: figures, wall: clock.wall())
-        Controller.write(event, to: logger)
+    /// Records whether the disk under the controller's folder is full. The state is still stored then, in reserved
+    /// space, and people are notified while it lasts.
+    public func note(diskIsFull isFull: Bool) { core.note(diskIsFull: isFull) }
+
+    // MARK: Operations
+
+    /// Begins to move all replicas of a node elsewhere; it goes on serving until each has moved. Repeating it is
+    /// harmless. The new map is durable on return.
+    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` when fewer nodes would remain than a replica set needs,
+    ///   `.notReady` before the first map, `.unavailable`.
+    public func drain(_ name: String) throws(ControllerError) { try core.drain(name) }
+
+    /// Stops draining a node, which keeps its remaining replicas; others come back by rebalancing.
+    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` when the node isn't draining, `.unavailable`.
+    public func undrain(_ name: String) throws(ControllerError) { try core.undrain(name) }
+
+    /// Drains a node, without waiting for it if it is down, and forgets it when it holds nothing. Its data folder
+    /// can't join again; an emptied one can.
+    /// - Throws: as `drain`.
+    public func remove(_ name: String) throws(ControllerError) { try core.remove(name) }
+
+    /// Records a person's statement that nodes lost at once will not return soon: their replicas are to be replaced, as
+    /// far as partitions have a quorum left. Until these nodes have been up again they raise no alarm, even after a
+    /// restart.
+    /// - Returns: the names of those nodes.
+    /// - Throws: `ControllerError.conflict` when there is no such alarm.
+    @discardableResult
+    public func acknowledgeAlarm() throws(ControllerError) -> [String] { try core.acknowledgeAlarm() }
+
+    /// Makes this the policy of the cluster, whatever its configuration file says. Partitions change to it one after
+    /// the other and go on serving. The policy is durable on return.
+    /// - Throws: `ControllerError`: `.conflict` when there are fewer nodes than replicas, or while an upgrade is
+    ///   unfinished; `.notReady` before the first map; `.unavailable`.
+    public func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try core.setPolicy(policy) }
+
+    /// Raises the cluster's level: from then on the cluster refuses programs of the old release, and these refuse its
+    /// data folders. Repeating it is harmless. The new map is durable on return.
+    /// - Throws: `ControllerError`: `.conflict` while a member has not reported that it knows the level, `.notReady`
+    ///   before the first map, `.unavailable`.
+    public func finishUpgrade() throws(ControllerError) { try core.finishUpgrade() }
+
+    /// Hands this node's leadership to other nodes, until it is restarted or ten minutes have passed, so that it can be
+    /// stopped without a failed request. A repeated call after that is done also sends the node's clients away, unless
+    /// its program does so by itself.
+    /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` when some partitions can't be used without it,
+    ///   `.notReady`.
+    public func handOver(_ name: String) throws(ControllerError) { try core.handOver(name) }
+
+    /// Asks all nodes what they hold and, unless it is a rehearsal, continues from there with a map newer than any node
+    /// knows. Takes a few heartbeats, and some seconds more when nodes are silent. An interrupted recovery has changed
+    /// nothing but the nodes' fences, and can be repeated.
+    /// - Throws: `ControllerError`: `.conflict` when no recovery is needed, a node runs an old program, or data may be
+    ///   lost and nobody has accepted that; `.unknownNode`; `.unavailable`.
+    package func recover(_ request: RecoveryRequest) async throws(ControllerError) -> RecoveryDocument {
+        try core.beginRecovery(request)
+        while true {
+            if let document = try core.pollRecovery() { return document }
+            do {
+                try await Task.sleep(for: .milliseconds(20))
+            } catch {
+                core.cancelRecovery()
+                throw ControllerError(.unavailable, "The controller is stopping.")
+            }
+        }
     }
 
-    private static func write(_ event: ClusterEvent, to logger: Logger) {
-        let level: Logger.Level =
-            event.severity == .info ? .notice : event.severity == .warning ? .warning : .error
-        var metadata: Logger.Metadata = ["kv.event": "\(event.id)"]
-        if let node = event.node { metadata["kv.node"] = "\(node)" }
-        logger.log(level: level, "\(event.kind.words): \(event.message)", metadata: metadata)
+    // MARK: Documents
+
+    /// The state of the cluster in one word, with reasons. O(partitions).
+    package func health() -> HealthDocument { core.health() }
+
+    /// What the web page shows, all of the same moment. O(partitions).
+    package func snapshot() -> StateDocument { core.snapshot() }
+
+    package func nodes() -> NodesDocument { core.nodesReport.nodes() }
+
+    package func node(_ name: String) throws(ControllerError) -> NodeDocument { try core.nodesReport.node(name) }
+
+    package func partitions() -> PartitionsDocument { core.partitions() }
+
+    package func map(key text: String) throws(ControllerError) -> KeyMapDocument {
+        try RoutingReport(view: core.view).map(key: text)
     }
 
-    /// The name of a member or of a former one.
-    func name(of node: NodeID) -> String {
-        state.nodes.first { $0.id == node }?.name ?? state.former.first { $0.id == node }?.name ?? "node \(node)"
+    package func map() throws(ControllerError) -> MapDocument { try RoutingReport(view: core.view).map() }
+
+    package func reachableNodes() -> [NodeEndpoint] { core.reachableNodes() }
+
+    /// The names of live nodes that clients should avoid while there are others: nodes that were told to stop, that
+    /// reach no other node, whose disk hangs, or whose heartbeat is late. O(nodes).
+    public func doubtfulNodes() -> Set<String> { RoutingReport(view: core.view).doubtfulNodes() }
+
+    /// Up to `limit` events (at most 1,000) with numbers above `after`, or the newest ones; oldest first.
+    package func events(after: UInt64? = nil, limit: Int = 100) -> EventsDocument {
+        core.events(after: after, limit: limit)
     }
 
-    static func seconds(_ milliseconds: Int) -> String {
-        let tenths = (milliseconds + 50) / 100
-        return "\(tenths / 10).\(tenths % 10) s"
+    package func history(_ range: HistoryDocument.Range, of name: String?) throws(ControllerError) -> HistoryDocument {
+        try core.history(range, of: name)
     }
+
+    package func drainPlan(_ name: String) throws(ControllerError) -> DrainPlanDocument { try core.drainPlan(name) }
+
+    package func policy() throws(ControllerError) -> PolicyDocument { try core.policy() }
+
+    package func upgrade() -> UpgradeDocument { UpgradeStatus(view: core.view).document() }
+
+    /// Why the node can't start again with an empty folder; `nil` when it can. O(partitions).
+    package func obstacle(toSparing name: String) -> String? { core.obstacle(toSparing: name) }
+
+    /// For tests; see `ControllerCore.checkInvariants`.
+    package func checkInvariants() -> [String] { core.checkInvariants() }
 }

@@ -22,7 +22,7 @@ import Testing
 
     @Test func `a drain moves what the plan said`() async throws {
         var cluster = try await started(5) { $0 == "worker3" ? 100 : 500_000 }
-        let held = await cluster.controller.holding(cluster.nodes[0].id)
+        let held = try await cluster.controller.node("worker1").replicas
         let before = await cluster.controller.clusterMap
         let plan = try await cluster.controller.drainPlan("worker1")
         #expect(await cluster.controller.clusterMap == before, "a plan changes nothing")
@@ -39,7 +39,7 @@ import Testing
         let leaving = cluster.nodes[0].id
         for (old, new) in zip(try #require(before).partitions, after.partitions) where old.contains(leaving) {
             for newcomer in new.members where !old.contains(newcomer) {
-                received[await cluster.controller.name(of: newcomer), default: 0] += 1
+                received[try await cluster.map().node(newcomer)?.name ?? "", default: 0] += 1
             }
         }
         let planned = Dictionary(uniqueKeysWithValues: plan.nodes.map { ($0.node, $0.partitions) })
@@ -50,7 +50,7 @@ import Testing
         let cluster = try await started(3) { _ in 500_000 }
         let plan = try await cluster.controller.drainPlan("worker1")
         #expect(plan.partitions == 0 && plan.nodes.isEmpty)
-        #expect(plan.reason?.contains("Without worker1 there would be 2 nodes") == true)
+        #expect(plan.reason?.contains("needs 3 healthy nodes, but 2 would remain") == true)
         await #expect(throws: ControllerError.self) { try await cluster.controller.drainPlan("nobody") }
     }
 }

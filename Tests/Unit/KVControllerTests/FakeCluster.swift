@@ -118,6 +118,7 @@ struct FakeCluster {
     }
 
     private mutating func notePublished() async {
+        for violation in await controller.checkInvariants() { Issue.record("\(violation)") }
         guard let map = await controller.clusterMap, map.epoch != published.last?.epoch else { return }
         published.append(map)
         for (partition, membership) in map.partitions.enumerated()

@@ -61,6 +61,6 @@ import Testing
         try cluster.stop("worker2")
         try await cluster.run(4000)
         let error = await #expect(throws: ControllerError.self) { try await cluster.controller.handOver("worker1") }
-        #expect(error?.message.contains("can't be used without worker1") == true, "\(String(describing: error))")
+        #expect(error?.message.contains("would be unavailable without worker1") == true, "\(String(describing: error))")
     }
 }

@@ -31,6 +31,8 @@ extension FakeCluster {
         }
         let health = await cluster.controller.health()
         #expect(health.verdict == .degraded && health.reasons == ["worker3 is degraded: hung"])
+        #expect(health.reasonCodes == [.nodeDegraded])
+        #expect(try await cluster.controller.node("worker3").reasonCodes == ["disk_stalled"])
         #expect(health.conditions == [.init(code: "disk_stalled", node: "worker3", message: "hung", durationMs: 6_000)])
         #expect(try await cluster.last(.alarmRaised).code == "disk_stalled")
         #expect(await cluster.controller.doubtfulNodes() == ["worker3"])

@@ -145,12 +145,12 @@ import Testing
         try await cluster.restartController()
         try await cluster.run(15_000)
         #expect(await cluster.controller.health().alarm == nil)
-        #expect(await cluster.kinds().count { $0 == .alarmRaised } == 1)
+        #expect(await cluster.events(.alarmRaised).count { $0.code == "mass_failure" } == 1)
         // Once they were up, losing them again is news.
         try cluster.start("worker1", "worker3", "worker5")
         try await cluster.run(1000)
         try cluster.stop("worker1", "worker3", "worker5")
         try await cluster.run(5000)
-        #expect(await cluster.kinds().count { $0 == .alarmRaised } == 2)
+        #expect(await cluster.events(.alarmRaised).count { $0.code == "mass_failure" } == 2)
     }
 }

@@ -81,10 +81,23 @@ import Testing
 
     // MARK: - The controller
 
+    @Test(arguments: [500, 5_000])
+    func writesBeforeTheFirstReportAreIncluded(firstReportAfter delay: Int) async throws {
+        var cluster = try FakeCluster(["worker1"], partitions: 1)
+        try await cluster.run(delay)
+        let totals = traffic(writes: 900)
+        cluster.nodes[0].adjust = { $0.traffic = totals }
+        try await cluster.run(15_000)
+        let rates = try await cluster.controller.history(.quarter, of: nil).series["writes"]?.compactMap { $0 }
+        // The node joins at 0.5 s. The first sample ends with the first report from 5 s on.
+        #expect(rates?.first == (delay == 500 ? 200 : 180))
+    }
+
     @Test func `the controller adds its nodes up`() async throws {
         var cluster = try FakeCluster(["worker1", "worker2", "worker3"])
         let clock = cluster.clock
-        let start = clock.now
+        // Nodes serve nothing before they join with their first heartbeat.
+        let start = clock.now + 500
         for index in cluster.nodes.indices {
             cluster.nodes[index].adjust = { heartbeat in
                 var traffic = Traffic()

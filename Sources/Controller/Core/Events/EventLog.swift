@@ -51,6 +51,8 @@ struct EventLog {
     /// Up to `limit` events with numbers above `after`, oldest first; without `after`, the newest ones.
     func page(after: UInt64?, limit: Int) -> [ClusterEvent] {
         guard let after else { return Array(events.suffix(max(0, limit))) }
+        // This log never issued such an ID: the reader saw a log that has since been lost, so every event is new to it.
+        if after >= nextID { return Array(events.prefix(max(0, limit))) }
         return Array(events.drop { $0.id <= after }.prefix(max(0, limit)))
     }
 }

@@ -33,16 +33,19 @@ struct TrafficHistory {
     private var last: (traffic: Traffic, boot: UInt64, at: Int)?
 
     /// The node's disk when it was last heard of.
-    var disk: Traffic.Disk? { last?.traffic.disk }
+    private(set) var disk: Traffic.Disk?
 
     /// - Parameter now: milliseconds of a clock that never goes back.
     mutating func add(_ traffic: Traffic, boot: UInt64, now: Int) {
+        disk = traffic.disk
+        let step = Self.scales[0].step
+        // A second sample within one step would be overwritten by the next, so its requests are counted with that one.
+        if let last, last.boot == boot, last.at / step == now / step { return }
         defer { last = (traffic, boot, now) }
         guard let last, last.boot == boot, now > last.at, now - last.at <= Self.longestSilence,
             let sample = Self.sample(from: last.traffic, to: traffic, milliseconds: now - last.at)
         else { return }
-        let step = Self.scales[0].step
-        for place in (last.at / step + 1)...max(last.at / step + 1, now / step) { rings[0].set(place, sample) }
+        for place in (last.at / step + 1)...(now / step) { rings[0].set(place, sample) }
         // A coarser sample is made anew from the finer ones that it has so far.
         for scale in 1..<rings.count {
             let ratio = Self.scales[scale].step / Self.scales[scale - 1].step

@@ -7,7 +7,7 @@ import KVProtocols
 /// The map is stored in parts, under one of two alternating names. The head, which names the valid one and its
 /// checksum, comes last in the batch. Backends apply batches in order, so that a crash leaves the old head with the old
 /// map or the new head with the new map.
-struct ControllerStore {
+struct ControllerStore: StatePersistence {
     private struct Head: Codable {
         var state: ControllerState
         var map: MapPointer?
@@ -17,12 +17,6 @@ struct ControllerStore {
         var slot: Int
         var parts: Int
         var checksum: UInt32
-    }
-
-    struct Loaded {
-        var state: ControllerState?
-        var map: ClusterMap?
-        var events: [ClusterEvent] = []
     }
 
     private static let headName = "controller_state"
@@ -42,8 +36,8 @@ struct ControllerStore {
 
     /// - Throws: `StorageError`: `.damaged` when the stored bytes are invalid, `.foreign` when they are of a newer
     ///   format, or the backend's errors.
-    mutating func load() throws(StorageError) -> Loaded {
-        var loaded = Loaded()
+    mutating func load() throws(StorageError) -> StoredState {
+        var loaded = StoredState()
         guard let bytes = try backend.metadata(.node, ControllerStore.headName) else { return loaded }
         let head: Head = try decode(bytes, "state")
         let newest = ControllerState.format(level: ClusterLevel.newest)

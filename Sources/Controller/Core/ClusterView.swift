@@ -1,0 +1,165 @@
+import KVPlacement
+import KVProtocols
+
+/// The leader of a partition, according to the heartbeats of live nodes.
+struct LeaderReport: Hashable, Sendable {
+    var node: NodeID
+    var ballot: Ballot
+    var epoch: UInt64
+    var isSynced: Bool
+    var lagging: [NodeID]
+    var progress: Heartbeat.Progress?
+}
+
+/// A read-only snapshot of the stored state and the nodes' liveness. Creating one is O(1).
+struct ClusterView {
+    let settings: ControllerSettings
+    /// Monotonic milliseconds.
+    let now: Int
+    let startedAt: Int
+    let state: ControllerState
+    let clusterMap: ClusterMap?
+    let detector: FailureDetector
+    /// The newest heartbeat of each member since this process started.
+    let reports: [NodeID: Heartbeat]
+    let blockages: [NodeID: NodeMonitor.Blockage]
+    /// Since when each link between live nodes has been missing.
+    let missingLinks: [PeerLink: Int]
+
+    // MARK: Nodes and partitions
+
+    /// The name of a member or of a former one.
+    func name(of node: NodeID) -> String {
+        state.nodes.first { $0.id == node }?.name ?? state.former.first { $0.id == node }?.name ?? "node \(node)"
+    }
+
+    func member(_ name: String) throws(ControllerError) -> NodeRecord {
+        guard let record = state.node(named: name), !record.isRemoved else {
+            throw ControllerError(.unknownNode, "The cluster has no node named \(name).")
+        }
+        return record
+    }
+
+    /// The number of partitions that have the node among their members, or among those before a current move.
+    func holding(_ node: NodeID) -> Int { clusterMap?.partitions.count { $0.contains(node) } ?? 0 }
+
+    func currentMap() throws(ControllerError) -> ClusterMap {
+        guard let map = clusterMap else {
+            throw ControllerError(
+                .notReady, "There is no cluster map yet: the controller is waiting for nodes to join.")
+        }
+        return map
+    }
+
+    /// Members in the order of the configuration file; names that it lacks follow in order of number.
+    var orderedMembers: [NodeRecord] {
+        let rank = Dictionary(settings.nodes.enumerated().map { ($1, $0) }) { first, _ in first }
+        return state.members.sorted {
+            (rank[$0.name] ?? Int.max, $0.id) < (rank[$1.name] ?? Int.max, $1.id)
+        }
+    }
+
+    /// The leader of highest ballot of each partition, from the newest heartbeats of live members. O(partitions).
+    func leaders() -> [LeaderReport?] {
+        guard let map = clusterMap else { return [] }
+        var leaders = [LeaderReport?](repeating: nil, count: map.partitions.count)
+        for record in state.members where detector.isLive(record.id) {
+            for leading in reports[record.id]?.leading ?? [] {
+                let partition = Int(leading.partition.rawValue)
+                guard partition < leaders.count, map.partitions[partition].contains(record.id) else { continue }
+                if let other = leaders[partition], other.ballot >= leading.ballot { continue }
+                leaders[partition] = LeaderReport(
+                    node: record.id, ballot: leading.ballot, epoch: leading.epoch, isSynced: leading.synced,
+                    lagging: leading.lagging, progress: leading.progress)
+            }
+        }
+        return leaders
+    }
+
+    /// Whether the node's data is of another cluster. Without a map it holds nothing. Programs of level 5 are not asked
+    /// to prove that, because they would delete their data.
+    func isForeign(_ heartbeat: Heartbeat) -> Bool {
+        heartbeat.cluster != 0 && heartbeat.cluster != state.cluster
+            && (heartbeat.mapEpoch > 0 || heartbeat.level == nil)
+    }
+
+    func partitionsWithoutQuorum() -> Int {
+        guard let map = clusterMap else { return 0 }
+        return map.partitions.count { membership in
+            let everyone = membership.everyone
+            return !everyone.allSatisfy(detector.isLive)
+                && !membership.canWork(with: everyone.filter(detector.isLive), policy: map.unsizedPolicy)
+        }
+    }
+
+    // MARK: Partial failures
+
+    /// The limit of conditions taken from one heartbeat.
+    private static let maximumConditions = 16
+
+    private static let isolation = NodeCondition(.isolated, "isolated from all its peers: check its network")
+
+    /// The node's current conditions. A node that has stopped sending heartbeats has none.
+    func conditions(of node: NodeID) -> [NodeCondition] {
+        if let blockage = blockage(of: node) { return [blockage] }
+        guard detector.isLive(node) else { return [] }
+        return (reports[node]?.conditions ?? []).prefix(Self.maximumConditions)
+            + (isCutOff(node) ? [Self.isolation] : [])
+    }
+
+    /// The node's own reasons, followed by the conditions that only the controller knows.
+    func healthReasons(of node: NodeID) -> [String] {
+        let own = reports[node]?.health.reasons ?? []
+        return own + conditions(of: node).map(\.message).filter { !own.contains($0) }
+    }
+
+    func isQuarantined(_ node: NodeID, in partition: Int) -> Bool {
+        reports[node]?.corruption?.quarantined.contains(PartitionID(UInt16(partition))) == true
+    }
+
+    /// Whether the node is live but can contribute to no write quorum.
+    func isUnresponsive(_ node: NodeID) -> Bool {
+        conditions(of: node).contains { [.diskStalled, .eventLoopBlocked, .isolated].contains($0.code) }
+    }
+
+    func canVote(_ node: NodeID, in partition: Int) -> Bool {
+        detector.isLive(node) && !isQuarantined(node, in: partition) && !isUnresponsive(node)
+    }
+
+    func blockage(of node: NodeID) -> NodeCondition? {
+        guard let blockage = blockages[node] else { return nil }
+        return now - blockage.at < max(3_000, settings.failAfterMilliseconds) ? blockage.condition : nil
+    }
+
+    /// Whether a node is up but limited, for instance by a full disk. It keeps its replicas, because copies elsewhere
+    /// would fill disks that may be as full, and gets no more.
+    func isDegraded(_ node: NodeID) -> Bool {
+        guard let health = reports[node]?.health else { return false }
+        return health.ok && !healthReasons(of: node).isEmpty
+    }
+
+    /// Whether a link between live nodes has been missing for so long that neither of them has just started, or has
+    /// ended but still counts as live.
+    func isLinkLost(from node: NodeID, to other: NodeID) -> Bool {
+        guard let since = missingLinks[PeerLink(from: node, to: other)] else { return false }
+        return now - since >= settings.failAfterMilliseconds + 2 * settings.heartbeatMilliseconds
+    }
+
+    /// Whether a live node has no working link to any other and leads nothing, so that it can serve no request.
+    func isCutOff(_ node: NodeID) -> Bool {
+        guard !missingLinks.isEmpty, reports[node]?.leading.isEmpty == true else { return false }
+        let others = state.members.map(\.id).filter { $0 != node && detector.isLive($0) }
+        return !others.isEmpty && others.allSatisfy { isLinkLost(from: node, to: $0) || isLinkLost(from: $0, to: node) }
+    }
+
+    func lostLinks() -> [PeerLink] {
+        missingLinks.keys.filter { isLinkLost(from: $0.from, to: $0.to) }
+            .sorted { ($0.from, $0.to) < ($1.from, $1.to) }
+    }
+
+    /// Live nodes that resolve this one's name but can't reach its peer address, which it can't notice by itself.
+    func missedBy(_ node: NodeID) -> [NodeID]? {
+        let missing = lostLinks().filter { $0.to == node && reports[$0.from]?.unnamed?.contains(node) != true }
+        return missing.isEmpty ? nil : missing.map(\.from)
+    }
+}

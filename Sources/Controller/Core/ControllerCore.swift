@@ -1,0 +1,245 @@
+package import KVDocuments
+import KVPlacement
+package import KVProtocols
+package import Logging
+
+/// The controller's decision logic. Synchronous and deterministic: the same calls, clock readings and random numbers
+/// give the same results. Not thread-safe. `Controller` documents the operations.
+package final class ControllerCore {
+    /// The interval of heartbeats while partitions move, because each step waits for one. With small partitions that is
+    /// most of the time of a move.
+    private static let movingHeartbeatMilliseconds = 100
+
+    private let clock: ControllerClock
+    private var random: any RandomNumberGenerator
+    /// Distinguishes this process from any other controller that answers nodes.
+    private let number: UInt64
+
+    private let store: StateStore
+    private let monitor: NodeMonitor
+    private let gatekeeper: Gatekeeper
+    private var losses: LossMonitor
+    private var scheduler: MoveScheduler
+    private var tracker: WorkTracker
+    private var verdictMemory: VerdictMemory
+    private var handovers = Handovers()
+    private var outages = OutageMonitor()
+    private var host = HostProblems()
+    private var invariants = StateInvariants()
+
+    /// - Parameter random: the source of cluster IDs, process IDs and recovery epochs. Seed each start differently.
+    package init(
+        settings: ControllerSettings, backend: any StorageBackend, logger: Logger, clock: ControllerClock,
+        random: any RandomNumberGenerator
+    ) throws(StorageError) {
+        var random = random
+        let cluster = UInt64.random(in: 1...UInt64(Int64.max), using: &random)
+        let store = try StateStore(
+            ControllerStore(backend: backend), initial: ControllerState(cluster: cluster, name: settings.cluster),
+            logger: logger, clock: clock)
+        number = UInt64.random(in: 1...UInt64(Int64.max), using: &random)
+        self.random = random
+        self.clock = clock
+        self.store = store
+        monitor = NodeMonitor(settings: settings, store: store, clock: clock)
+        gatekeeper = Gatekeeper(store: store, monitor: monitor)
+        losses = LossMonitor(store: store)
+        scheduler = MoveScheduler(settings: settings, store: store)
+        tracker = WorkTracker(store: store, monitor: monitor, clock: clock)
+        verdictMemory = VerdictMemory(settings, map: store.clusterMap, now: clock.monotonic())
+        guard let map = store.clusterMap else {
+            store.events.log(.controllerStarted, .info, "The controller started with an empty state", code: .firstStart)
+            return
+        }
+        store.events.log(
+            .controllerStarted, .info, "The controller of cluster \(store.state.name) started at map epoch \(map.epoch)"
+        )
+        if map.partitions.count != settings.partitions {
+            logger.warning(
+                "configured partition count ignored: it is fixed when the cluster is created",
+                metadata: ["kv.partitions": "\(map.partitions.count)"])
+        }
+    }
+
+    package var cluster: UInt64 { store.state.cluster }
+    package var clusterMap: ClusterMap? { store.clusterMap }
+    var view: ClusterView { monitor.view }
+
+    private var drains: Drains { Drains(store: store, monitor: monitor, tracker: tracker) }
+    private var changes: ClusterChanges { ClusterChanges(store: store, monitor: monitor) }
+
+    // MARK: Heartbeats and time
+
+    package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+        let now = clock.monotonic()
+        var reply = try gatekeeper.screen(heartbeat, now: now) ?? replyToMember(heartbeat, now: now)
+        reply.controller = number
+        reply.mapEpoch = clusterMap?.epoch ?? 0
+        return reply
+    }
+
+    private func replyToMember(_ heartbeat: Heartbeat, now: Int) -> HeartbeatReply {
+        tracker.hear(heartbeat, now: now)
+        if MoveScheduler.endsMove(heartbeat, monitor.view) {
+            planMoves(now: now)
+            followUp(now: now)
+        }
+        let view = monitor.view
+        if let reason = handovers.farewell(to: heartbeat, view) {
+            return HeartbeatReply(verdict: .refused, reason: reason, cluster: cluster, node: heartbeat.node)
+        }
+        let isMoving = clusterMap?.partitions.contains { $0.isJoint } ?? false
+        let newer = clusterMap.flatMap { $0.epoch > heartbeat.mapEpoch ? $0 : nil }
+        var reply = HeartbeatReply(
+            verdict: .welcome, cluster: cluster, node: heartbeat.node, map: newer,
+            nextMilliseconds: isMoving ? Self.movingHeartbeatMilliseconds : nil)
+        reply.missedBy = view.missedBy(heartbeat.node)
+        if handovers.nodes(view).contains(heartbeat.node) { reply.isYielding = true }
+        return reply
+    }
+
+    /// Call every 100 ms with the time of the monotonic clock.
+    package func tick(nowMilliseconds now: Int) {
+        monitor.detectFailures(now: now)
+        gatekeeper.bootstrap.makeFirstMap(view, store: store, now: now)
+        // An outdated map says nothing about which keys are available.
+        if !store.isReadOnly {
+            outages.step(unavailable: view.partitionsWithoutQuorum(), now: now, events: store.events)
+        }
+        losses.watchForLosses(view, now: now)
+        changes.adoptPolicy()
+        planMoves(now: now)
+        followUp(now: now)
+        verdictMemory.step(view, now: now)
+        monitor.checkLinksAndClocks(now: now)
+        store.saveIfDue(now: now)
+    }
+
+    package func flush() { store.flush() }
+
+    private func plannerInput(now: Int) -> MovePlanner.Input? {
+        MoveScheduler.input(view, isHalted: losses.alarm.isRaised, yielding: handovers.nodes(view), now: now)
+    }
+
+    private func planMoves(now: Int) {
+        guard let input = plannerInput(now: now) else { return }
+        let steps = scheduler.planMoves(input)
+        tracker.followWork(steps, before: input.partitions, waiting: scheduler.waiting, now: now)
+    }
+
+    /// Ends completed tasks and reports the progress of others.
+    private func followUp(now: Int) {
+        guard let map = clusterMap else { return }
+        tracker.endRepairs(map, now: now)
+        tracker.endRebalance(map, now: now) { scheduler.isIdle(plannerInput(now: now)) }
+        drains.endDrains(map, now: now, onRemoval: gatekeeper.forget)
+        tracker.tellProgress(map, waiting: scheduler.waiting, now: now)
+        tracker.prune(map, now: now)
+    }
+
+    // MARK: Operations
+
+    package func drain(_ name: String) throws(ControllerError) { try drains.drain(name) }
+    package func undrain(_ name: String) throws(ControllerError) { try drains.undrain(name) }
+    package func remove(_ name: String) throws(ControllerError) { try drains.remove(name) }
+    package func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try changes.setPolicy(policy) }
+    package func finishUpgrade() throws(ControllerError) { try changes.finishUpgrade() }
+
+    @discardableResult
+    package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
+
+    package func handOver(_ name: String) throws(ControllerError) {
+        _ = try view.currentMap()
+        let node = try view.member(name)
+        try Dispensability.require(.stop, node, view)
+        handovers.begin(node, view)
+        planMoves(now: clock.monotonic())
+    }
+
+    func note(tokenError error: String?) { host.note(tokenError: error) }
+    func note(diskIsFull isFull: Bool) { host.note(diskIsFull: isFull, events: store.events) }
+
+    /// Starts a recovery. Keep delivering heartbeats, and call `pollRecovery` until it returns a result or throws.
+    package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {
+        try gatekeeper.beginRecovery(request)
+    }
+
+    /// - Returns: `nil` while the recovery waits for nodes.
+    package func pollRecovery() throws(ControllerError) -> RecoveryDocument? {
+        let document = try gatekeeper.pollRecovery(random: &random)
+        guard document?.done == true else { return document }
+        // Earlier observations refer to the state that has just been replaced.
+        let now = clock.monotonic()
+        monitor.reset(now: now)
+        losses = LossMonitor(store: store)
+        scheduler = MoveScheduler(settings: view.settings, store: store)
+        tracker = WorkTracker(store: store, monitor: monitor, clock: clock)
+        verdictMemory = VerdictMemory(view.settings, map: clusterMap, now: now)
+        return document
+    }
+
+    package func cancelRecovery() { gatekeeper.cancelRecovery() }
+
+    // MARK: Documents
+
+    package func health() -> HealthDocument { snapshot().health }
+
+    package func snapshot() -> StateDocument {
+        let (nodes, partitions) = (nodesReport.nodes(), partitions())
+        let report = HealthReport(
+            view: view, wall: clock.wall(), changes: plannedChanges, admission: gatekeeper.admission,
+            recovery: gatekeeper.recovery, alarm: losses.alarm, clocks: monitor.clocks, host: host,
+            storageFailure: store.failure)
+        return StateDocument(
+            health: report.document(nodes.nodes, partitions.summary), nodes: nodes, partitions: partitions)
+    }
+
+    package func events(after: UInt64? = nil, limit: Int = 100) -> EventsDocument {
+        EventsDocument(events: store.events.eventLog.page(after: after, limit: min(limit, EventLog.capacity)))
+    }
+
+    package func obstacle(toSparing name: String) -> String? {
+        Dispensability.objection(toWiping: name, view, health: health(), rejections: gatekeeper.admission.rejections)
+    }
+
+    var nodesReport: NodesReport {
+        NodesReport(view: view, rejections: gatekeeper.admission.rejections, recovery: gatekeeper.recovery)
+    }
+
+    private var plannedChanges: PlannedChanges {
+        PlannedChanges(view: view, verdictMemory: verdictMemory, rejections: gatekeeper.admission.rejections)
+    }
+
+    func partitions() -> PartitionsDocument {
+        let work = WorkProgress(speed: tracker.speed, waiting: scheduler.waiting)
+        return PartitionsReport(view: view, changes: plannedChanges, work: work).document()
+    }
+
+    func policy() throws(ControllerError) -> PolicyDocument {
+        try PolicyStatus(view: view).document(alarm: losses.alarm)
+    }
+
+    func reachableNodes() -> [NodeEndpoint] {
+        RoutingReport(view: view).reachableNodes() + gatekeeper.recovery.servingStrangers(view)
+    }
+
+    func history(_ range: HistoryDocument.Range, of name: String?) throws(ControllerError) -> HistoryDocument {
+        try monitor.traffic.document(range, of: name, view, wall: clock.wall())
+    }
+
+    func drainPlan(_ name: String) throws(ControllerError) -> DrainPlanDocument {
+        try DrainReport(view: view, traffic: monitor.traffic).drainPlan(
+            name, input: plannerInput(now: clock.monotonic()))
+    }
+
+    // MARK: Simulation
+
+    /// The violated invariants of all parts, including illegal map changes since the previous call. For tests and
+    /// simulators only. Partitions are examined only when the map has changed.
+    package func checkInvariants() -> [String] {
+        [
+            invariants.check(store.state, store.clusterMap), monitor.checkInvariants(), losses.checkInvariants(),
+            gatekeeper.admission.checkInvariants(store.state), gatekeeper.recovery.checkInvariants(),
+        ].flatMap { $0 }
+    }
+}

@@ -1,0 +1,35 @@
+import KVDocuments
+import KVProtocols
+import Logging
+
+/// Writes cluster events to the event log and to the process log.
+final class EventRecorder {
+    private(set) var eventLog: EventLog
+    let logger: Logger
+    private let clock: ControllerClock
+
+    init(stored: [ClusterEvent], logger: Logger, clock: ControllerClock) {
+        eventLog = EventLog(stored: stored)
+        self.logger = logger
+        self.clock = clock
+    }
+
+    func log(
+        _ kind: ClusterEvent.Kind, _ severity: ClusterEvent.Severity, _ message: String, node: String? = nil,
+        code: ReasonCode? = nil, _ figures: ClusterEvent.Figures = ClusterEvent.Figures()
+    ) {
+        let event = eventLog.append(
+            kind, severity, message, node: node, code: code?.rawValue, figures: figures, wall: clock.wall())
+        Self.write(event, to: logger)
+    }
+
+    func markStored() { eventLog.markStored(eventLog.dirty) }
+
+    private static func write(_ event: ClusterEvent, to logger: Logger) {
+        let level: Logger.Level =
+            event.severity == .info ? .notice : event.severity == .warning ? .warning : .error
+        var metadata: Logger.Metadata = ["kv.event": "\(event.id)"]
+        if let node = event.node { metadata["kv.node"] = "\(node)" }
+        logger.log(level: level, "\(event.kind.words): \(event.message)", metadata: metadata)
+    }
+}

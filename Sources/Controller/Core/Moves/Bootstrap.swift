@@ -1,0 +1,48 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+import Logging
+
+/// Creates the first cluster map.
+struct Bootstrap {
+    private var firstContact: Int?
+
+    mutating func noteContact(now: Int) { firstContact = firstContact ?? now }
+
+    /// Waits for all configured nodes; after a while for as many as a replica set and a majority need.
+    func makeFirstMap(_ view: ClusterView, store: StateStore, now: Int) {
+        guard view.clusterMap == nil, let firstContact, !store.isReadOnly else { return }
+        let present = view.orderedMembers.filter { view.detector.isLive($0.id) && !$0.isDraining }
+        let isComplete = !view.settings.nodes.isEmpty && present.count >= view.settings.nodes.count
+        let policy = PolicyStatus(view: view).wantedPolicy
+        let needed =
+            view.settings.nodes.isEmpty
+            ? policy.replicas : max(min(policy.replicas, view.settings.nodes.count), view.settings.nodes.count / 2 + 1)
+        let waited = now - max(firstContact, view.startedAt) >= view.settings.bootstrapWaitMilliseconds
+        guard isComplete || waited && present.count >= needed else { return }
+        let nodes = present.map { node in
+            PlacementNode(id: node.id, zone: node.zone, weight: node.weight ?? PlacementNode.standardWeight)
+        }
+        let sets = Assignment.initial(
+            nodes: nodes, partitions: view.settings.partitions, replicas: policy.replicas)
+        // All present nodes must know the new level.
+        let level = min(
+            ClusterLevel.newest, present.map { view.reports[$0.id]?.level ?? ClusterLevel.oldest }.min() ?? 0)
+        let quorum = level >= ClusterLevel.quorums ? policy.quorum : nil
+        do {
+            try store.commit { state, map in
+                map = ClusterMap(
+                    cluster: state.cluster, name: state.name, epoch: 1, policy: policy,
+                    nodes: state.members.map(\.info).sorted { $0.id < $1.id },
+                    partitions: sets.map { Membership(initial: $0, quorum: quorum) }, level: level)
+            }
+            store.events.log(
+                .clusterCreated, .info,
+                "Created cluster \(view.state.name) with \(Wording.partitions(view.settings.partitions)) and "
+                    + "replication factor \(min(policy.replicas, present.count)) on \(present.count) "
+                    + "\(present.count == 1 ? "node" : "nodes")")
+        } catch {
+            store.events.logger.debug("cluster creation postponed", metadata: ["reason": "\(error)"])
+        }
+    }
+}

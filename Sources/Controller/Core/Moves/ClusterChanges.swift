@@ -1,0 +1,67 @@
+import KVDocuments
+import KVProtocols
+import Logging
+
+/// Changes the replication policy and the cluster level.
+struct ClusterChanges {
+    let store: StateStore
+    let monitor: NodeMonitor
+
+    private var status: PolicyStatus { PolicyStatus(view: monitor.view) }
+
+    func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) {
+        let map = try monitor.view.currentMap()
+        guard map.level >= ClusterLevel.quorums else {
+            throw ControllerError(
+                .conflict,
+                "The replication policy cannot change during this upgrade, because nodes of the old release "
+                    + "take quorum sizes from their own configuration. Finish the upgrade first: kv upgrade")
+        }
+        guard policy.replicas <= status.takers else {
+            throw ControllerError(
+                .conflict,
+                "Replication factor \(policy.replicas) needs that many nodes that are not draining, but the "
+                    + "cluster has \(status.takers). Add nodes first."
+            )
+        }
+        try store.commit { state, _ in state.policy = policy }
+        adoptPolicy()
+    }
+
+    /// Puts the wanted policy into force, once every node takes quorum sizes from the memberships.
+    func adoptPolicy() {
+        guard let map = store.clusterMap, map.level >= ClusterLevel.quorums, map.policy != status.wantedPolicy else {
+            return
+        }
+        let policy = status.wantedPolicy
+        do {
+            try store.commit { _, map in map?.policy = policy }
+        } catch {
+            store.events.logger.debug("policy change postponed", metadata: ["reason": "\(error)"])
+            return
+        }
+        store.events.log(.policyChanged, .info, "The policy is changing to \(PolicyStatus.words(policy))")
+    }
+
+    func finishUpgrade() throws(ControllerError) {
+        let map = try monitor.view.currentMap()
+        guard map.level < ClusterLevel.newest else { return }
+        let old = UpgradeStatus(view: monitor.view).membersBelow(ClusterLevel.newest)
+        guard old.isEmpty else {
+            throw ControllerError(
+                .conflict,
+                "Cannot finish the upgrade: \(old.joined(separator: ", ")) did not report the new release yet. "
+                    + "Upgrade each node, or remove it with kv remove NODE if it is permanently down.")
+        }
+        try store.commit { _, map in
+            guard var next = map else { return }
+            next.level = ClusterLevel.newest
+            next.formerPolicy = next.unsizedPolicy
+            // The quorum sizes in force are recorded before any of them may change.
+            next.partitions = next.partitions.map { $0.sized(by: next.unsizedPolicy) }
+            map = next
+        }
+        store.events.log(.upgraded, .info, "The upgrade is finished: the cluster level is now \(ClusterLevel.newest)")
+        adoptPolicy()
+    }
+}

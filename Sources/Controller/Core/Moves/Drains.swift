@@ -1,0 +1,98 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+import Logging
+
+/// Starts, cancels and completes the draining and removal of nodes.
+struct Drains {
+    let store: StateStore
+    let monitor: NodeMonitor
+    let tracker: WorkTracker
+
+    func drain(_ name: String) throws(ControllerError) {
+        let node = try monitor.view.member(name)
+        guard !node.isDraining else { return }
+        try Dispensability.require(.drain, node, monitor.view)
+        try setDraining(node, removing: false)
+        let held = tracker.beginDrain(of: node)
+        store.events.log(
+            .nodeDraining, .info, "Draining \(name): its replicas are moving to other nodes", node: name,
+            ClusterEvent.Figures(partitions: held))
+    }
+
+    func undrain(_ name: String) throws(ControllerError) {
+        let node = try monitor.view.member(name)
+        guard node.isDraining else { throw ControllerError(.conflict, "\(name) is not draining.") }
+        try store.commit { state, map in
+            guard let index = state.nodes.firstIndex(where: { $0.name == name }) else { return }
+            state.nodes[index].isDraining = false
+            state.nodes[index].isDrained = false
+            state.nodes[index].isRemoving = false
+            guard let position = map?.nodes.firstIndex(where: { $0.id == node.id }) else { return }
+            map?.nodes[position].isDraining = false
+        }
+        let held = monitor.view.holding(node.id)
+        let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
+        let figures = work.map { tracker.end($0, partitions: max(0, $0.partitions - held), now: monitor.view.now) }
+        store.events.log(
+            .nodeUndrained, .info, "The drain of \(name) was cancelled. The node keeps \(Wording.partitions(held))",
+            node: name, figures ?? ClusterEvent.Figures(partitions: 0))
+    }
+
+    func remove(_ name: String) throws(ControllerError) {
+        let node = try monitor.view.member(name)
+        guard !node.isRemoving else { return }
+        if store.clusterMap.map({ $0.partitions.contains { $0.contains(node.id) } }) ?? true {
+            try Dispensability.require(.drain, node, monitor.view)
+        }
+        try setDraining(node, removing: true)
+        let held = tracker.beginDrain(of: node)
+        store.events.log(
+            .nodeDraining, .info, "Draining \(name) before removing it from the cluster", node: name,
+            ClusterEvent.Figures(partitions: held))
+    }
+
+    private func setDraining(_ node: NodeRecord, removing: Bool) throws(ControllerError) {
+        try store.commit { state, map in
+            guard let index = state.nodes.firstIndex(where: { $0.name == node.name }) else { return }
+            state.nodes[index].isDraining = true
+            state.nodes[index].isRemoving = removing
+            guard let position = map?.nodes.firstIndex(where: { $0.id == node.id }) else { return }
+            map?.nodes[position].isDraining = true
+        }
+    }
+
+    func endDrains(_ map: ClusterMap, now: Int, onRemoval: (String) -> Void) {
+        for record in store.state.members where record.isDraining && !(record.isDrained && !record.isRemoving) {
+            guard !map.partitions.contains(where: { $0.contains(record.id) }) else { continue }
+            do {
+                try endDrain(of: record, now: now)
+                if record.isRemoving { onRemoval(record.name) }
+            } catch {
+                store.events.logger.debug("drain completion postponed", metadata: ["reason": "\(error)"])
+            }
+        }
+    }
+
+    private func endDrain(of node: NodeRecord, now: Int) throws(ControllerError) {
+        try store.commit { state, map in
+            guard let index = state.nodes.firstIndex(where: { $0.name == node.name }) else { return }
+            state.nodes[index].isDrained = true
+            guard node.isRemoving else { return }
+            state.nodes[index].isRemoved = true
+            state.nodes[index].retired.append(node.incarnation)
+            map?.nodes.removeAll { $0.id == node.id }
+        }
+        let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
+        let figures =
+            work.map { tracker.end($0, partitions: $0.partitions, now: now) } ?? ClusterEvent.Figures(partitions: 0)
+        if !node.isDrained {
+            let took = figures.durationMs.map { " after \(Wording.seconds($0))" } ?? ""
+            store.events.log(
+                .nodeDrained, .info, "\(node.name) is drained\(took) and is safe to stop", node: node.name, figures)
+        }
+        guard node.isRemoving else { return }
+        monitor.forget(node.id)
+        store.events.log(.nodeRemoved, .info, "\(node.name) was removed from the cluster", node: node.name)
+    }
+}

@@ -1,0 +1,40 @@
+import KVProtocols
+
+/// The nodes that an operator is about to stop, and whose leadership moves to their peers.
+struct Handovers {
+    private struct Yield: Hashable {
+        /// The node's boot counter when it was asked to hand over. The request holds until a new process reports a
+        /// higher one.
+        var boot: UInt64
+        var until: Int
+        /// Whether its clients are to turn to others: see `farewell`.
+        var sendsClientsAway = false
+    }
+
+    private static let yieldMilliseconds = 600_000
+
+    private var yielding: [NodeID: Yield] = [:]
+
+    mutating func begin(_ node: NodeRecord, _ view: ClusterView) {
+        let active = nodes(view)
+        yielding = yielding.filter { active.contains($0.key) }
+        let isReady = active.contains(node.id) && view.reports[node.id]?.leading.isEmpty == true
+        yielding[node.id] = Yield(boot: node.boot, until: view.now + Self.yieldMilliseconds, sendsClientsAway: isReady)
+    }
+
+    func nodes(_ view: ClusterView) -> Set<NodeID> {
+        let active = yielding.filter { id, yield in
+            yield.until > view.now && view.state.members.contains { $0.id == id && $0.boot == yield.boot }
+        }
+        return Set(active.keys)
+    }
+
+    /// The reason to refuse a node that is about to be stopped. Programs of level 5 close their clients' connections
+    /// even while a request is in progress; a refused one answers 503 first, so that clients turn to other nodes.
+    func farewell(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
+        guard heartbeat.level == nil, heartbeat.leading.isEmpty, nodes(view).contains(heartbeat.node),
+            yielding[heartbeat.node]?.sendsClientsAway == true
+        else { return nil }
+        return "it has transferred its leadership and is about to be stopped (kv upgrade next)"
+    }
+}

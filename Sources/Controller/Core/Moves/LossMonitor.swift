@@ -1,0 +1,86 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Raises and clears the alarm that pauses re-replication after a mass failure, and stores acknowledgements.
+struct LossMonitor {
+    private(set) var alarm: LossAlarm
+    /// When the alarm was raised.
+    private var alarmedAt = 0
+    private let store: StateStore
+
+    init(store: StateStore) {
+        self.store = store
+        alarm = LossAlarm(acknowledged: store.state.acknowledged)
+    }
+
+    mutating func watchForLosses(_ view: ClusterView, now: Int) {
+        guard let map = view.clusterMap else { return }
+        // The holders of replicas matter only while a node is down.
+        let isAllUp = view.state.members.allSatisfy { view.detector.isLive($0.id) }
+        let holders = isAllUp ? [] : Set(map.partitions.flatMap(\.everyone))
+        var losses: [LossAlarm.Loss] = []
+        var total = 0
+        for record in view.state.members {
+            let isLive = view.detector.isLive(record.id)
+            guard isLive || holders.contains(record.id) else { continue }
+            total += 1
+            if !isLive, let status = view.detector.status(of: record.id) {
+                losses.append(LossAlarm.Loss(node: record.id, since: status.since))
+            }
+        }
+        let unheard = Set(view.state.members.map(\.id).filter { view.reports[$0] == nil && view.detector.isLive($0) })
+        let change = alarm.step(losses: losses, total: total, unheard: unheard)
+        keepAcknowledged()
+        switch change {
+        case .raised(let nodes):
+            alarmedAt = now
+            store.events.log(
+                .alarmRaised, .error,
+                "At least half of the nodes failed together (\(nodes.map(view.name).joined(separator: ", "))). "
+                    + "Re-replication is paused until they return or you acknowledge the alarm (kv alarm)",
+                code: .massFailure,
+                ClusterEvent.Figures(
+                    partitions: map.partitions.count { $0.everyone.contains(where: nodes.contains) }))
+        case .cleared:
+            let lasted = max(0, now - alarmedAt)
+            store.events.log(
+                .alarmCleared, .info,
+                "Enough nodes have returned after \(Wording.seconds(lasted)). Re-replication is no longer "
+                    + "paused",
+                code: .massFailure, ClusterEvent.Figures(durationMs: lasted))
+        case nil:
+            break
+        }
+    }
+
+    /// Records a person's statement that nodes lost at once will not return soon: their replicas are to be replaced, as
+    /// far as partitions have a quorum left. Until these nodes have been up again they raise no alarm, even after a
+    /// restart.
+    /// - Returns: the names of those nodes.
+    /// - Throws: `ControllerError.conflict` when there is no such alarm.
+    mutating func acknowledgeAlarm(_ view: ClusterView) throws(ControllerError) -> [String] {
+        let names = alarm.nodes.map(view.name)
+        guard alarm.acknowledge() else {
+            throw ControllerError(.conflict, "There is no alarm to acknowledge.")
+        }
+        keepAcknowledged()
+        let lasted = max(0, view.now - alarmedAt)
+        store.events.log(
+            .alarmCleared, .warning,
+            "An operator acknowledged the alarm. Re-replication resumes for the partitions that still have "
+                + "a quorum",
+            code: .massFailure, ClusterEvent.Figures(durationMs: lasted))
+        return names
+    }
+
+    /// Stores acknowledged losses, so that a restart does not repeat their alarm.
+    private func keepAcknowledged() {
+        guard store.state.acknowledged != alarm.acknowledged else { return }
+        store.commitLater { $0.acknowledged = alarm.acknowledged }
+    }
+
+    func checkInvariants() -> [String] {
+        store.state.acknowledged == alarm.acknowledged ? [] : ["the acknowledged failures differ from the stored ones"]
+    }
+}

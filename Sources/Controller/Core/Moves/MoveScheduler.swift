@@ -1,0 +1,110 @@
+import KVPlacement
+import KVProtocols
+import Logging
+
+/// Runs the move planner and commits its steps.
+struct MoveScheduler {
+    private var planner: MovePlanner
+    /// The last input for which there was nothing to do.
+    private var idlePlan: MovePlanner.Input?
+    private let store: StateStore
+
+    init(settings: ControllerSettings, store: StateStore) {
+        self.store = store
+        let repairs = store.state.work.filter { $0.kind == .repair }
+        let repairing = store.clusterMap?.partitions.enumerated().filter { partition in
+            repairs.contains { $0.includes(partition.element) }
+        }
+        planner = MovePlanner(
+            limit: settings.movesInFlight, limitPerNode: settings.movesPerNode,
+            repairing: Set(repairing?.map(\.offset) ?? []))
+    }
+
+    /// The number of partitions that should move but have not begun to.
+    var waiting: Int { planner.waiting }
+
+    func isIdle(_ input: MovePlanner.Input?) -> Bool { idlePlan != nil && idlePlan == input }
+
+    /// - Returns: the committed steps.
+    mutating func planMoves(_ input: MovePlanner.Input) -> [MovePlanner.Step] {
+        guard !store.isReadOnly, input != idlePlan else { return [] }
+        let steps = planner.plan(input)
+        guard !steps.isEmpty else {
+            idlePlan = input
+            return []
+        }
+        do {
+            try store.commit { _, map in
+                for step in steps { map?.partitions[step.partition] = step.membership }
+            }
+        } catch {
+            store.events.logger.debug("partition moves postponed", metadata: ["reason": "\(error)"])
+            return []
+        }
+        announce(steps)
+        return steps
+    }
+
+    private func announce(_ steps: [MovePlanner.Step]) {
+        for step in steps {
+            store.events.logger.debug(
+                "partition membership changed",
+                metadata: [
+                    "kv.partition": "\(step.partition)", "kv.epoch": "\(step.membership.epoch)",
+                    "kind": "\(step.kind)",
+                ])
+        }
+    }
+
+    /// The input for the planner's decisions.
+    static func input(_ view: ClusterView, isHalted: Bool, yielding: Set<NodeID>, now: Int) -> MovePlanner.Input? {
+        guard let map = view.clusterMap else { return nil }
+        let nodes = view.orderedMembers.map { record in
+            var condition = view.detector.status(of: record.id)?.condition ?? .lost
+            // A node that is being removed is not waited for.
+            if record.isRemoving, !condition.isLive { condition = .lost }
+            // After a restart of the controller a node counts as up only once it has sent a heartbeat.
+            if condition.isLive, view.reports[record.id] == nil { condition = .down }
+            // A node without disk space keeps its replicas and gets no more, like a suspect one.
+            if condition == .up, view.isDegraded(record.id) { condition = .suspect }
+            return MovePlanner.Node(
+                id: record.id, zone: record.zone, condition: condition,
+                isSettled: view.detector.isSettled(record.id, now: now), isDraining: record.isDraining,
+                weight: record.weight ?? PlacementNode.standardWeight)
+        }
+        var input = MovePlanner.Input(
+            partitions: map.partitions, nodes: nodes, policy: map.policy,
+            leaders: view.leaders().map { $0?.forPlacement },
+            isHalted: isHalted, quorum: map.level >= ClusterLevel.quorums ? map.policy.quorum : nil,
+            yielding: yielding)
+        input.quarantined = quarantinedReplicas(in: map, view)
+        return input
+    }
+
+    /// The nodes whose quarantined replica is to be rebuilt, by partition.
+    private static func quarantinedReplicas(in map: ClusterMap, _ view: ClusterView) -> [Int: Set<NodeID>] {
+        var replicas: [Int: Set<NodeID>] = [:]
+        for (node, report) in view.reports {
+            // A node that is about to discard its whole backend waits until no partition moves.
+            let isDiscarding = report.conditions?.contains { $0.code == .backendCorrupt } == true
+            for partition in report.corruption?.quarantined ?? [] where Int(partition.rawValue) < map.partitions.count {
+                guard !isDiscarding || map.partitions[Int(partition.rawValue)].isJoint else { continue }
+                replicas[Int(partition.rawValue), default: []].insert(node)
+            }
+        }
+        return replicas
+    }
+
+    /// Whether a leader reports that all new members of a partition hold everything. The next step is then in the
+    /// answer to the heartbeat, and need not wait for the next tick. O(partitions that the node leads).
+    static func endsMove(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
+        guard let partitions = view.clusterMap?.partitions else { return false }
+        return heartbeat.leading.contains { leading in
+            let index = Int(leading.partition.rawValue)
+            guard leading.synced, index < partitions.count, partitions[index].epoch == leading.epoch,
+                let previous = partitions[index].previous
+            else { return false }
+            return partitions[index].members.allSatisfy { previous.contains($0) || !leading.lagging.contains($0) }
+        }
+    }
+}

@@ -1,0 +1,216 @@
+import KVPlacement
+import KVProtocols
+
+/// Decides whether the process behind a heartbeat is a member, may become one, or is rejected.
+struct Admission {
+    enum Judgement: Equatable {
+        /// The member of that name.
+        case known
+        /// The node has accepted the identity that it was offered.
+        case accepted(NodeID)
+        case new(String)
+        case refused(String)
+        /// The controller has just started, and other nodes may have data that this node lacks. It must not vote until
+        /// that is known.
+        case unclear
+    }
+
+    private struct Offer: Hashable {
+        var id: NodeID
+        var incarnation: UInt64
+        var boot: UInt64
+    }
+
+    private struct Contender: Hashable {
+        var incarnation: UInt64
+        var boot: UInt64
+        var address: String
+        var since: Int
+    }
+
+    /// Identities that were offered and not yet taken, by name.
+    private var offers: [String: Offer] = [:]
+    /// Processes that claim a name whose owner has sent a heartbeat recently.
+    private var contenders: [String: Contender] = [:]
+    /// Nodes that were refused because their folder is older than what is known of them, and partitions depend on it.
+    private var outdated: Set<String> = []
+    /// Processes whose folders are not the members' latest, by name, and since when that is known.
+    private var doubts: [String: (incarnation: UInt64, boot: UInt64, since: Int)] = [:]
+    private(set) var rejections = Rejections()
+
+    /// The ID that this process has already been offered.
+    func offeredID(to heartbeat: Heartbeat) -> NodeID? {
+        guard let offer = offers[heartbeat.name], offer.incarnation == heartbeat.incarnation,
+            offer.boot == heartbeat.boot
+        else { return nil }
+        return offer.id
+    }
+
+    mutating func offer(_ id: NodeID, to heartbeat: Heartbeat) {
+        offers[heartbeat.name] = Offer(id: id, incarnation: heartbeat.incarnation, boot: heartbeat.boot)
+    }
+
+    mutating func withdrawOffer(to name: String) { offers[name] = nil }
+
+    /// Records that the process is the member of its name.
+    /// - Returns: whether the end of a rejection should be logged.
+    mutating func admit(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
+        if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { contenders[heartbeat.name] = nil }
+        outdated.remove(heartbeat.name)
+        doubts[heartbeat.name] = nil
+        return rejections.accept(heartbeat, now: view.now, quietPeriod: view.settings.failAfterMilliseconds)
+    }
+
+    /// - Returns: whether the rejection should be logged.
+    mutating func reject(_ heartbeat: Heartbeat, _ reason: String, now: Int) -> Bool {
+        rejections.reject(heartbeat, reason, now: now)
+    }
+
+    mutating func forget(_ name: String) { rejections.forget(name) }
+
+    func objection(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
+        let name = heartbeat.name
+        guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
+            return "A node needs a name of 1 to 255 bytes and an address."
+        }
+        guard view.settings.nodes.isEmpty || view.settings.nodes.contains(name) else {
+            return
+                "The controller's configuration has no node named \(name). Add the node and restart the "
+                + "controller."
+        }
+        guard view.state.node(named: name) != nil || view.state.nodes.count < ControllerSettings.maximumNodes else {
+            return "The node cannot join: the cluster has reached its limit of \(ControllerSettings.maximumNodes) "
+                + "nodes."
+        }
+        if let level = view.clusterMap?.level, heartbeat.level ?? ClusterLevel.oldest < level {
+            return "\(name) runs an older release than the cluster. Install the release that the other nodes run."
+        }
+        guard !view.isForeign(heartbeat) else {
+            return "The data directory of \(name) belongs to another cluster (ID \(heartbeat.cluster), expected "
+                + "\(view.state.cluster)). To join this cluster, move the directory away. Keep it until you are "
+                + "sure that its data is not needed."
+        }
+        return nil
+    }
+
+    mutating func judge(_ heartbeat: Heartbeat, _ view: ClusterView, now: Int) throws(ControllerError) -> Judgement {
+        let name = heartbeat.name
+        if let offer = offers[name], heartbeat.node == offer.id, heartbeat.cluster == view.state.cluster,
+            heartbeat.incarnation == offer.incarnation
+        {
+            return .accepted(offer.id)
+        }
+        guard let known = view.state.node(named: name) else { return .new("it is new") }
+        if known.isRemoved, known.incarnation == heartbeat.incarnation {
+            return .refused(
+                "\(name) was removed from the cluster. Stop the process. To add it as a new node, move its "
+                    + "data directory away first.")
+        }
+        if known.retired.contains(heartbeat.incarnation) {
+            return .refused(
+                "This data directory of \(name) has been replaced by a newer one. Move it away to rejoin as a "
+                    + "new node."
+            )
+        }
+        if known.isRemoved { return .new("it is new") }
+        if try isContested(known, by: heartbeat, view, now: now) {
+            return .refused("Two processes are running as \(name); the first is at \(known.address). Stop one of them.")
+        }
+        guard let reason = whyNot(known, heartbeat, view) else { return .known }
+        let since = doubt(heartbeat, now: now)
+        let rules = Dispensability(view, rejections: rejections)
+        if case .noReadQuorum(let partition)? = rules?.obstacle(to: .rejoin(doubtedSince: since), known.id) {
+            guard now - max(view.startedAt, since) >= view.settings.failAfterMilliseconds else { return .unclear }
+            outdated.insert(name)
+            return .refused(
+                "\(name) cannot rejoin: \(reason), and partition \(partition) has no read quorum without it. "
+                    + "Restore its latest data directory or start the other nodes. If neither is possible, run kv "
+                    + "recover")
+        }
+        return .new(reason)
+    }
+
+    /// Why a process that claims the name can't be the member; `nil` when it can.
+    private func whyNot(_ known: NodeRecord, _ heartbeat: Heartbeat, _ view: ClusterView) -> String? {
+        if heartbeat.incarnation != known.incarnation { return "its data directory was wiped or replaced" }
+        if heartbeat.node != known.id || heartbeat.cluster != view.state.cluster {
+            return "its data directory predates its node ID \(known.id)"
+        }
+        if heartbeat.boot < known.boot {
+            return "its data directory was rolled back from boot \(known.boot) to \(heartbeat.boot)"
+        }
+        if heartbeat.durable < known.durable {
+            return "its data directory was rolled back from journal position \(known.durable) to "
+                + "\(heartbeat.durable)"
+        }
+        return nil
+    }
+
+    /// Whether this process can't be a successor of the name's owner and has appeared while the owner is still running.
+    /// - Throws: `.notReady` while that is unclear, because the owner's last heartbeat is recent, but from before the
+    ///   process appeared.
+    private mutating func isContested(_ known: NodeRecord, by heartbeat: Heartbeat, _ view: ClusterView, now: Int)
+        throws(ControllerError) -> Bool
+    {
+        let isOwner = heartbeat.boot == known.boot && heartbeat.address == known.address
+        guard heartbeat.incarnation != known.incarnation || heartbeat.boot <= known.boot && !isOwner else {
+            return false
+        }
+        guard view.reports[known.id] != nil, let lastHeard = view.detector.status(of: known.id)?.lastHeard,
+            now - lastHeard < 3 * view.settings.heartbeatMilliseconds
+        else {
+            contenders[known.name] = nil
+            return false
+        }
+        var contender = Contender(
+            incarnation: heartbeat.incarnation, boot: heartbeat.boot, address: heartbeat.address, since: now)
+        if let earlier = contenders[known.name] {
+            contender.since = earlier.since
+            if contender == earlier, lastHeard > earlier.since { return true }
+            contender.since = contender == earlier ? earlier.since : now
+        }
+        contenders[known.name] = contender
+        throw ControllerError(.notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
+    }
+
+    /// Records a process whose folder is not the member's latest.
+    /// - Returns: when that was first noticed.
+    private mutating func doubt(_ heartbeat: Heartbeat, now: Int) -> Int {
+        if let known = doubts[heartbeat.name], known.incarnation == heartbeat.incarnation, known.boot == heartbeat.boot
+        {
+            return known.since
+        }
+        doubts[heartbeat.name] = (heartbeat.incarnation, heartbeat.boot, now)
+        return now
+    }
+
+    /// Why rejected nodes make `kv recover` necessary; empty when they don't.
+    func recoveryReasons(_ view: ClusterView) -> [String] {
+        guard let map = view.clusterMap, view.now - view.startedAt >= view.settings.failAfterMilliseconds else {
+            return []
+        }
+        let outdated = outdated.filter { rejections[$0] != nil }.sorted()
+        guard !outdated.isEmpty else { return [] }
+        let stuck = map.partitions.enumerated().count { partition, membership in
+            let intact = membership.everyone.filter { isSound($0, view) && !view.isQuarantined($0, in: partition) }
+            return !membership.isReadQuorum(intact, policy: map.unsizedPolicy)
+        }
+        guard stuck > 0 else { return [] }
+        return [
+            "The data directories of \(outdated.joined(separator: ", ")) are outdated, and "
+                + "\(Wording.partitions(stuck)) cannot be read without them. Restore the latest directories or "
+                + "start the nodes that are down. If neither is possible, run kv recover"
+        ]
+    }
+
+    /// Whether a member has sent a heartbeat since this process started, is up, and has the expected folder.
+    private func isSound(_ node: NodeID, _ view: ClusterView) -> Bool {
+        view.detector.isLive(node) && view.reports[node] != nil && rejections[view.name(of: node)] == nil
+    }
+
+    func checkInvariants(_ state: ControllerState) -> [String] {
+        offers.filter { _, offer in
+            offer.id.rawValue >= state.nextNode || state.nodes.contains { $0.id == offer.id }
+        }.keys.sorted().map { "the ID offered to \($0) is in use or was never reserved" }
+    }
+}

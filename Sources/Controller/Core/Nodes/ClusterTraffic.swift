@@ -1,0 +1,59 @@
+import KVDocuments
+import KVProtocols
+
+/// The traffic history of all members since this process started.
+struct ClusterTraffic {
+    private var history: [NodeID: TrafficHistory] = [:]
+
+    mutating func record(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
+        // A node's first totals are often in a heartbeat that failed or only obtained its ID. Without this baseline,
+        // the requests up to its second report would be missing.
+        if hasJustStarted {
+            history[heartbeat.node, default: TrafficHistory()].add(Traffic(), boot: heartbeat.boot, now: now)
+        }
+        guard let traffic = heartbeat.traffic else { return }
+        history[heartbeat.node, default: TrafficHistory()].add(traffic, boot: heartbeat.boot, now: now)
+    }
+
+    mutating func forget(_ node: NodeID) { history[node] = nil }
+
+    func freeBytes(of node: NodeID) -> UInt64? { history[node]?.disk?.free }
+
+    /// What clients did in the last quarter of an hour, 12 hours or week; in memory only. O(nodes).
+    /// - Parameter name: one node; `nil`: all together, with the slowest node's durations and the fullest one's disk.
+    /// - Throws: `ControllerError.unknownNode`.
+    func document(_ range: HistoryDocument.Range, of name: String?, _ view: ClusterView, wall: Int)
+        throws(ControllerError) -> HistoryDocument
+    {
+        let now = view.now
+        let scale = HistoryDocument.Range.allCases.firstIndex(of: range) ?? 0
+        var nodes = view.state.members.map(\.id)
+        if let name { nodes = [try view.member(name).id] }
+        let samples = nodes.compactMap { history[$0]?.samples(scale: scale, now: now) }
+        let (step, count) = TrafficHistory.scales[scale]
+        var series: [String: [Double?]] = [:]
+        for kind in TrafficHistory.Series.allCases {
+            series[kind.name] = (0..<count).map { place in
+                let value = kind.join(samples.lazy.map { $0[place][kind.rawValue] }, summing: true)
+                return value.isNaN ? nil : (Double(value) * 1_000).rounded() / 1_000
+            }
+        }
+        let first = (now / step - count + 1) * step
+        return HistoryDocument(from: UInt64(max(0, wall - (now - first))), stepMs: step, series: series)
+    }
+}
+
+extension TrafficHistory.Series {
+    /// In `GET /history`.
+    fileprivate var name: String {
+        switch self {
+        case .writes: "writes"
+        case .reads: "reads"
+        case .refused: "refused"
+        case .unknown: "unknown"
+        case .writeMilliseconds: "write_ms"
+        case .readMilliseconds: "read_ms"
+        case .disk: "disk"
+        }
+    }
+}

@@ -1,0 +1,83 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+extension Dispensability {
+    /// `nil` before the first map. O(partitions).
+    init?(_ view: ClusterView, rejections: Rejections = Rejections()) {
+        guard let map = view.clusterMap else { return nil }
+        var nodes: [NodeID: Node] = [:]
+        for record in view.state.members {
+            guard let status = view.detector.status(of: record.id) else { continue }
+            let report = view.reports[record.id]
+            var node = Node(condition: status.condition, lastHeartbeat: report == nil ? nil : status.lastHeard)
+            node.isDraining = record.isDraining
+            node.isDegraded = view.isDegraded(record.id)
+            node.isUnresponsive = view.isUnresponsive(record.id)
+            node.isRejected = rejections[record.name] != nil
+            node.quarantined = Set((report?.corruption?.quarantined ?? []).map { Int($0.rawValue) })
+            nodes[record.id] = node
+        }
+        self.init(
+            partitions: map.partitions, policy: map.unsizedPolicy, nodes: nodes,
+            leaders: view.leaders().map { $0?.forPlacement })
+    }
+
+    /// Why the cluster cannot do without the node, as a message; `nil` when it can.
+    static func objection(to purpose: Purpose, _ node: NodeRecord, _ view: ClusterView) -> String? {
+        guard let rules = Dispensability(view) else { return "there is no cluster map yet" }
+        guard let obstacle = rules.obstacle(to: purpose, node.id) else { return nil }
+        switch obstacle {
+        case .tooFewNodes(let remaining, let needed):
+            return "Cannot drain \(node.name): each partition needs \(needed) healthy "
+                + "\(needed == 1 ? "node" : "nodes"), but \(remaining) would remain. Add or start a node first, "
+                + "or lower the replication factor: kv policy --replicas \(max(1, remaining))"
+        case .onlyReplica(let count):
+            return "\(node.name) has the only replica of \(Wording.partitions(count)), whose keys are unavailable "
+                + "while it is stopped. Stop it when downtime is acceptable."
+        case .noQuorum(let count):
+            return "\(Wording.partitions(count)) would be unavailable without \(node.name), because too few other "
+                + "replicas are healthy. Start or repair the other nodes first."
+        case .noReadQuorum(let partition): return "partition \(partition) has no read quorum without this node"
+        case .moving(let partition): return "partition \(partition) is being moved"
+        case .tooFewReplicas(let partition): return "partition \(partition) has too few other replicas for a quorum"
+        case .quarantined(let partition, let peer):
+            return "the replica of partition \(partition) on \(view.name(of: peer)) is quarantined"
+        case .unhealthy(let partition, let peer):
+            return "\(view.name(of: peer)), which holds partition \(partition), is not up"
+        case .unsynced(let partition): return "the replicas of partition \(partition) are still synchronizing"
+        case .lagging(let partition, let peer): return "\(view.name(of: peer)) lags behind in partition \(partition)"
+        }
+    }
+
+    /// - Throws: `ControllerError`: `.conflict` when the cluster needs the node, `.notReady` before the first map.
+    static func require(_ purpose: Purpose, _ node: NodeRecord, _ view: ClusterView) throws(ControllerError) {
+        _ = try view.currentMap()
+        if let message = objection(to: purpose, node, view) { throw ControllerError(.conflict, message) }
+    }
+
+    /// Why the node must keep its data; `nil` when it may wipe it. In addition to the placement rule, the controller
+    /// must be able to trust its own state and to rebuild the replicas.
+    static func objection(toWiping name: String, _ view: ClusterView, health: HealthDocument, rejections: Rejections)
+        -> String?
+    {
+        guard [.ok, .degraded].contains(health.verdict) else {
+            return "the cluster's status is \(health.verdict)" + (health.reasons.first.map { ": \($0)" } ?? "")
+        }
+        if health.storable != true { return "the controller cannot save its state" }
+        if let failed = health.alarm {
+            return "\(failed.joined(separator: ", ")) failed together, and re-replication is paused until they "
+                + "return or the alarm is acknowledged"
+        }
+        guard let node = view.state.node(named: name), !node.isRemoved,
+            rejections[name] == nil || view.detector.isLive(node.id)
+        else { return "\(name) has not joined the cluster, or the controller rejects it" }
+        return objection(to: .wipe, node, view)
+    }
+}
+
+extension LeaderReport {
+    var forPlacement: MovePlanner.Leader {
+        MovePlanner.Leader(epoch: epoch, isSynced: isSynced, node: node, lagging: lagging)
+    }
+}

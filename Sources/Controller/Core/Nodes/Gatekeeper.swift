@@ -1,0 +1,147 @@
+import KVDocuments
+import KVProtocols
+import Logging
+
+/// Takes each heartbeat through recovery and admission, and applies their decisions.
+final class Gatekeeper {
+    private(set) var admission = Admission()
+    private(set) var recovery = Recovery()
+    private(set) var bootstrap = Bootstrap()
+    private let store: StateStore
+    private let monitor: NodeMonitor
+    private let registry: NodeRegistry
+
+    init(store: StateStore, monitor: NodeMonitor) {
+        self.store = store
+        self.monitor = monitor
+        registry = NodeRegistry(store: store, monitor: monitor)
+        store.rejectCommits { [weak self] in self?.recoveryNeed?.error }
+    }
+
+    private var recoveryNeed: RecoveryNeed? { recovery.need(monitor.view) }
+
+    /// - Returns: the final reply, or `nil` if the sender is a member that may receive the map.
+    func screen(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) -> HeartbeatReply? {
+        if monitor.noteBlockage(heartbeat, now: now) {
+            return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
+        }
+        recovery.compare(heartbeat, monitor.view, now: now, events: store.events)
+        if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
+        if let need = recoveryNeed { return try bide(heartbeat, need, now: now) }
+        if let reason = admission.objection(to: heartbeat, monitor.view) { return refuse(heartbeat, reason) }
+        bootstrap.noteContact(now: now)
+        switch try admission.judge(heartbeat, monitor.view, now: now) {
+        case .known: try welcome(heartbeat, now: now)
+        case .accepted(let id): try registry.adopt(heartbeat, id: id, now: now)
+        case .new(let reason): return try offer(heartbeat, reason)
+        case .refused(let reason): return refuse(heartbeat, reason)
+        case .unclear:
+            return HeartbeatReply(
+                verdict: .refused,
+                reason: "The node cannot rejoin yet: its data directory was replaced or rolled back, and too few other "
+                    + "nodes have sent a heartbeat.",
+                cluster: store.state.cluster, node: NodeID(0))
+        }
+        if admission.admit(heartbeat, monitor.view) {
+            store.events.log(
+                .alarmCleared, .info, "\(heartbeat.name) is no longer rejected", node: heartbeat.name,
+                code: .nodeRejected)
+        }
+        return nil
+    }
+
+    func forget(_ name: String) { admission.forget(name) }
+
+    private func welcome(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
+        admission.withdrawOffer(to: heartbeat.name)
+        try registry.welcome(heartbeat, now: now)
+    }
+
+    /// Refuses a node, and notifies people once per reason.
+    private func refuse(_ heartbeat: Heartbeat, _ reason: String) -> HeartbeatReply {
+        let isOurs =
+            monitor.view.settings.nodes.contains(heartbeat.name) || store.state.node(named: heartbeat.name) != nil
+        if isOurs, admission.reject(heartbeat, reason, now: monitor.view.now) {
+            store.events.log(
+                .alarmRaised, .error, "\(heartbeat.name) was rejected: \(reason)", node: heartbeat.name,
+                code: .nodeRejected)
+        } else if !isOurs {
+            store.events.logger.debug("heartbeat rejected", metadata: ["reason": "\(reason)"])
+        }
+        return HeartbeatReply(verdict: .refused, reason: reason, cluster: store.state.cluster, node: NodeID(0))
+    }
+
+    /// Offers an unused number; a process that asks again gets the same one.
+    private func offer(_ heartbeat: Heartbeat, _ reason: String) throws(ControllerError) -> HeartbeatReply {
+        let id: NodeID
+        if let offered = admission.offeredID(to: heartbeat) {
+            id = offered
+        } else {
+            id = try registry.reserveID()
+            admission.offer(id, to: heartbeat)
+        }
+        return HeartbeatReply(verdict: .newIdentity, reason: reason, cluster: store.state.cluster, node: id)
+    }
+
+    /// The reply while the folder must not decide for the cluster: the node continues unchanged.
+    private func bide(_ heartbeat: Heartbeat, _ need: RecoveryNeed, now: Int) throws(ControllerError) -> HeartbeatReply
+    {
+        guard heartbeat.cluster != 0, heartbeat.cluster == store.state.cluster || monitor.view.isForeign(heartbeat)
+        else {
+            throw need.error
+        }
+        // A node refused for its folder still has that folder.
+        if let reason = admission.rejections[heartbeat.name] { return refuse(heartbeat, reason) }
+        if heartbeat.cluster == store.state.cluster, let known = store.state.node(named: heartbeat.name),
+            !known.isRemoved,
+            known.id == heartbeat.node,
+            known.incarnation == heartbeat.incarnation
+        {
+            try welcome(heartbeat, now: now)
+        }
+        return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
+    }
+
+    /// The reply to a node whose folder was restored from a copy, until the node has taken its new incarnation from the
+    /// map. The machine that the copy was made of doesn't know of the recovery, and stays outside.
+    private func renewal(of heartbeat: Heartbeat) -> HeartbeatReply? {
+        guard let known = store.state.node(named: heartbeat.name), let renewal = known.renewal,
+            heartbeat.node == known.id,
+            heartbeat.incarnation == renewal.incarnation
+        else { return nil }
+        guard let holdings = heartbeat.holdings else {
+            return Inquiry.question(to: heartbeat, cluster: store.state.cluster, fence: 0)
+        }
+        guard holdings.fence >= renewal.fence else {
+            return refuse(
+                heartbeat,
+                "A copy of this data directory was restored elsewhere and now runs as \(heartbeat.name). Stop "
+                    + "this process. Keep its directory until you are sure that its data is not needed.")
+        }
+        return HeartbeatReply(
+            verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node, map: store.clusterMap)
+    }
+
+    // MARK: Recovery
+
+    func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) { try recovery.begin(request, monitor.view) }
+
+    func cancelRecovery() { recovery.abort(monitor.view) }
+
+    func pollRecovery(random: inout any RandomNumberGenerator) throws(ControllerError) -> RecoveryDocument? {
+        do throws(ControllerError) {
+            switch try recovery.advance(monitor.view, admission, random: &random) {
+            case .waiting: return nil
+            case .rehearsed(let document): return document
+            case .ready(let draft):
+                let document = try draft.install(in: store, random: &random)
+                recovery.complete()
+                admission = Admission()
+                return document
+            }
+        } catch {
+            cancelRecovery()
+            throw error
+        }
+    }
+}

@@ -1,0 +1,48 @@
+import KVDocuments
+import KVProtocols
+
+/// Logs rate-limited events about degraded nodes and quarantined replicas.
+struct NodeAlerts {
+    /// When limited members last reported their limits, since they were announced as degraded.
+    private var degraded: [NodeID: Int] = [:]
+    private var quarantineTallies: [NodeID: QuarantineTally] = [:]
+
+    mutating func noteQuarantines(_ heartbeat: Heartbeat, now: Int, events: EventRecorder) {
+        guard let total = heartbeat.corruption?.quarantines,
+            let count = quarantineTallies[heartbeat.node, default: QuarantineTally()]
+                .take(count: total, boot: heartbeat.boot, now: now)
+        else { return }
+        events.log(
+            .alarmRaised, .error,
+            "\(heartbeat.name) quarantined \(count) corrupt \(count == 1 ? "replica" : "replicas") "
+                + "(\(total) since it started): check its disk", node: heartbeat.name, code: .init(.replicaQuarantined),
+            ClusterEvent.Figures(partitions: Int(clamping: count)))
+    }
+
+    /// Notifies people, and again only after the condition has been over for a while: a disk at its limit alternates
+    /// between full and not full.
+    mutating func noteDegradation(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
+        let (node, name) = (heartbeat.node, heartbeat.name)
+        if view.isDegraded(node) {
+            if degraded.updateValue(view.now, forKey: node) == nil {
+                events.log(
+                    .alarmRaised, .warning,
+                    "\(name) is degraded: \(view.healthReasons(of: node).joined(separator: "; ")). It keeps its "
+                        + "replicas but receives no new ones", node: name,
+                    code: view.conditions(of: node).first.map { ReasonCode($0.code) },
+                    ClusterEvent.Figures(partitions: view.holding(node)))
+            }
+        } else if let last = degraded[node],
+            !heartbeat.health.ok || view.now - last >= view.settings.failAfterMilliseconds
+        {
+            degraded[node] = nil
+            // A failure has an event of its own.
+            if heartbeat.health.ok { events.log(.alarmCleared, .info, "\(name) is no longer degraded", node: name) }
+        }
+    }
+
+    mutating func forget(_ node: NodeID) {
+        quarantineTallies[node] = nil
+        degraded[node] = nil
+    }
+}

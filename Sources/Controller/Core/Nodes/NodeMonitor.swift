@@ -1,0 +1,143 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+import Logging
+
+struct PeerLink: Hashable {
+    var from: NodeID
+    var to: NodeID
+}
+
+/// Tracks the members' heartbeats, and detects failed nodes and links.
+final class NodeMonitor {
+    /// The last report of a member whose event loop is blocked.
+    typealias Blockage = (condition: NodeCondition, at: Int)
+
+    private(set) var detector: FailureDetector
+    private(set) var reports: [NodeID: Heartbeat] = [:]
+    private(set) var clocks = ClockMonitor()
+    private(set) var traffic = ClusterTraffic()
+    private var blockages: [NodeID: Blockage] = [:]
+    private var missingLinks: [PeerLink: Int] = [:]
+    private var alerts = NodeAlerts()
+
+    private let settings: ControllerSettings
+    private let store: StateStore
+    private let clock: ControllerClock
+    private let startedAt: Int
+
+    init(settings: ControllerSettings, store: StateStore, clock: ControllerClock) {
+        self.settings = settings
+        self.store = store
+        self.clock = clock
+        startedAt = clock.monotonic()
+        detector = FailureDetector(
+            limits: FailureDetector.Limits(
+                failAfter: settings.failAfterMilliseconds, replaceAfter: settings.replaceAfterMilliseconds))
+        reset(now: startedAt)
+    }
+
+    var view: ClusterView {
+        ClusterView(
+            settings: settings, now: clock.monotonic(), startedAt: startedAt, state: store.state,
+            clusterMap: store.clusterMap, detector: detector, reports: reports, blockages: blockages,
+            missingLinks: missingLinks)
+    }
+
+    /// Discards all observations and watches the current members as if they had just sent a heartbeat.
+    func reset(now: Int) {
+        for node in reports.keys { forget(node) }
+        (blockages, missingLinks) = ([:], [:])
+        detector = FailureDetector(limits: detector.limits)
+        for record in store.state.members { detector.watch(record.id, now: now) }
+    }
+
+    /// Records a member's heartbeat.
+    /// - Parameter hasJustStarted: whether the node's traffic counters were zero a moment ago.
+    func hear(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
+        // The report is stored before a change is recorded, whose message may quote its reasons.
+        reports[heartbeat.node] = heartbeat
+        blockages[heartbeat.node] = nil
+        traffic.record(heartbeat, hasJustStarted: hasJustStarted, now: now)
+        clocks.noteClock(heartbeat, clock: clock)
+        alerts.noteQuarantines(heartbeat, now: now, events: store.events)
+        alerts.noteDegradation(heartbeat, view, events: store.events)
+        if let change = detector.heard(heartbeat.node, healthy: heartbeat.health.ok, now: now) { note(change) }
+    }
+
+    /// Records a heartbeat that a node's watchdog sent for a blocked event loop. Its other fields are stale, and it is
+    /// no evidence of liveness: the node still fails after `fail_after_ms`.
+    /// - Returns: whether it was such a heartbeat.
+    func noteBlockage(_ heartbeat: Heartbeat, now: Int) -> Bool {
+        guard let condition = heartbeat.conditions?.first(where: { $0.code == .eventLoopBlocked }) else { return false }
+        guard let node = store.state.members.first(where: { $0.id == heartbeat.node }),
+            heartbeat.cluster == store.state.cluster,
+            node.incarnation == heartbeat.incarnation
+        else { return true }
+        if blockages.updateValue((condition, now), forKey: node.id) == nil {
+            store.events.log(
+                .alarmRaised, .error, "\(node.name): \(condition.message)", node: node.name, code: .init(condition.code)
+            )
+        }
+        return true
+    }
+
+    func detectFailures(now: Int) {
+        for change in detector.step(now: now) { note(change) }
+    }
+
+    func checkLinksAndClocks(now: Int) {
+        var missing: [PeerLink: Int] = [:]
+        for node in store.state.members where detector.isLive(node.id) {
+            for other in reports[node.id]?.unreachable ?? [] where detector.isLive(other) {
+                let link = PeerLink(from: node.id, to: other)
+                missing[link] = missingLinks[link] ?? now
+            }
+        }
+        missingLinks = missing
+        clocks.tellOfClocks(view, events: store.events)
+    }
+
+    /// Drops the data about a node that is no longer a member.
+    func forget(_ node: NodeID) {
+        detector.forget(node)
+        reports[node] = nil
+        traffic.forget(node)
+        clocks.forget(node)
+        alerts.forget(node)
+        blockages[node] = nil
+    }
+
+    /// Reports a change that the failure detector noticed.
+    private func note(_ change: FailureDetector.Change) {
+        switch change {
+        case .failed(let node, let silentFor, let isFailing):
+            let name = view.name(of: node)
+            let reasons = reports[node]?.health.reasons.joined(separator: "; ") ?? ""
+            store.events.log(
+                .failureDetected, .warning,
+                (isFailing
+                    ? "\(name) cannot persist writes\(reasons.isEmpty ? "" : ": " + reasons)"
+                    : "\(name) has sent no heartbeat for \(Wording.seconds(silentFor))")
+                    + "; it holds \(Wording.partitions(view.holding(node)))",
+                node: name, ClusterEvent.Figures(partitions: view.holding(node), durationMs: silentFor))
+        case .returned(let node, let downFor):
+            let name = view.name(of: node)
+            store.events.log(
+                .nodeReturned, .info,
+                "\(name) is back after \(Wording.seconds(downFor)) and holds "
+                    + "\(Wording.partitions(view.holding(node)))",
+                node: name, ClusterEvent.Figures(partitions: view.holding(node), durationMs: downFor))
+        case .replaceDue(let node):
+            store.events.logger.debug("re-replication due", metadata: ["kv.node": "\(view.name(of: node))"])
+        }
+    }
+
+    func checkInvariants() -> [String] {
+        let members = store.state.members.map(\.id)
+        return members.filter { detector.status(of: $0) == nil }.map { "node \($0) is not monitored" }
+            + reports.keys.filter { !members.contains($0) }.sorted().map {
+                "node \($0) has a report but is not a member"
+            }
+    }
+}

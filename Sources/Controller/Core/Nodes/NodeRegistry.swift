@@ -1,0 +1,83 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Applies admission decisions to the stored node records.
+struct NodeRegistry {
+    let store: StateStore
+    let monitor: NodeMonitor
+
+    /// The reservation is durable, so that no ID is ever assigned twice.
+    func reserveID() throws(ControllerError) -> NodeID {
+        let id = NodeID(store.state.nextNode)
+        try store.commit { state, _ in state.nextNode += 1 }
+        return id
+    }
+
+    /// Makes a node that has accepted its new identity a member. Its previous data is lost from now on.
+    func adopt(_ heartbeat: Heartbeat, id: NodeID, now: Int) throws(ControllerError) {
+        let old = store.state.node(named: heartbeat.name)
+        var record = NodeRecord(heartbeat, id: id)
+        if let old {
+            record.retired = old.retired
+            if old.incarnation != record.incarnation { record.retired.append(old.incarnation) }
+            record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetired))
+            record.isDraining = old.isDraining && !old.isRemoved
+            record.isRemoving = old.isRemoving && !old.isRemoved
+        }
+        try store.commit { [record] state, map in
+            state.nodes.removeAll { $0.name == record.name }
+            state.nodes.append(record)
+            if let old, map?.partitions.contains(where: { $0.contains(old.id) }) == true {
+                state.former.append(FormerNode(id: old.id, name: old.name))
+            }
+            // A drain of the old node becomes the repair of its loss.
+            if let old { state.lose(old.id) }
+            map?.nodes.removeAll { $0.id == old?.id }
+            map?.nodes.append(record.info)
+            map?.nodes.sort { $0.id < $1.id }
+        }
+        if let old, !old.isRemoved {
+            let former = monitor.reports[old.id]?.backend ?? heartbeat.backend
+            let exchange =
+                former == heartbeat.backend ? "" : " and the backend \(heartbeat.backend) instead of \(former)"
+            monitor.forget(old.id)
+            store.events.log(
+                .nodeReplaced, .warning,
+                "\(record.name) rejoined with a different data directory\(exchange). It starts empty with node "
+                    + "ID \(id); the replicas of node ID \(old.id) are lost", node: record.name,
+                ClusterEvent.Figures(partitions: monitor.view.holding(old.id)))
+        } else {
+            store.events.log(
+                .nodeJoined, .info, "\(record.name) at \(record.address) joined with node ID \(id)", node: record.name)
+        }
+        monitor.hear(heartbeat, hasJustStarted: true, now: now)
+    }
+
+    /// Records a member's heartbeat.
+    func welcome(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
+        guard let index = store.state.nodes.firstIndex(where: { $0.name == heartbeat.name }) else { return }
+        let old = store.state.nodes[index]
+        var new = old
+        new.boot = max(old.boot, heartbeat.boot)
+        new.durable = max(old.durable, heartbeat.durable)
+        new.address = heartbeat.address
+        new.peerAddress = heartbeat.peerAddress
+        new.zone = heartbeat.zone
+        new.weight = heartbeat.weight
+        if new.info != old.info, !store.isReadOnly {
+            try store.commit { [new] state, map in
+                state.nodes[index] = new
+                guard let position = map?.nodes.firstIndex(where: { $0.id == new.id }) else { return }
+                map?.nodes[position] = new.info
+            }
+            if new.boot > old.boot, monitor.detector.isLive(new.id) {
+                store.events.log(.nodeUp, .info, "\(new.name) restarted (boot \(new.boot))", node: new.name)
+            }
+        } else if new != old {
+            store.commitLater { $0.nodes[index] = new }
+        }
+        // A process that already leads partitions may have run for a long time while the controller was down.
+        monitor.hear(heartbeat, hasJustStarted: new.boot > old.boot && heartbeat.leading.isEmpty, now: now)
+    }
+}

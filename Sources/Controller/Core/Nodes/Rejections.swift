@@ -1,0 +1,54 @@
+import KVProtocols
+
+/// The rejected processes, by node name.
+///
+/// When two processes use one name, accepted and rejected heartbeats alternate. That is reported as one incident,
+/// which ends when the rejected process has gone quiet.
+struct Rejections {
+    private static let maximumEventsPerIncident = 8
+
+    private struct Incident {
+        var reason: String
+        var process: (incarnation: UInt64, boot: UInt64, address: String)
+        var rejectedAt: Int
+        var logged: [String]
+        var isDuplicate: Bool
+        var isLastHeartbeatRejected = true
+    }
+
+    private var incidents: [String: Incident] = [:]
+
+    /// Why the latest heartbeat under this name was rejected; `nil` if it was accepted.
+    subscript(name: String) -> String? { incidents[name].flatMap { $0.isLastHeartbeatRejected ? $0.reason : nil } }
+
+    /// The reason to show in documents. It also stays between the heartbeats of a duplicate process.
+    func displayed(_ name: String) -> String? {
+        self[name] ?? incidents[name].flatMap { $0.isDuplicate ? $0.reason : nil }
+    }
+
+    /// - Returns: whether the reason is new in this incident.
+    mutating func reject(_ heartbeat: Heartbeat, _ reason: String, now: Int) -> Bool {
+        let old = incidents[heartbeat.name]
+        let logged = old?.logged ?? []
+        let isNew = !logged.contains(reason) && logged.count < Self.maximumEventsPerIncident
+        incidents[heartbeat.name] = Incident(
+            reason: reason, process: (heartbeat.incarnation, heartbeat.boot, heartbeat.address), rejectedAt: now,
+            logged: isNew ? logged + [reason] : logged,
+            isDuplicate: old.map { $0.isDuplicate || !$0.isLastHeartbeatRejected } ?? false)
+        return isNew
+    }
+
+    /// - Returns: whether this ends an incident.
+    mutating func accept(_ heartbeat: Heartbeat, now: Int, quietPeriod: Int) -> Bool {
+        guard let incident = incidents[heartbeat.name] else { return false }
+        let isSameProcess = incident.process == (heartbeat.incarnation, heartbeat.boot, heartbeat.address)
+        guard isSameProcess || now - incident.rejectedAt >= quietPeriod else {
+            incidents[heartbeat.name]?.isLastHeartbeatRejected = false
+            return false
+        }
+        forget(heartbeat.name)
+        return true
+    }
+
+    mutating func forget(_ name: String) { incidents[name] = nil }
+}

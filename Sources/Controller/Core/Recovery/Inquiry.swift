@@ -1,0 +1,55 @@
+import KVProtocols
+
+/// One round of a recovery, in which all nodes of a cluster report what they hold.
+struct Inquiry {
+    struct Answer: Sendable {
+        var heartbeat: Heartbeat
+        var holdings: Holdings
+        /// Whether the controller has seen a newer state of the same folder.
+        var isOlderThanKnown: Bool
+    }
+
+    /// The time until the next heartbeat of a node that was asked.
+    private static let askingMilliseconds = 50
+
+    let request: RecoveryRequest
+    let cluster: UInt64
+    /// 0 in the first round, which changes nothing.
+    let fence: UInt64
+    let begunAt: Int
+    private(set) var answers: [String: Answer] = [:]
+
+    /// The question to a node that has not answered yet; `nil` when there is none.
+    mutating func question(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
+        guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
+        if let holdings = heartbeat.holdings, holdings.fence >= fence {
+            let known = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
+            let isOlder = known.map { known in
+                known.id == heartbeat.node && known.incarnation == heartbeat.incarnation
+                    && (heartbeat.boot < known.boot || heartbeat.durable < known.durable)
+            }
+            answers[heartbeat.name] = Answer(
+                heartbeat: heartbeat, holdings: holdings, isOlderThanKnown: isOlder ?? false)
+            return nil
+        }
+        guard answers[heartbeat.name] == nil else { return nil }
+        return Self.question(to: heartbeat, cluster: cluster, fence: fence)
+    }
+
+    /// Nodes that understand the question ignore the rest of the reply.
+    static func question(to heartbeat: Heartbeat, cluster: UInt64, fence: UInt64) -> HeartbeatReply {
+        var reply = HeartbeatReply(
+            verdict: .welcome, cluster: cluster, node: heartbeat.node, nextMilliseconds: Self.askingMilliseconds)
+        reply.fence = fence
+        return reply
+    }
+
+    /// Whether all nodes that are up have responded, or the round has timed out.
+    func isOver(citizens: [String], _ view: ClusterView) -> Bool {
+        let timeout = view.settings.failAfterMilliseconds + 2 * view.settings.heartbeatMilliseconds
+        if view.now - begunAt >= timeout { return true }
+        if !view.settings.nodes.isEmpty, view.settings.nodes.allSatisfy({ answers[$0] != nil }) { return true }
+        // Right after a start the first heartbeats of live nodes may still be missing.
+        return view.now - view.startedAt >= timeout && citizens.allSatisfy { answers[$0] != nil }
+    }
+}

@@ -1,0 +1,216 @@
+import KVDocuments
+import KVProtocols
+
+/// Detects that the controller's state is lost or outdated, and runs the two rounds that rebuild it from the nodes
+/// (docs/protocol.md).
+struct Recovery {
+    enum Progress {
+        case waiting
+        case rehearsed(RecoveryDocument)
+        /// The nodes are fenced. The caller must store the draft and call `complete`, or call `abort`.
+        case ready(RecoveryDraft)
+    }
+
+    /// The first proof that the folder is not the newest; it stays until a recovery.
+    private var conflict: RecoveryNeed?
+    /// The newest heartbeat of every node, members or not, by name.
+    private var heard: [String: (heartbeat: Heartbeat, at: Int)] = [:]
+    /// The nodes that belong to another cluster, and the time since when there are any.
+    private var strangers: Set<String> = []
+    private var strangersSince: Int?
+    /// The questions of a recovery under way.
+    private var inquiry: Inquiry?
+    /// The need for recovery that was reported to people.
+    private var announced: RecoveryNeed?
+    /// Checksums of the newest maps of this process, oldest first.
+    private var published: [(epoch: UInt64, checksum: UInt32)] = []
+    private static let maximumPublished = 32
+
+    // MARK: Detection
+
+    /// Why the stored state must not be used for decisions; `nil` when it can.
+    func need(_ view: ClusterView) -> RecoveryNeed? {
+        if let inquiry, inquiry.fence > 0 { return .underWay }
+        if let conflict { return conflict }
+        // A controller with members of its own knows that the others are strangers, and refuses them.
+        guard !strangers.isEmpty, view.clusterMap == nil || view.reports.isEmpty else { return nil }
+        return .unknownCluster(nodes: strangers.sorted())
+    }
+
+    /// Compares a node's heartbeat with the folder.
+    mutating func compare(_ heartbeat: Heartbeat, _ view: ClusterView, now: Int, events: EventRecorder) {
+        let name = heartbeat.name
+        guard view.settings.nodes.isEmpty || view.settings.nodes.contains(name) || view.state.node(named: name) != nil,
+            heard[name] != nil || heard.count < ControllerSettings.maximumNodes
+        else { return }
+        heard[name] = (heartbeat, now)
+        if heartbeat.cluster == view.state.cluster { noteMap(of: heartbeat, view) }
+        if view.isForeign(heartbeat) { strangers.insert(name) } else { strangers.remove(name) }
+        strangersSince = strangers.isEmpty ? nil : strangersSince ?? now
+        announceNeed(view, now: now, events: events)
+    }
+
+    private mutating func noteMap(of heartbeat: Heartbeat, _ view: ClusterView) {
+        guard conflict == nil else { return }
+        let ours = view.clusterMap?.epoch ?? 0
+        if let fence = heartbeat.holdings?.fence, fence > ours, inquiry == nil {
+            conflict = .unfinished(nodes: [heartbeat.name])
+        } else if heartbeat.mapEpoch > ours {
+            conflict = .oldFolder(node: heartbeat.name, theirs: heartbeat.mapEpoch, ours: ours)
+        } else if let map = view.clusterMap, let theirs = heartbeat.mapChecksum {
+            if published.last?.epoch != map.epoch {
+                published.append((map.epoch, map.checksum))
+                if published.count > Self.maximumPublished { published.removeFirst() }
+            }
+            let known = published.last { $0.epoch == heartbeat.mapEpoch }
+            if let known, known.checksum != theirs {
+                conflict = .otherMap(node: heartbeat.name, epoch: heartbeat.mapEpoch)
+            }
+        }
+    }
+
+    /// Notifies people once. After a start the first node heard may be a stranger among members, which is not worth
+    /// reporting yet.
+    private mutating func announceNeed(_ view: ClusterView, now: Int, events: EventRecorder) {
+        let need = need(view)
+        guard need != .underWay else { return }
+        if let need, announced == nil {
+            guard conflict != nil || now - (strangersSince ?? now) >= view.settings.heartbeatMilliseconds
+            else { return }
+            announced = need
+            events.log(.alarmRaised, .error, need.reason, code: .recoveryNeeded)
+        } else if need == nil, announced != nil {
+            announced = nil
+            events.log(.alarmCleared, .info, "The controller's state matches the nodes again", code: .recoveryNeeded)
+        }
+    }
+
+    /// Nodes that serve but are no members here, for forwarded requests.
+    func servingStrangers(_ view: ClusterView) -> [NodeEndpoint] {
+        guard need(view) != nil else { return [] }
+        let now = view.now
+        return strangers.sorted().compactMap { name in
+            guard let (heartbeat, heardAt) = heard[name], now - heardAt < view.settings.failAfterMilliseconds else {
+                return nil
+            }
+            return NodeEndpoint(name: name, address: heartbeat.address)
+        }
+    }
+
+    /// The last heartbeat of a node of another cluster, as long as the mismatch may be the controller's fault.
+    func stranger(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
+        need(view) != nil && strangers.contains(name) ? heard[name] : nil
+    }
+
+    /// Why `kv recover` is needed; empty when it isn't.
+    func reasons(_ view: ClusterView, _ admission: Admission) -> [String] {
+        need(view).map { [$0.reason] } ?? admission.recoveryReasons(view)
+    }
+
+    // MARK: Rounds
+
+    mutating func begin(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) {
+        guard inquiry == nil else { throw ControllerError(.conflict, "A recovery is already in progress.") }
+        inquiry = Inquiry(request: request, cluster: try clusterToRecover(view), fence: 0, begunAt: view.now)
+    }
+
+    /// Records the node's response to the current round, or returns the request for it.
+    mutating func question(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
+        heard[heartbeat.name] == nil ? nil : inquiry?.question(to: heartbeat, view)
+    }
+
+    /// Evaluates the current round if it is over. The caller must call `abort` after an error.
+    mutating func advance(_ view: ClusterView, _ admission: Admission, random: inout any RandomNumberGenerator)
+        throws(ControllerError) -> Progress
+    {
+        guard let round = inquiry else { throw ControllerError(.conflict, "No recovery is in progress.") }
+        guard round.isOver(citizens: citizens(of: round.cluster, view), view) else { return .waiting }
+        try checkWhoAnswered(of: round.cluster, round.answers, round.request, view)
+        let draft = try RecoveryDrafter(view: view, isNeeded: !reasons(view, admission).isEmpty).draft(
+            round, random: &random)
+        if round.request.isRehearsal {
+            inquiry = nil
+            return .rehearsed(draft.answer)
+        }
+        try draft.check(round.request)
+        guard round.fence > 0 else {
+            // The distance is so large that not even a forgotten epoch comes close.
+            let epoch = draft.highest + 1_000_000 * UInt64.random(in: 1...1_000_000, using: &random)
+            inquiry = Inquiry(request: round.request, cluster: round.cluster, fence: epoch, begunAt: view.now)
+            return .waiting
+        }
+        guard draft.highest <= round.fence else { throw ControllerError(.conflict, "Another recovery is in progress.") }
+        return .ready(draft)
+    }
+
+    /// Fenced nodes accept no older map, so aborting the second round makes another recovery necessary.
+    mutating func abort(_ view: ClusterView) {
+        if let inquiry, inquiry.fence > 0, conflict == nil {
+            conflict = .unfinished(nodes: citizens(of: inquiry.cluster, view))
+        }
+        inquiry = nil
+    }
+
+    mutating func complete() {
+        (inquiry, conflict, announced, strangers, strangersSince, published) = (nil, nil, nil, [], nil, [])
+    }
+
+    /// The names of the cluster's nodes that send heartbeats.
+    private func citizens(of cluster: UInt64, _ view: ClusterView) -> [String] {
+        let now = view.now
+        return heard.filter {
+            $0.value.heartbeat.cluster == cluster && now - $0.value.at < view.settings.failAfterMilliseconds
+        }.keys.sorted()
+    }
+
+    /// The folder's own cluster, or the one to which most nodes belong when the folder doesn't know theirs.
+    private func clusterToRecover(_ view: ClusterView) throws(ControllerError) -> UInt64 {
+        guard case .unknownCluster? = need(view) else { return view.state.cluster }
+        let votes = Dictionary(grouping: strangers) { heard[$0]?.heartbeat.cluster ?? 0 }
+        guard let most = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), most.key != 0 else {
+            throw ControllerError(
+                .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start the nodes.")
+        }
+        return most.key
+    }
+
+    private func checkWhoAnswered(
+        of cluster: UInt64, _ answers: [String: Inquiry.Answer], _ request: RecoveryRequest, _ view: ClusterView
+    ) throws(ControllerError) {
+        let old = citizens(of: cluster, view).filter { heard[$0]?.heartbeat.level ?? 0 < ClusterLevel.quorums }
+        guard old.isEmpty else {
+            throw ControllerError(
+                .conflict,
+                "Cannot recover while nodes run an older release: \(old.joined(separator: ", ")). Restart them "
+                    + "with this release, one at a time, then retry.")
+        }
+        for name in request.restored where answers[name] == nil {
+            throw ControllerError(
+                .unknownNode, "No node named \(name) responded. Check the name and that the node is running.")
+        }
+        guard !answers.isEmpty else {
+            throw ControllerError(
+                .notReady,
+                "Cannot recover: no node responded. Check that the nodes are running. If another controller is "
+                    + "running, stop it and retry after 5 seconds."
+            )
+        }
+        let ordered = answers.values.sorted {
+            ($0.heartbeat.node, $0.heartbeat.name) < ($1.heartbeat.node, $1.heartbeat.name)
+        }
+        for (one, next) in zip(ordered, ordered.dropFirst()) where one.heartbeat.node == next.heartbeat.node {
+            throw ControllerError(
+                .conflict,
+                "Cannot recover: two controllers assigned the same node ID to \(one.heartbeat.name) and "
+                    + "\(next.heartbeat.name). Stop the node with less data, move its data directory away, and retry.")
+        }
+    }
+
+    func checkInvariants() -> [String] {
+        var violations = strangers.filter { heard[$0] == nil }.sorted().map { "foreign node \($0) has no heartbeat" }
+        if let inquiry, inquiry.answers.values.contains(where: { $0.holdings.fence < inquiry.fence }) {
+            violations.append("a recovery counts the response of a node that is not fenced")
+        }
+        return violations
+    }
+}

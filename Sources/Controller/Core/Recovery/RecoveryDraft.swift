@@ -1,0 +1,58 @@
+import KVDocuments
+import KVProtocols
+
+/// The map that would follow from the answers.
+struct RecoveryDraft {
+    var answer: RecoveryDocument
+    var map: ClusterMap
+    var records: [NodeRecord]
+    var former: [FormerNode]
+    var policy: ReplicationPolicy?
+    var highest: UInt64
+    var highestNode: UInt32
+
+    /// The size of the gap in node numbers, so that members that return later can't meet numbers given in the meantime.
+    private static let numbersLeftOut: UInt32 = 100_000
+
+    func check(_ request: RecoveryRequest) throws(ControllerError) {
+        guard answer.needed || !answer.incomplete.isEmpty else {
+            throw ControllerError(.conflict, "No recovery is needed: the controller's state matches all nodes.")
+        }
+        guard request.acceptsLoss || answer.incomplete.isEmpty else {
+            let off =
+                answer.mustBeOff.isEmpty
+                ? ""
+                : " \(answer.mustBeOff.joined(separator: ", ")) must be stopped, and can only rejoin without "
+                    + "data."
+            throw ControllerError(
+                .conflict,
+                "The remaining replicas of \(Wording.partitions(answer.incomplete.count)) may lack the latest "
+                    + "writes. Start the nodes that are down, or accept the loss with kv recover --yes "
+                    + "--accept-loss.\(off)")
+        }
+    }
+
+    /// Stores and publishes the recovered state. From here on the cluster works normally.
+    func install(in store: StateStore, random: inout any RandomNumberGenerator) throws(ControllerError)
+        -> RecoveryDocument
+    {
+        var next = ControllerState(cluster: map.cluster, name: map.name)
+        next.nodes = records
+        next.former = former
+        next.policy = policy
+        next.nextNode =
+            max(highestNode, store.state.nextNode) + Self.numbersLeftOut
+            + UInt32.random(in: 0...1_000_000, using: &random)
+        try store.replace(next, map: map)
+        store.events.log(
+            .alarmCleared, .warning,
+            "The cluster was recovered from \(records.count) nodes"
+                + (answer.incomplete.isEmpty
+                    ? "; no acknowledged writes were lost"
+                    : "; the latest writes to \(Wording.partitions(answer.incomplete.count)) may be lost"),
+            code: .recoveryNeeded)
+        var answer = answer
+        answer.done = true
+        return answer
+    }
+}

@@ -1,0 +1,109 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Derives the cluster's state from the nodes' responses.
+struct RecoveryDrafter {
+    let view: ClusterView
+    /// Whether the cluster's health already calls for a recovery.
+    let isNeeded: Bool
+
+    func draft(
+        _ round: Inquiry, random: inout any RandomNumberGenerator
+    ) throws(ControllerError) -> RecoveryDraft {
+        let (cluster, epoch, request) = (round.cluster, round.fence, round.request)
+        let ordered = round.answers.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
+        var maps = ordered.compactMap(\.holdings.map)
+        if let own = view.clusterMap, view.state.cluster == cluster { maps.append(own) }
+        guard let newest = maps.max(by: { $0.epoch < $1.epoch }) else {
+            throw ControllerError(
+                .notReady,
+                "Cannot recover: none of the nodes that responded has a cluster map. Start the nodes that are "
+                    + "down.")
+        }
+        let putBack = Set(
+            ordered.filter { answer in
+                answer.isOlderThanKnown || request.restored.contains(answer.heartbeat.name)
+                    || maps.contains { Self.remembers($0, newer: answer.heartbeat) }
+            }.map(\.heartbeat.node))
+        let plan = RecoveryPlan(
+            epoch: epoch, maps: maps,
+            witnesses: ordered.map { answer in
+                RecoveryPlan.Witness(
+                    node: PlacementNode(
+                        id: answer.heartbeat.node, zone: answer.heartbeat.zone,
+                        // A node that has left the cluster only supplies its remaining data.
+                        accepts: newest.node(answer.heartbeat.node)?.isDraining == false,
+                        weight: answer.heartbeat.weight ?? PlacementNode.standardWeight),
+                    isPutBack: putBack.contains(answer.heartbeat.node), holdings: answer.holdings)
+            })
+        let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }
+        // Where data may be lost, silent nodes return as new members, because the others have gone on without them.
+        let kept = plan.incomplete.isEmpty ? silent : []
+        let holders = Set(plan.partitions.flatMap(\.everyone))
+        let records =
+            ordered.map { answer in
+                let node = answer.heartbeat.node
+                var record = self.record(
+                    of: answer, in: newest, cluster: cluster, isPutBack: putBack.contains(node), epoch, random: &random)
+                record.isRemoved = newest.node(node) == nil && !holders.contains(node)
+                return record
+            } + kept.map { NodeRecord($0) }
+        var map = newest
+        map.epoch = epoch
+        map.level = max(maps.map(\.level).max() ?? 0, ClusterLevel.quorums)
+        map.partitions = plan.partitions
+        map.nodes = records.filter { !$0.isRemoved }.map(\.info).sorted { $0.id < $1.id }
+        let numbers =
+            maps.flatMap { $0.nodes.map(\.id) + $0.partitions.flatMap(\.everyone) } + ordered.map(\.heartbeat.node)
+        return RecoveryDraft(
+            answer: RecoveryDocument(
+                cluster: map.name, done: false, needed: isNeeded || !putBack.isEmpty,
+                level: map.level,
+                nodes: ordered.map { answer in
+                    RecoveryDocument.Node(
+                        name: answer.heartbeat.name,
+                        state: putBack.contains(answer.heartbeat.node) ? .putBack : .answered,
+                        mapEpoch: answer.heartbeat.mapEpoch, keys: answer.heartbeat.keys)
+                } + silent.map { RecoveryDocument.Node(name: $0.name, state: .silent) },
+                partitions: map.partitions.count, incomplete: plan.incomplete,
+                mustBeOff: plan.absent.map { id in maps.lazy.compactMap { $0.node(id)?.name }.first ?? view.name(of: id)
+                }),
+            map: map, records: records,
+            former: silent.filter { _ in kept.isEmpty }.map { FormerNode(id: $0.id, name: $0.name) },
+            policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? policySaid(in: newest),
+            highest: ordered.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
+            highestNode: numbers.map(\.rawValue).max() ?? 0)
+    }
+
+    /// The policy that a person must have set with `kv policy`, when the controller's own record of it is lost:
+    /// otherwise the map would have the policy of the configuration file. Before level 6 the map has the policy with
+    /// which the cluster was created.
+    private func policySaid(in map: ClusterMap) -> ReplicationPolicy? {
+        map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil
+    }
+
+    /// Whether the map dates from when the node's folder was newer than it is now.
+    private static func remembers(_ map: ClusterMap, newer heartbeat: Heartbeat) -> Bool {
+        guard let known = map.node(heartbeat.node) else { return false }
+        return known.incarnation != heartbeat.incarnation || known.boot > heartbeat.boot
+    }
+
+    private func record(
+        of answer: Inquiry.Answer, in map: ClusterMap, cluster: UInt64, isPutBack: Bool, _ epoch: UInt64,
+        random: inout any RandomNumberGenerator
+    ) -> NodeRecord {
+        let heartbeat = answer.heartbeat
+        var record = NodeRecord(heartbeat, id: heartbeat.node)
+        let known = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
+        if let known, known.id == heartbeat.node {
+            (record.retired, record.isRemoving) = (known.retired, known.isRemoving)
+        }
+        record.isDraining = map.node(heartbeat.node)?.isDraining ?? false
+        if isPutBack {
+            record.renewal = NodeRecord.Renewal(incarnation: heartbeat.incarnation, fence: epoch)
+            record.incarnation = UInt64.random(in: 1...UInt64.max, using: &random)
+        }
+        return record
+    }
+}

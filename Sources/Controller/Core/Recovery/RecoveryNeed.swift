@@ -1,0 +1,38 @@
+/// Why the controller must not decide anything before a person says so with `kv recover`.
+enum RecoveryNeed: Hashable, Sendable {
+    /// These nodes belong to a cluster that the folder doesn't know: the folder is lost, or belongs to another cluster.
+    case unknownCluster(nodes: [String])
+    /// A node has a newer map than the folder.
+    case oldFolder(node: String, theirs: UInt64, ours: UInt64)
+    /// A node has a different map of an epoch that the folder also has.
+    case otherMap(node: String, epoch: UInt64)
+    /// A recovery was begun, and these nodes now accept no other maps.
+    case unfinished(nodes: [String])
+    case underWay
+
+    var reason: String {
+        switch self {
+        case .unknownCluster(let nodes):
+            "\(nodes.joined(separator: ", ")) \(nodes.count == 1 ? "holds" : "hold") data of a cluster "
+                + "that is unknown to the controller. The nodes continue to serve requests, but re-replication "
+                + "and rebalancing are paused. Restore the controller's data directory, or rebuild the cluster "
+                + "map from the nodes with kv recover"
+        case .oldFolder(let node, let theirs, let ours):
+            "The controller's data directory is outdated: it has map epoch \(ours), but \(node) has epoch "
+                + "\(theirs). The nodes continue to serve requests, but re-replication and rebalancing are "
+                + "paused. Restore the latest data directory, or rebuild the cluster map from the nodes with kv "
+                + "recover"
+        case .otherMap(let node, let epoch):
+            "Another controller is using a copy of this controller's data directory: \(node) has a "
+                + "different map for epoch \(epoch). This controller has stopped making changes. Stop the other "
+                + "controller, then run kv recover"
+        case .unfinished(let nodes):
+            "A recovery was interrupted. Until it completes, no other changes are accepted by "
+                + "\(nodes.joined(separator: ", ")). Run kv recover again"
+        case .underWay:
+            "A recovery is in progress (kv recover). Other changes are paused"
+        }
+    }
+
+    var error: ControllerError { ControllerError(.unavailable, reason) }
+}

@@ -1,0 +1,15 @@
+/// A person's choices for a recovery.
+public struct RecoveryRequest: Hashable, Sendable {
+    /// Whether to continue although the newest writes of some partitions may be missing.
+    public var acceptsLoss: Bool
+    /// The names of nodes whose data folders were restored from copies, where no other node remembers the newer state.
+    public var restored: [String]
+    /// Whether only to report what would happen.
+    public var isRehearsal: Bool
+
+    public init(acceptsLoss: Bool = false, restored: [String] = [], isRehearsal: Bool = false) {
+        self.acceptsLoss = acceptsLoss
+        self.restored = restored
+        self.isRehearsal = isRehearsal
+    }
+}

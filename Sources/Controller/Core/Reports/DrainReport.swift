@@ -1,0 +1,32 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Builds the document of a drain's dry run.
+struct DrainReport {
+    let view: ClusterView
+    let traffic: ClusterTraffic
+
+    /// What draining the node would move where, if nothing else happened. Changes nothing. Sizes are estimates: the
+    /// node's files divided by its replicas.
+    ///
+    /// O(partitions × nodes).
+    /// - Throws: `ControllerError`: `.unknownNode`, or `.notReady` before the first map.
+    func drainPlan(_ name: String, input: MovePlanner.Input?) throws(ControllerError) -> DrainPlanDocument {
+        let node = try view.member(name)
+        guard let input else {
+            throw ControllerError(.notReady, "There is no cluster map yet.")
+        }
+        let forecast = DrainForecast(draining: node.id, input)
+        let size = (view.reports[node.id]?.bytesOnDisk ?? 0) / UInt64(max(1, view.holding(node.id)))
+        let nodes = forecast.received.map { receiver, partitions in
+            DrainPlanDocument.Node(
+                node: view.name(of: receiver), partitions: partitions, bytes: UInt64(partitions) * size,
+                free: traffic.freeBytes(of: receiver))
+        }.sorted { $0.node < $1.node }
+        return DrainPlanDocument(
+            partitions: forecast.moved, bytes: UInt64(forecast.moved) * size, nodes: nodes,
+            short: nodes.filter { node in node.free.map { $0 < node.bytes } ?? false }.map(\.node),
+            reason: node.isDraining ? nil : Dispensability.objection(to: .drain, node, view))
+    }
+}

@@ -1,0 +1,177 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Builds the document of `GET /health`.
+struct HealthReport {
+    let view: ClusterView
+    /// Milliseconds since 1970.
+    let wall: Int
+    let changes: PlannedChanges
+    let admission: Admission
+    let recovery: Recovery
+    let alarm: LossAlarm
+    let clocks: ClockMonitor
+    let host: HostProblems
+    let storageFailure: String?
+
+    func document(_ nodes: [NodeDocument], _ partitions: PartitionCountsDocument) -> HealthDocument {
+        let live = view.state.members.count { view.detector.isLive($0.id) && view.reports[$0.id]?.isStopping != true }
+        let unavailable = view.partitionsWithoutQuorum()
+        let unled = changes.unledPartitions()
+        let reasons = reasons(nodes, unavailable: unavailable, leaderless: unled.lost)
+        let verdict: HealthDocument.Verdict =
+            if recovery.need(view) != nil || unavailable > 0 {
+                .failed
+            } else if view.clusterMap == nil {
+                .starting
+            } else if !reasons.isEmpty {
+                .degraded
+            } else {
+                unled.areStarting || changes.hasUnheardMembers ? .starting : .ok
+            }
+        var health = HealthDocument(
+            verdict: verdict, reasons: reasons.map(\.message), notes: notes(),
+            cluster: view.state.name,
+            mapEpoch: view.clusterMap?.epoch ?? 0,
+            nodes: HealthDocument.Nodes(up: live, down: nodes.count - live, total: nodes.count),
+            partitions: partitions, alarm: alarm.isRaised ? alarm.nodes.map(view.name) : nil,
+            storable: storageFailure == nil, recoveryNeeded: reasons.contains { $0.code == .recoveryNeeded })
+        health.reasonCodes = reasons.map(\.code)
+        health.reasonNodes = reasons.map(\.node)
+        health.conditions = conditionDocuments()
+        return health
+    }
+
+    private func reasons(_ nodes: [NodeDocument], unavailable: Int, leaderless: Int) -> [Reason] {
+        var reasons = recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
+        if let storageFailure {
+            reasons.append(Reason(.controllerStorageFailed, "The controller cannot save its state: \(storageFailure)"))
+        }
+        reasons += host.reasons
+        if unavailable > 0 {
+            let message =
+                "Keys in \(Wording.partitions(unavailable)) are unavailable because too few replicas are up. "
+                + "Start the nodes that are down. If their data is permanently lost, run kv recover"
+            reasons.append(Reason(.noQuorum, message))
+        }
+        if alarm.isRaised {
+            let message =
+                "\(alarm.nodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is "
+                + "paused until they return or you acknowledge the alarm (kv alarm)"
+            reasons.append(Reason(.massFailure, message))
+        }
+        reasons += nodes.compactMap(problem)
+        if leaderless > unavailable { reasons.append(Reason(.noLeader, "Partitions without a leader: \(leaderless)")) }
+        let incomplete = changes.incompletePartitions().lost
+        if incomplete > 0 {
+            let message = "\(Wording.partitions(incomplete)) \(incomplete == 1 ? "is" : "are") under-replicated"
+            reasons.append(Reason(.underReplicated, message))
+        }
+        reasons += linkReasons().map { Reason(.linkDown, $0) }
+        return reasons + clocks.clockReasons(view).map { Reason(.clockSkew, $0) }
+    }
+
+    private func problem(of node: NodeDocument) -> Reason? {
+        if node.state == .down, changes.isRestarting(NodeID(node.id)) { return nil }
+        if node.state == .waiting, changes.isBeingAdded(node.name) { return nil }
+        let codes: [NodeDocument.State: ReasonCode] = [
+            .failed: .nodeFailed, .down: .nodeDown, .degraded: .nodeDegraded, .waiting: .nodeWaiting,
+        ]
+        guard let code = admission.rejections.displayed(node.name) == nil ? codes[node.state] : .nodeRejected else {
+            return nil
+        }
+        return Reason(
+            code, "\(node.name) is \(node.state)" + (node.reasons.first.map { ": \($0)" } ?? ""), node: node.name)
+    }
+
+    private func conditionDocuments() -> [ConditionDocument]? {
+        let documents = view.state.members.flatMap { node in
+            view.conditions(of: node.id).map {
+                ConditionDocument(
+                    code: $0.code.rawValue, node: node.name, message: $0.message, durationMs: $0.milliseconds)
+            }
+        }
+        return documents.isEmpty ? nil : documents
+    }
+
+    /// Names the live nodes that can't reach each other, with the addresses they try, in as few sentences as possible:
+    /// a machine with a closed port is named once, not by each of its peers.
+    private func linkReasons() -> [String] {
+        guard let map = view.clusterMap else { return [] }
+        var lost = view.lostLinks()
+        var reasons: [String] = []
+        while !lost.isEmpty {
+            let targets = Dictionary(grouping: lost, by: \.to).max(by: Self.isLesser)
+            let sources = Dictionary(grouping: lost, by: \.from).max(by: Self.isLesser)
+            guard let targets, let sources else { break }
+            let isTarget = targets.value.count >= sources.value.count
+            let links = isTarget ? targets.value : sources.value
+            let from = isTarget ? links.map(\.from) : [sources.key]
+            let to = isTarget ? [targets.key] : links.map(\.to)
+            let addresses = to.compactMap(map.node).map { "\($0.name) at \($0.peerAddress)" }
+            reasons.append(
+                "\(Self.list(from.map(view.name))) cannot connect to \(Self.list(addresses)). Allow peer "
+                    + "traffic to \(to.count == 1 ? "that address" : "those addresses"), or correct peer_advertise")
+            lost.removeAll { isTarget ? $0.to == targets.key : $0.from == sources.key }
+        }
+        return reasons
+    }
+
+    private static func isLesser(
+        _ one: (key: NodeID, value: [PeerLink]), _ other: (key: NodeID, value: [PeerLink])
+    ) -> Bool { (one.value.count, other.key) < (other.value.count, one.key) }
+
+    /// "a", "a and b", "a, b and c".
+    private static func list(_ names: [String]) -> String {
+        guard let last = names.last, names.count > 1 else { return names.first ?? "" }
+        return names.dropLast().joined(separator: ", ") + " and " + last
+    }
+
+    // MARK: Notes
+
+    private func notes() -> [String] {
+        [
+            changes.changeNotes(), UpgradeStatus(view: view).notes(), PolicyStatus(view: view).notes(alarm: alarm),
+            nameNotes(), asideNotes(), certificateNotes(),
+        ].flatMap { $0 }
+    }
+
+    /// Nodes that may be meant for another cluster. They are served all the same, because the name is free text and may
+    /// have been changed in one file only. So nothing is reported unless another node agrees with the controller.
+    private func nameNotes() -> [String] {
+        guard view.state.members.contains(where: { view.reports[$0.id]?.clusterName == view.settings.cluster }) else {
+            return []
+        }
+        return view.state.members.compactMap { member in
+            guard let name = view.reports[member.id]?.clusterName, name != view.settings.cluster else { return nil }
+            return
+                "\(member.name) is configured for cluster \(name) but has joined cluster "
+                + "\(view.settings.cluster). If that is a mistake, run kv remove \(member.name)"
+        }
+    }
+
+    /// Remarks about data that nodes have set aside, which people may remove.
+    private func asideNotes() -> [String] {
+        view.state.members.compactMap { member in
+            guard let folders = view.reports[member.id]?.setAside, !folders.isEmpty else { return nil }
+            return
+                "\(member.name) keeps its previous data in \(folders.joined(separator: ", ")). Delete it after "
+                + "you have verified that no data is missing"
+        }
+    }
+
+    /// Notes about the certificates that expire within a month.
+    private func certificateNotes() -> [String] {
+        let now = wall / 1_000
+        return view.state.members.compactMap { member in
+            guard let end = view.reports[member.id]?.certificateEnd.flatMap({ Int(exactly: $0) }),
+                end < now + 30 * 86_400
+            else { return nil }
+            let day = ControllerClock.text(ofWall: min(end, 253_402_300_799) * 1_000).prefix(10)
+            return
+                "The certificate of \(member.name) \(end < now ? "expired" : "expires") on \(day). Run kv "
+                + "security init and copy the new files to its machine. The node reloads them automatically"
+        }
+    }
+}

@@ -1,0 +1,132 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Builds the documents of `GET /nodes`.
+struct NodesReport {
+    let view: ClusterView
+    let rejections: Rejections
+    let recovery: Recovery
+
+    /// All members, and the configured nodes that are none yet; problems first, then by name. O(partitions).
+    func nodes() -> NodesDocument {
+        let leading = leadingCounts()
+        var answers = view.state.members.map { answer(for: $0, leading: leading) }
+        for name in view.settings.nodes where !answers.contains(where: { $0.name == name }) {
+            guard view.state.node(named: name)?.isRemoved != true || rejections[name] != nil else { continue }
+            answers.append(stranger(name) ?? waiting(name))
+        }
+        let ranks = NodeDocument.State.worstFirst
+        func rank(_ node: NodeDocument) -> Int { ranks.firstIndex(of: node.state) ?? 0 }
+        answers.sort { (rank($0), $0.name) < (rank($1), $1.name) }
+        return NodesDocument(nodes: answers)
+    }
+
+    /// One node with its partitions.
+    /// - Throws: `ControllerError.unknownNode`.
+    func node(_ name: String) throws(ControllerError) -> NodeDocument {
+        guard let record = view.state.members.first(where: { $0.name == name }) else {
+            guard view.settings.nodes.contains(name), view.state.node(named: name) == nil else {
+                throw ControllerError(.unknownNode, "The cluster has no node named \(name).")
+            }
+            var answer = stranger(name) ?? waiting(name)
+            answer.partitions = []
+            return answer
+        }
+        var answer = answer(for: record, leading: leadingCounts())
+        answer.partitions =
+            view.clusterMap?.partitions.enumerated().filter { $0.element.contains(record.id) }.map(\.offset) ?? []
+        return answer
+    }
+
+    private func leadingCounts() -> [NodeID: Int] {
+        view.leaders().reduce(into: [:]) { counts, leader in
+            if let leader { counts[leader.node, default: 0] += 1 }
+        }
+    }
+
+    private func waiting(_ name: String) -> NodeDocument {
+        let rejection = rejections[name].map { Reason(.nodeRejected, $0) }
+        return NodeDocument(
+            name: name, state: rejection == nil ? .waiting : .failed,
+            because: [rejection ?? Reason(.nodeWaiting, "It has not sent its first heartbeat yet.")],
+            weight: PlacementNode.standardWeight)
+    }
+
+    private func reportedReasons(of node: NodeID) -> [Reason] {
+        let conditions = view.conditions(of: node) + (view.reports[node]?.conditions ?? [])
+        return view.healthReasons(of: node).map { message in
+            Reason(conditions.first { $0.message == message }.map { ReasonCode($0.code) } ?? .nodeReported, message)
+        }
+    }
+
+    private func answer(for record: NodeRecord, leading: [NodeID: Int]) -> NodeDocument {
+        let report = view.reports[record.id]
+        let status = view.detector.status(of: record.id)
+        let replicas = view.clusterMap?.partitions.count { $0.contains(record.id) } ?? 0
+        let silent = max(0, view.now - (status?.lastHeard ?? view.startedAt))
+        var reasons = reportedReasons(of: record.id)
+        let state: NodeDocument.State
+        switch status?.condition ?? .down {
+        case .down, .lost:
+            state = status?.isFailing == true || rejections[record.name] != nil ? .failed : .down
+            if state == .down {
+                reasons = [view.blockage(of: record.id).map { Reason(.init($0.code), $0.message) } ?? .silence(silent)]
+            }
+        case .suspect:
+            state = .suspect
+            reasons.append(.silence(silent))
+        case .up where view.isDegraded(record.id):
+            state = .degraded
+        case .up where record.isDraining:
+            state = .draining
+        case .up:
+            state = view.clusterMap != nil && replicas == 0 ? .joining : .up
+        }
+        if record.isDraining, status?.condition == .up {
+            reasons.append(
+                replicas == 0
+                    ? Reason(.drained, "Drained: safe to stop.")
+                    : Reason(.draining, "Draining: \(replicas) \(replicas == 1 ? "replica" : "replicas") left to move.")
+            )
+        }
+        if let refusal = rejections.displayed(record.name) { reasons.insert(Reason(.nodeRejected, refusal), at: 0) }
+        var answer = NodeDocument(
+            name: record.name, state: state, because: reasons, weight: record.weight ?? PlacementNode.standardWeight)
+        if record.isDraining, replicas == 0 { answer.drained = true }
+        answer.id = record.id.rawValue
+        (answer.address, answer.peerAddress, answer.zone) = (record.address, record.peerAddress, record.zone)
+        (answer.replicas, answer.leading) = (replicas, leading[record.id] ?? 0)
+        (answer.incarnation, answer.boot) = (String(record.incarnation, radix: 16), record.boot)
+        if let report {
+            (answer.backend, answer.version) = (report.backend, report.version)
+            (answer.keys, answer.bytesOnDisk) = (report.keys, report.bytesOnDisk)
+            answer.unflushed = report.unflushed
+            answer.level = report.level
+            answer.quarantines = report.corruption?.quarantines
+            answer.verificationMismatches = report.corruption?.mismatches
+            answer.lastHeartbeatMsAgo = silent
+        }
+        return answer
+    }
+
+    /// A configured node that belongs to another cluster, as long as that may be the controller's fault.
+    private func stranger(_ name: String) -> NodeDocument? {
+        guard let (heartbeat, heardAt) = recovery.stranger(name, view) else { return nil }
+        let silent = max(0, view.now - heardAt)
+        let isUp = silent < view.settings.failAfterMilliseconds
+        let reason =
+            isUp
+            ? Reason(.unknownCluster, "It belongs to a cluster that is unknown to the controller.") : .silence(silent)
+        var answer = NodeDocument(
+            name: name, state: isUp ? .up : .down, because: [reason],
+            weight: heartbeat.weight ?? PlacementNode.standardWeight)
+        answer.id = heartbeat.node.rawValue
+        (answer.address, answer.peerAddress) = (heartbeat.address, heartbeat.peerAddress)
+        (answer.zone, answer.backend, answer.version) = (heartbeat.zone, heartbeat.backend, heartbeat.version)
+        (answer.keys, answer.bytesOnDisk) = (heartbeat.keys, heartbeat.bytesOnDisk)
+        (answer.leading, answer.lastHeartbeatMsAgo) = (heartbeat.leading.count, silent)
+        (answer.incarnation, answer.boot) = (String(heartbeat.incarnation, radix: 16), heartbeat.boot)
+        return answer
+    }
+}

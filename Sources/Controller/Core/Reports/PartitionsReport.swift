@@ -1,0 +1,65 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Builds the document of `GET /partitions`.
+struct PartitionsReport {
+    let view: ClusterView
+    let changes: PlannedChanges
+    let work: WorkProgress
+
+    /// All partitions, problems first. Empty before the first map.
+    func document() -> PartitionsDocument {
+        guard let map = view.clusterMap else {
+            return PartitionsDocument(summary: PartitionCountsDocument(), work: [], partitions: [])
+        }
+        let now = view.now
+        let leaders = view.leaders()
+        var summary = PartitionCountsDocument()
+        summary.total = map.partitions.count
+        summary.waiting = work.waiting
+        let wanted = min(map.policy.replicas, view.state.members.count { !$0.isDraining })
+        var list = map.partitions.enumerated().map { index, membership in
+            let leader = leaders[index]
+            let quarantined = membership.everyone.filter { view.isQuarantined($0, in: index) }
+            let lagging = (leader?.lagging ?? []).filter { !quarantined.contains($0) } + quarantined
+            let isWhole =
+                membership.everyone.allSatisfy(view.detector.isLive) && membership.members.count >= wanted
+                && quarantined.isEmpty
+            let state: PartitionsDocument.State =
+                if leader == nil {
+                    changes.leaderlessState(index, membership)
+                } else if !isWhole {
+                    .underReplicated
+                } else {
+                    membership.isJoint ? .moving : .ok
+                }
+            switch state {
+            case .ok: summary.ok += 1
+            case .moving: summary.moving += 1
+            case .underReplicated: summary.underReplicated += 1
+            default: summary.leaderless += 1
+            }
+            var answer = PartitionsDocument.Partition(
+                partition: index, epoch: membership.epoch, members: membership.members.map(view.name),
+                previous: membership.previous?.map(view.name), leader: leader.map { view.name(of: $0.node) },
+                synced: leader.map { $0.isSynced && $0.epoch == membership.epoch } ?? false,
+                lagging: lagging.map(view.name), state: state,
+                progress: leader.flatMap { work.progress(of: index, $0) })
+            if !quarantined.isEmpty { answer.quarantined = quarantined.map(view.name) }
+            let (quorum, count) = (membership.quorum ?? map.unsizedPolicy.quorum, membership.members.count)
+            let needed = (write: quorum.write(of: count), read: quorum.read(of: count))
+            if needed != (count / 2 + 1, count / 2 + 1) {
+                (answer.writeQuorum, answer.readQuorum) = (needed.write, needed.read)
+            }
+            return answer
+        }
+        let rank = PartitionsDocument.State.worstFirst
+        list.sort { left, right in
+            (rank.firstIndex(of: left.state) ?? 0, left.partition)
+                < (rank.firstIndex(of: right.state) ?? 0, right.partition)
+        }
+        return PartitionsDocument(
+            summary: summary, work: view.state.work.map { work.answer($0, map, now: now) }, partitions: list)
+    }
+}

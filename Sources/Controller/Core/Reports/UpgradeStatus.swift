@@ -1,0 +1,31 @@
+import KVDocuments
+import KVProtocols
+
+/// The progress of an upgrade to the newest cluster level.
+struct UpgradeStatus {
+    let view: ClusterView
+
+    /// The next step of an upgrade. Before the first map there is none.
+    func document() -> UpgradeDocument {
+        let level = view.clusterMap?.level ?? ClusterLevel.newest
+        return UpgradeDocument(
+            level: level, newest: ClusterLevel.newest, finished: level >= ClusterLevel.newest,
+            waitingFor: level >= ClusterLevel.newest ? [] : membersBelow(ClusterLevel.newest))
+    }
+
+    /// The names of members, except removed ones, that have not reported that they know the level.
+    func membersBelow(_ level: Int) -> [String] {
+        view.state.members.filter { (view.reports[$0.id]?.level ?? ClusterLevel.oldest) < level }.map(\.name)
+    }
+
+    /// Remarks about the next step of an unfinished upgrade, which limits nobody.
+    func notes() -> [String] {
+        guard let map = view.clusterMap, map.level < ClusterLevel.newest else { return [] }
+        let old = membersBelow(ClusterLevel.newest)
+        let next =
+            old.isEmpty
+            ? "all nodes run the new release, so you can run kv upgrade finish"
+            : "still on the old release: \(old.joined(separator: ", "))"
+        return ["The upgrade to cluster level \(ClusterLevel.newest) is unfinished; \(next)"]
+    }
+}

@@ -1,0 +1,31 @@
+import KVPlacement
+import KVProtocols
+
+/// The state that the verdict keeps between two calls, in memory only.
+struct VerdictMemory {
+    /// The longest planned change of leaders: an election, its repetition, and the operations in flight before them.
+    private static let handoverMilliseconds = 2_000
+    /// The longest pause between two moves of one plan.
+    static let planningMilliseconds = 10_000
+    /// The time that a person has to start the process of a node after adding it to the configuration.
+    private static let joiningMilliseconds = 60_000
+
+    private(set) var gaps: LeadGaps
+    /// When the map last changed, and to which epoch.
+    private(set) var map: (epoch: UInt64, since: Int)
+    /// Until this time a configured node without a heartbeat counts as one that a person is adding.
+    let addingUntil: Int
+
+    /// - Parameter map: that of an earlier process.
+    init(_ settings: ControllerSettings, map: ClusterMap?, now: Int) {
+        gaps = LeadGaps(tolerated: Self.handoverMilliseconds + 2 * settings.heartbeatMilliseconds)
+        self.map = (map?.epoch ?? 0, now)
+        addingUntil = map == nil ? now : now + Self.joiningMilliseconds
+    }
+
+    /// To be called every 100 ms.
+    mutating func step(_ view: ClusterView, now: Int) {
+        gaps.step(isLed: view.leaders().map { $0 != nil }, now: now)
+        if let epoch = view.clusterMap?.epoch, epoch != map.epoch { map = (epoch, now) }
+    }
+}

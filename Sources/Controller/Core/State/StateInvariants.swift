@@ -1,0 +1,47 @@
+import KVProtocols
+
+/// Checks the state, the map, and the change of the map since the previous check.
+struct StateInvariants {
+    private var previous: ClusterMap?
+
+    /// O(nodes) while the map is unchanged.
+    mutating func check(_ state: ControllerState, _ map: ClusterMap?) -> [String] {
+        var violations: [String] = []
+        func require(_ holds: Bool, _ violation: @autoclosure () -> String) {
+            if !holds { violations.append(violation()) }
+        }
+        require(Set(state.nodes.map(\.id)).count == state.nodes.count, "two nodes share an ID")
+        require(Set(state.nodes.map(\.name)).count == state.nodes.count, "two nodes share a name")
+        require(state.nodes.allSatisfy { $0.id.rawValue < state.nextNode }, "a node ID was never reserved")
+        for work in state.work {
+            let copies = state.work.count { $0.kind == work.kind && $0.node == work.node }
+            require(copies == 1, "the \(work.kind) of node \(work.node) is tracked twice")
+        }
+        guard let map else { return violations }
+        require(map.cluster == state.cluster, "the map belongs to another cluster")
+        require(map.nodes.map(\.id) == state.members.map(\.id).sorted(), "the map and the state list different nodes")
+        for node in state.members where node.isDrained {
+            require(node.isDraining, "\(node.name) is drained but accepts replicas")
+        }
+        guard map != previous else { return violations }
+        defer { previous = map }
+        for (index, partition) in map.partitions.enumerated() {
+            require(!partition.members.isEmpty, "partition \(index) has no replica")
+            require(Set(partition.members).count == partition.members.count, "partition \(index) repeats a node")
+            require(
+                partition.joined.map(\.node) == partition.everyone.sorted(), "partition \(index) has wrong join epochs")
+        }
+        guard let previous, previous.cluster == map.cluster else { return violations }
+        require(map.epoch > previous.epoch, "the map changed without a higher epoch")
+        require(map.level >= previous.level, "the cluster level decreased")
+        for (index, (old, new)) in zip(previous.partitions, map.partitions).enumerated() where old != new {
+            require(new.epoch > old.epoch, "partition \(index) changed without a higher epoch")
+            guard new.epoch == old.epoch + 1 else { continue }
+            let base = Set(new.previous ?? new.members)
+            require(
+                base == Set(old.previous ?? old.members) || base == Set(old.members),
+                "partition \(index) changed its replicas without a joint membership")
+        }
+        return violations
+    }
+}

@@ -1,0 +1,120 @@
+import KVDocuments
+import KVProtocols
+import Logging
+
+/// Owns the controller's durable state and the cluster map. They change only by `commit`, `commitLater` and `replace`.
+final class StateStore {
+    private(set) var state: ControllerState
+    /// The newest published map; `nil` before the first one.
+    private(set) var clusterMap: ClusterMap?
+    /// Why the last save failed; `nil` after a successful commit.
+    private(set) var failure: String?
+    let events: EventRecorder
+
+    private var persistence: any StatePersistence
+    private let clock: ControllerClock
+    private var veto: () -> ControllerError? = { nil }
+    private var isDirty = false
+    private var lastSaved: Int
+    private var lastEventsSaved: Int
+
+    /// Loads the stored state, or saves `initial` if there is none.
+    init(_ persistence: any StatePersistence, initial: ControllerState, logger: Logger, clock: ControllerClock)
+        throws(StorageError)
+    {
+        var persistence = persistence
+        let loaded = try persistence.load()
+        let now = clock.monotonic()
+        var state = loaded.state ?? initial
+        if loaded.state == nil { try persistence.save(state, map: nil) }
+        for index in state.work.indices { state.work[index].resume(now: now, wall: clock.wall()) }
+        self.state = state
+        self.persistence = persistence
+        self.clock = clock
+        clusterMap = loaded.map
+        events = EventRecorder(stored: loaded.events, logger: logger, clock: clock)
+        lastSaved = now
+        lastEventsSaved = now
+    }
+
+    /// Makes commits fail whenever `veto` returns an error, so that an outdated state never produces a map.
+    func rejectCommits(when veto: @escaping () -> ControllerError?) { self.veto = veto }
+
+    var isReadOnly: Bool { veto() != nil }
+
+    /// Changes the state and the map together. Both are durable before they take effect. A new map gets the next epoch.
+    /// - Throws: `ControllerError.unavailable`; nothing has changed in that case.
+    func commit(_ change: (inout ControllerState, inout ClusterMap?) -> Void) throws(ControllerError) {
+        if let error = veto() { throw error }
+        var (nextState, nextMap) = (state, clusterMap)
+        change(&nextState, &nextMap)
+        let isNewMap = nextMap != clusterMap
+        if isNewMap { nextMap?.epoch = (clusterMap?.epoch ?? 0) + 1 }
+        try publish(nextState, newMap: isNewMap ? nextMap : nil)
+    }
+
+    /// Applies a change that a crash may lose. It is saved within seconds.
+    func commitLater(_ change: (inout ControllerState) -> Void) {
+        change(&state)
+        isDirty = true
+    }
+
+    /// Installs the result of a recovery, even while commits are rejected. The map keeps its epoch.
+    func replace(_ state: ControllerState, map: ClusterMap) throws(ControllerError) { try publish(state, newMap: map) }
+
+    func saveIfDue(now: Int) {
+        if now - lastEventsSaved >= 1000 { saveEvents(now: now) }
+        if isDirty, now - lastSaved >= 3000 { saveState(now: now) }
+    }
+
+    func flush() {
+        let now = clock.monotonic()
+        saveEvents(now: now)
+        if isDirty { saveState(now: now) }
+    }
+
+    private func publish(_ next: ControllerState, newMap: ClusterMap?) throws(ControllerError) {
+        var next = next
+        next.format = ControllerState.format(level: (newMap ?? clusterMap)?.level ?? ClusterLevel.oldest)
+        do {
+            try persistence.save(next, map: newMap)
+        } catch {
+            noteFailure(error)
+            throw ControllerError(.unavailable, "The controller cannot save its state: \(error)")
+        }
+        if failure != nil {
+            events.log(.alarmCleared, .info, "The controller can save its state again", code: .controllerStorageFailed)
+        }
+        (state, clusterMap) = (next, newMap ?? clusterMap)
+        (failure, isDirty, lastSaved) = (nil, false, clock.monotonic())
+    }
+
+    private func saveState(now: Int) {
+        lastSaved = now
+        do {
+            try commit { _, _ in }
+        } catch {
+            events.logger.debug("failed to save the state", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    private func saveEvents(now: Int) {
+        lastEventsSaved = now
+        guard !events.eventLog.dirty.isEmpty else { return }
+        do {
+            try persistence.save(events.eventLog)
+            events.markStored()
+        } catch {
+            noteFailure(error)
+        }
+    }
+
+    private func noteFailure(_ error: StorageError) {
+        if failure == nil {
+            events.log(
+                .alarmRaised, .error, "The controller cannot save its state, so re-replication is paused: \(error)",
+                code: .controllerStorageFailed)
+        }
+        failure = error.description
+    }
+}

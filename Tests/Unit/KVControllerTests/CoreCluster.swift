@@ -1,0 +1,54 @@
+import KVDocuments
+import KVProtocols
+import Testing
+
+@testable import KVController
+
+/// Drives a `ControllerCore` synchronously with the nodes of a `FakeCluster`.
+struct CoreCluster {
+    private struct Generator: RandomNumberGenerator {
+        var state: UInt64
+
+        mutating func next() -> UInt64 {
+            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+            return state
+        }
+    }
+
+    var fake: FakeCluster
+    private(set) var core: ControllerCore
+    private(set) var replies: [HeartbeatReply] = []
+
+    init(seed: UInt64 = 1) throws {
+        fake = try FakeCluster(four, partitions: 8)
+        fake.syncAfter = 0
+        core = try Self.emptyCore(fake, seed: seed)
+        try run(3000)
+    }
+
+    private static func emptyCore(_ fake: FakeCluster, seed: UInt64) throws -> ControllerCore {
+        try ControllerCore(
+            settings: fake.settings, backend: FakeBackend(), logger: FakeCluster.silent, clock: fake.clock.clock,
+            random: Generator(state: seed))
+    }
+
+    mutating func loseController() throws { core = try Self.emptyCore(fake, seed: core.cluster) }
+
+    func heartbeat(_ index: Int) -> Heartbeat { fake.heartbeat(of: fake.nodes[index], core.clusterMap) }
+
+    mutating func run(_ milliseconds: Int) throws {
+        for _ in 0..<milliseconds / 500 {
+            fake.clock.advance(500)
+            for (index, var node) in fake.nodes.enumerated() where node.isUp {
+                let reply = try core.heartbeat(heartbeat(index))
+                replies.append(reply)
+                (node.isAsked, node.fence) = (reply.fence != nil, max(node.fence, reply.fence ?? 0))
+                if reply.verdict == .newIdentity { (node.id, node.cluster) = (reply.node, reply.cluster) }
+                if let map = reply.map { node.take(map) }
+                fake.nodes[index] = node
+            }
+            core.tick(nowMilliseconds: fake.clock.now)
+            #expect(core.checkInvariants() == [])
+        }
+    }
+}
