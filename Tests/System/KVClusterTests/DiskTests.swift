@@ -158,7 +158,7 @@ struct DiskTests {
                 if backend == "file" {
                     try await eventually("the controller says that its disk is full") {
                         try await cluster.controller.get("/health").json["reasons"].strings.joined()
-                            .contains("controller's data folder is full")
+                            .contains("controller's disk is full")
                     }
                 }
                 try FileManager.default.removeItem(atPath: filler)

@@ -29,7 +29,7 @@ import Testing
         #expect(status.reasons.first == "this node can talk to no other node, and leads nothing")
         #expect(await members[0].node.status().isReady)
         try await eventually("the controller names the address") {
-            await cluster.controller.health().reasons.contains { $0.contains("no link to worker3 at 127.0.0.1:") }
+            await cluster.controller.health().reasons.contains { $0.contains("connect to worker3 at 127.0.0.1:") }
         }
         try await cluster.end(members)
     }
