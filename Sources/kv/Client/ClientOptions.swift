@@ -4,25 +4,65 @@ import KVClient
 import KVProtocols
 import KVServer
 
-/// The cluster's address, and the timeout.
+/// The cluster's endpoints, and the timeout.
 struct TargetOptions: ParsableArguments {
     static let standardURL = "http://127.0.0.1:8000"
+    /// The nodes of the built-in configuration.
+    static let standardNodes = (8001...8004).map { "http://127.0.0.1:\($0)" }
+    private static let maximumEndpoints = 64
 
-    @Option(help: "The controller or a node; else KV_URL, else \(TargetOptions.standardURL).")
+    @Option(
+        help: ArgumentHelp(
+            """
+            Comma-separated URLs of the controller or nodes of one cluster. Defaults to KV_URL, or the local cluster \
+            at \(TargetOptions.standardURL). For TLS and authentication, also set KV_CA and KV_TOKEN.
+            """, valueName: "urls"))
     var url: String?
 
-    @Option(help: ArgumentHelp("How long the operation may take, in milliseconds.", valueName: "ms"))
-    var timeout = 5_000
+    @Option(
+        name: .customLong("timeout"),
+        help: ArgumentHelp(
+            "The request timeout. For example 500ms or 10s; a bare number is in milliseconds. (default: 5s)",
+            valueName: "duration"))
+    var requestedTimeout: DurationArgument<Milliseconds>?
+
+    /// In milliseconds.
+    var timeout: Int { requestedTimeout?.milliseconds ?? 5_000 }
 
     func validate() throws {
-        guard 1...60_000 ~= timeout else { throw ValidationError("--timeout takes 1 to 60000 milliseconds") }
+        guard 1...60_000 ~= timeout else { throw ValidationError("--timeout must be between 1ms and 60s") }
+        guard (urls?.count ?? 0) <= Self.maximumEndpoints else {
+            throw ValidationError("--url and KV_URL accept at most \(Self.maximumEndpoints) endpoints")
+        }
     }
 
-    /// The client's timeout is a little longer than the server's, which knows better how an operation ended.
-    var client: CommandClient {
-        let environment = ProcessInfo.processInfo.environment["KV_URL"]
-        let url = url ?? environment.flatMap { $0.isEmpty ? nil : $0 } ?? TargetOptions.standardURL
-        return CommandClient(url: url, timeout: .milliseconds(timeout + 3_000))
+    /// The endpoints that the user specified, if any. Never empty.
+    var urls: [String]? {
+        guard let list = url ?? Self.variable("KV_URL") else { return nil }
+        // Environment files often leave quotes around the whole list.
+        let padding = CharacterSet.whitespacesAndNewlines.union(CharacterSet(charactersIn: "\"'"))
+        let urls = list.split(separator: ",").map { $0.trimmingCharacters(in: padding) }.filter { !$0.isEmpty }
+        // An empty --url must be reported as invalid, not select the default cluster.
+        return urls.isEmpty ? [list] : urls
+    }
+
+    /// A client for key operations, optionally at one node.
+    func client(node: String? = nil) -> CommandClient { client(to: node.map { .node($0) } ?? .anyServer) }
+
+    /// A client for requests that only the controller handles.
+    func controller() -> CommandClient { client(to: .controller) }
+
+    private func client(to destination: EndpointProbe.Destination) -> CommandClient {
+        // The built-in cluster has no tokens, and a token must not go to a guessed port.
+        let triesNodes = destination != .controller && Self.variable("KV_TOKEN") == nil
+        let defaults = [Self.standardURL] + (triesNodes ? Self.standardNodes : [])
+        // The client's timeout is a little longer than the server's, which knows better how an operation ended.
+        let endpoints = (urls ?? defaults).map { Endpoint(url: $0, timeout: .milliseconds(timeout + 3_000)) }
+        return CommandClient(endpoints, to: destination, areDefaults: urls == nil)
+    }
+
+    private static func variable(_ name: String) -> String? {
+        ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
     }
 
     /// The target of an operation on `key`.
@@ -55,9 +95,5 @@ struct OutputOptions: ParsableArguments {
 
 extension ServerAnswer {
     /// The server's own document, with a line end.
-    func printJSON() {
-        var bytes = body
-        if bytes.last != UInt8(ascii: "\n") { bytes.append(UInt8(ascii: "\n")) }
-        Terminal.write(bytes)
-    }
+    func printJSON() { Terminal.write(Output.json(body)) }
 }

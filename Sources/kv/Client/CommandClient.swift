@@ -1,102 +1,84 @@
-import Foundation
 import KVClient
-import KVDocuments
+import Synchronization
 
-/// One address of a cluster, as a person has given it: the controller's, which forwards requests for keys, or a node's.
+/// Sends a command's requests to one of the user's endpoints, and fails over to the others.
 ///
-/// It sends each request once and to no other server. The server itself waits for a leader as long as the request
-/// allows, and the nodes' own addresses may be unreachable from a person's machine.
-struct CommandClient: Sendable {
-    /// `http://host:port`, without a slash at the end; the given text when that is no address.
-    let url: String
-    let timeout: Duration
-    private let address: Result<ServerAddress, CommandFailure>
-    /// The first request reports an error in it.
-    private let transport: Result<Transport, CommandFailure>
-
-    init(url: String, timeout: Duration, transport: Result<Transport, CommandFailure> = ClientSecurity.environment) {
-        address = Result { () throws(CommandFailure) in
-            do throws(StoreError) { return try ServerAddress(url) } catch {
-                throw CommandFailure(.error, error.message)
-            }
-        }
-        switch address {
-        case .success(let address): self.url = address.url
-        case .failure: self.url = url
-        }
-        self.timeout = timeout
-        self.transport = transport
+/// Endpoints are probed before use, so that a hung server does not receive a write. A write moves to another endpoint
+/// only if it certainly had no effect. The addresses in the cluster map are not used, because they may be unreachable
+/// from the user's machine.
+final class CommandClient: Sendable {
+    private struct Selection: Sendable {
+        /// The position in `endpoints`.
+        var index: Int
+        /// That endpoint, or the controller that it named.
+        var server: Endpoint
     }
 
-    /// - Throws: `CommandFailure` when the address or a variable is wrong, or a token would be sent unencrypted.
-    private func connections() throws(CommandFailure) -> (ServerAddress, Transport) {
-        let (address, transport) = (try address.get(), try transport.get())
-        guard transport.access.mayBeSent(to: address) else {
-            throw CommandFailure(
-                .error,
-                "the token in KV_TOKEN could be read on the way to \(url); use https:// with KV_CA, or unset KV_TOKEN for a "
-                    + "cluster without encryption")
-        }
-        return (address, transport)
+    private struct State {
+        var selection: Selection?
+        /// Positions in `endpoints`, with the most recently failed last.
+        var order: [Int]
     }
 
-    /// Sends one request and waits for the whole answer, whatever its status. Never sends twice.
-    /// - Parameter target: path and query, with everything escaped.
-    /// - Throws: `CommandFailure` when there is no answer: `.outcomeUnknown` for a write that may have arrived.
-    func send(
-        _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
-    ) async throws(CommandFailure) -> ServerAnswer {
-        let (address, transport) = try connections()
-        do throws(Silence) {
-            return try await transport.send(method, target, to: address, headers: headers, body: body, within: timeout)
-        } catch {
-            throw failure(error, isWrite: method != .get)
-        }
+    private let endpoints: [Endpoint]
+    private let probe: EndpointProbe
+    private let timeout: Duration
+    private let state: Mutex<State>
+
+    /// - Parameters:
+    ///   - endpoints: at least one, in order of preference.
+    ///   - areDefaults: whether they are the default controller followed by its presumed nodes.
+    init(_ endpoints: [Endpoint], to destination: EndpointProbe.Destination, areDefaults: Bool = false) {
+        self.endpoints = endpoints
+        timeout = endpoints[0].timeout
+        probe = EndpointProbe(
+            destination: destination, hasAlternatives: endpoints.count > 1,
+            defaultController: areDefaults ? endpoints[0].url : nil)
+        state = Mutex(State(order: Array(endpoints.indices)))
     }
 
-    /// As `send`, but requires a status below 300.
-    /// - Throws: `CommandFailure` with the message and code of the problem document; a different one when the answer
-    ///   did not come from this store.
+    /// The server that receives the next request.
+    func server() async throws(CommandFailure) -> Endpoint { try await select(excluding: []).server }
+
+    /// As `Endpoint.request`, with failover.
     func request(
         _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws(CommandFailure) -> ServerAnswer {
-        let answer = try await send(method, target, headers: headers, body: body)
-        if answer.status >= 300 { throw failure(answer, isWrite: method != .get) }
-        guard !target.hasPrefix("/kv/") || answer.isOfNode else {
-            throw CommandClient.foreign(answer, from: url, isWrite: method != .get)
+        if method == .get, probe.destination == .anyServer { return try await read(target, headers) }
+        return try await oneAtATime(isWrite: method != .get) { server async throws(CommandFailure) in
+            try await server.request(method, target, headers: headers, body: body)
         }
-        return answer
     }
 
-    /// Begins to read server-sent events.
-    /// - Parameter id: that of the last event that was read, from which the server continues.
+    /// Opens a stream of server-sent events, which resumes after the event `id`.
     func events(_ target: String, after id: String?) async throws(CommandFailure) -> EventStream {
-        let (address, transport) = try connections()
-        let answer: Transport.EventAnswer
-        do throws(Silence) {
-            answer = try await transport.events(target, from: address, after: id, within: timeout)
-        } catch {
-            throw failure(error, isWrite: false)
-        }
-        switch answer {
-        case .events(let events): return events
-        case .answer(let answer): throw failure(answer, isWrite: false)
+        // A second call means that the previous stream broke.
+        if let previous = state.withLock({ $0.selection }) { demote(previous.index) }
+        return try await oneAtATime(isWrite: false) { server async throws(CommandFailure) in
+            try await server.events(target, after: id)
         }
     }
 
-    /// - Returns: `nil` when the server has ended the stream.
+    /// - Returns: `nil` when the server has closed the stream.
     func next(_ events: inout EventStream) async throws(CommandFailure) -> EventParser.Event? {
-        do throws(Silence) { return try await events.next() } catch { throw failure(error, isWrite: false) }
+        do throws(Silence) { return try await events.next() } catch { throw current.failure(error, isWrite: false) }
     }
 
-    /// A client for the whole cluster of this address: requests go straight to the nodes that lead the keys, and writes
-    /// that were not applied are retried until `timeout`. For many keys.
-    func store() throws(CommandFailure) -> StoreClient {
-        let (address, transport) = try connections()
-        return StoreClient([address], transport, timeout)
+    /// A client for bulk writes, which sends each request to the key's leader. It gets only the endpoints that respond
+    /// now, because it would wait for each hung one in turn.
+    func store() async throws(CommandFailure) -> StoreClient {
+        let selected = try await select(excluding: [])
+        let others = await withTaskGroup(of: Result<Endpoint, CommandFailure>.self) { [probe] group in
+            for (index, endpoint) in endpoints.enumerated() where index != selected.index {
+                group.addTask { await probe.resolve(endpoint.limited(to: .seconds(1))) }
+            }
+            var responding: [Endpoint] = []
+            for await case .success(let endpoint) in group { responding.append(endpoint) }
+            return responding
+        }
+        return try selected.server.store(fallbacks: others)
     }
 
-    /// The JSON document at `target`.
     func document<Document: Decodable>(
         _ target: String, as type: Document.Type
     ) async throws(CommandFailure) -> Document {
@@ -106,11 +88,78 @@ struct CommandClient: Sendable {
     func decode<Document: Decodable>(
         _ type: Document.Type, from answer: ServerAnswer
     ) throws(CommandFailure) -> Document {
-        do {
-            return try JSONDecoder().decode(type, from: Data(answer.body))
-        } catch {
-            throw CommandFailure(
-                .error, "\(url) is no server of this kind, or of another version: its answer can't be read")
+        try current.decode(type, from: answer)
+    }
+
+    private var current: Endpoint { state.withLock { $0.selection?.server } ?? endpoints[0] }
+
+    private func select(excluding failed: [Int]) async throws(CommandFailure) -> Selection {
+        let known = state.withLock { $0 }
+        if let selection = known.selection { return selection }
+        // An unusable entry is an error now, not on the day when the endpoints before it are down.
+        for endpoint in endpoints { try endpoint.validate() }
+        let selection: Selection = try await Race.first(
+            of: known.order.filter { !failed.contains($0) },
+            headStart: min(.milliseconds(250), timeout / (8 * endpoints.count))
+        ) { [self] index in
+            await probe.resolve(endpoints[index]).map { Selection(index: index, server: $0) }
         }
+        state.withLock { $0.selection = selection }
+        return selection
+    }
+
+    private func demote(_ index: Int) {
+        state.withLock { state in state = State(order: state.order.filter { $0 != index } + [index]) }
+    }
+
+    /// Each attempt gets the whole timeout, because cutting a write short would make its outcome unknown. To bound the
+    /// total, failover stops once half of the timeout has passed.
+    private func oneAtATime<Value>(
+        isWrite: Bool, _ attempt: (Endpoint) async throws(CommandFailure) -> Value
+    ) async throws(CommandFailure) -> Value {
+        let cutoff = ContinuousClock.now + timeout / 2
+        var failed: [Int] = []
+        var failures: [CommandFailure] = []
+        repeat {
+            let selection: Selection
+            do throws(CommandFailure) { selection = try await select(excluding: failed) } catch {
+                throw CommandFailure(combining: failures + [error])
+            }
+            do throws(CommandFailure) { return try await attempt(selection.server) } catch {
+                guard error.isTransient else { throw error }
+                demote(selection.index)
+                guard !isWrite || error.hadNoEffect else { throw error }
+                failed.append(selection.index)
+                failures.append(error)
+            }
+        } while failed.count < endpoints.count && ContinuousClock.now < cutoff
+        throw CommandFailure(combining: failures)
+    }
+
+    /// A server can hang after its probe, so a slow read is also sent to the next endpoint.
+    private func read(_ target: String, _ headers: [(String, String)]) async throws(CommandFailure) -> ServerAnswer {
+        let first = try await select(excluding: [])
+        let deadline = ContinuousClock.now + timeout
+        let order = [first.index] + state.withLock { $0.order }.filter { $0 != first.index }
+        let winner: (index: Int, result: Result<ServerAnswer, CommandFailure>) = try await Race.first(
+            of: order, headStart: timeout / max(4, order.count + 1)
+        ) { [self] index in
+            let endpoint = endpoints[index]
+            if index != first.index,
+                case .failure(let failure) = await probe.resolve(endpoint.limited(to: deadline - .now))
+            {
+                return .failure(failure)
+            }
+            do throws(CommandFailure) {
+                let answer = try await endpoint.limited(to: deadline - .now).request(.get, target, headers: headers)
+                return .success((index, .success(answer)))
+            } catch {
+                // A definite response, such as an absent key, also wins the race.
+                return error.isTransient ? .failure(error) : .success((index, .failure(error)))
+            }
+        }
+        if winner.index != first.index { demote(first.index) }
+        state.withLock { $0.selection = Selection(index: winner.index, server: endpoints[winner.index]) }
+        return try winner.result.get()
     }
 }

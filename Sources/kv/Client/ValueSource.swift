@@ -1,3 +1,5 @@
+import ArgumentParser
+
 #if canImport(Glibc)
 import Glibc
 #else
@@ -44,6 +46,17 @@ enum ValueSource: Hashable {
             defer { close(descriptor) }
             return try ValueSource.read(descriptor, path)
         }
+    }
+
+    /// Reads a value that was omitted from the command line. Empty input is rejected, so that `kv put KEY $UNSET` in a
+    /// script does not erase the value.
+    static func omitted(from descriptor: Int32 = STDIN_FILENO) throws -> [UInt8] {
+        let bytes = isatty(descriptor) == 1 ? [] : try read(descriptor, "standard input")
+        guard !bytes.isEmpty else {
+            throw ValidationError(
+                "the value is missing; pass it as an argument or on standard input. For an empty value, pass '' or -")
+        }
+        return bytes
     }
 
     private static func read(_ descriptor: Int32, _ name: String) throws(CommandFailure) -> [UInt8] {

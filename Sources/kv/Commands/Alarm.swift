@@ -1,4 +1,5 @@
 import ArgumentParser
+import Foundation
 import KVClient
 import KVDocuments
 import KVServer
@@ -11,7 +12,28 @@ struct Alarm: AsyncParsableCommand {
             If half or more of the nodes fail at the same time, the controller pauses re-replication because they \
             may return soon. If they will not, run `kv alarm acknowledge`. The controller then replaces their \
             replicas in every partition that still has a quorum.
-            """, subcommands: [AcknowledgeAlarm.self])
+            """, subcommands: [ListAlarms.self, AcknowledgeAlarm.self])
+}
+
+/// `kv alarm list`
+struct ListAlarms: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the failed nodes that raised the alarm.", aliases: ["ls"])
+
+    @OptionGroup var target: TargetOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let client = target.controller()
+        let nodes = try await client.document("/health", as: HealthDocument.self).alarm ?? []
+        if output.output == .json {
+            return Terminal.write(Output.json(Array(try JSONEncoder().encode(["alarm": nodes]))))
+        }
+        for node in nodes { Output.line(node) }
+        Output.note(
+            nodes.isEmpty
+                ? "no alarm is active" : "re-replication is paused; restart these nodes or run `kv alarm acknowledge`")
+    }
 }
 
 /// `kv alarm acknowledge`
@@ -24,9 +46,10 @@ struct AcknowledgeAlarm: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
 
     func run() async throws {
-        let answer = try await target.client.request(.post, "/alarm/acknowledge")
-        let names = try target.client.decode(AcknowledgedDocument.self, from: answer).acknowledged
-        Terminal.say(
+        let client = target.controller()
+        let answer = try await client.request(.post, "/alarm/acknowledge")
+        let names = try client.decode(AcknowledgedDocument.self, from: answer).acknowledged
+        Output.note(
             "replacing the replicas of \(names.joined(separator: ", ")); run `kv moves` to see the progress")
     }
 }

@@ -1,7 +1,6 @@
 import ArgumentParser
 import KVBackends
 import KVProtocols
-import KVServer
 
 /// `kv backend`
 struct Backends: AsyncParsableCommand {
@@ -11,13 +10,13 @@ struct Backends: AsyncParsableCommand {
 
     struct ListBackends: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the available backends and their options.")
+            commandName: "list", abstract: "List the available backends and their options.", aliases: ["ls"])
 
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
             if output.output == .raw {
-                for factory in BackendRegistry.standard { Terminal.print(factory.type) }
+                for factory in BackendRegistry.standard { Output.line(factory.type) }
                 return
             }
             var table = Table("type", "options", "summary")

@@ -32,7 +32,9 @@ struct BenchBackends: AsyncParsableCommand {
             """)
 
     @Option(help: "An existing directory for the temporary data.", completion: .directory) var path = "."
-    @Option(help: "Comma-separated backends. Defaults to all durable backends.") var engines: String?
+    @Option(
+        name: [.customLong("backends"), .long], help: "Comma-separated backends. Defaults to all durable backends.")
+    var engines: String?
     @Option(
         help: ArgumentHelp("Also benchmark the backend in this shared library. Can be repeated.", valueName: "library"))
     var plugin: [String] = []
@@ -40,7 +42,8 @@ struct BenchBackends: AsyncParsableCommand {
         String?
     @Option(help: "Comma-separated value sizes in bytes.") var sizes: String?
     @Option(help: "Comma-separated numbers of concurrent callers, whose operations are batched.") var writers: String?
-    @Option(help: "Time spent in backend calls per case and round.") var seconds: Double?
+    @Option(name: [.customLong("duration"), .long], help: .duration("Time spent in backend calls per case and round."))
+    var seconds: DurationArgument<Seconds>?
     @Option(help: "End a case early after this many operations.") var operations: Int?
     @Option(help: "The number of rounds. Each round starts with new stores.") var rounds: Int?
     @Option(help: "The number of keys per store. Reduced for large values.") var keys: Int?
@@ -78,7 +81,7 @@ struct BenchBackends: AsyncParsableCommand {
         }
         if let sizes { plan.sizes = try BenchBackends.numbers(sizes, "--sizes") }
         if let writers { plan.writers = try BenchBackends.numbers(writers, "--writers") }
-        plan.seconds = seconds ?? plan.seconds
+        plan.seconds = seconds?.seconds ?? plan.seconds
         plan.operations = operations ?? plan.operations
         plan.rounds = rounds ?? plan.rounds
         plan.keys = keys ?? plan.keys

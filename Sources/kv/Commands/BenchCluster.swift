@@ -40,9 +40,10 @@ struct BenchCluster: AsyncParsableCommand {
     @Option(help: "The number of records to load and access.") var records = 100_000
     @Option(help: "The value size in bytes.") var valueBytes = 100
     @Option(help: "Send this many operations per second in total, on a fixed schedule.") var rate: Int?
-    @Option(help: "The length of the warm-up.") var warmUp = 3
-    @Option(help: "The length of the measurement.") var seconds = 10
-    @Option(help: "The request timeout.") var timeout = 20
+    @Option(help: .duration("The length of the warm-up.")) var warmUp = DurationArgument<Seconds>(seconds: 3)
+    @Option(name: [.customLong("duration"), .long], help: .duration("The length of the measurement.")) var seconds =
+        DurationArgument<Seconds>(seconds: 10)
+    @Option(help: .duration("The request timeout.")) var timeout = DurationArgument<Seconds>(seconds: 20)
     @Option(help: "The random seed.") var seed: UInt64 = 1
     @Option(help: "The key prefix of the records.") var prefix = "bench/"
     @Flag(inversion: .prefixedNo, help: "Load the records first.") var load = true
@@ -87,8 +88,10 @@ struct BenchCluster: AsyncParsableCommand {
         plan.mix = preset
         plan.mix.distribution = distribution ?? preset.distribution
         (plan.target, plan.connections, plan.threads, plan.records) = (target, connections, threads, records)
-        (plan.valueBytes, plan.rate, plan.warmUpSeconds, plan.seconds) = (valueBytes, rate, warmUp, seconds)
-        (plan.timeoutSeconds, plan.seed, plan.prefix) = (timeout, seed, prefix)
+        (plan.valueBytes, plan.rate, plan.seed, plan.prefix) = (valueBytes, rate, seed, prefix)
+        plan.warmUpSeconds = try warmUp.wholeSeconds(for: "--warm-up")
+        plan.seconds = try seconds.wholeSeconds(for: "--duration")
+        plan.timeoutSeconds = try timeout.wholeSeconds(for: "--timeout")
         (plan.loads, plan.checks) = (load, check)
         let problems = plan.problems
         guard problems.isEmpty else { throw ValidationError(problems.joined(separator: "; ")) }

@@ -34,12 +34,12 @@ struct Config: AsyncParsableCommand {
 
         func run() async throws {
             let (configuration, name) = try source.load()
-            Terminal.say(
+            Output.note(
                 """
                 \(name) is valid: \(counted(configuration.nodes.count, "node")), \
                 \(counted(configuration.policy.replicas, "replica"))
                 """)
-            if let remark = configuration.policy.remark(nodes: configuration.nodes.count) { Terminal.say(remark) }
+            if let remark = configuration.policy.remark(nodes: configuration.nodes.count) { Output.note(remark) }
         }
     }
 
@@ -50,7 +50,7 @@ struct Config: AsyncParsableCommand {
         @OptionGroup var source: Source
 
         func run() async throws {
-            Terminal.write(Array(try source.load().configuration.json.utf8))
+            Terminal.write(Output.json(Array(try source.load().configuration.json.utf8)))
         }
     }
 

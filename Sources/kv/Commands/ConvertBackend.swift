@@ -56,18 +56,18 @@ struct ConvertBackend: AsyncParsableCommand {
         }
         bar.end()
         let records = summary.records == 1 ? "1 record" : "\(summary.records) records"
-        Terminal.say(
+        Output.note(
             summary.records == 0 && summary.wasResumed
                 ? "completed the interrupted conversion" : "copied \(records) to \(target.path) and verified the copy"
         )
         if summary.inconsistentPartitions > 0 {
             let partitions =
                 summary.inconsistentPartitions == 1 ? "1 partition" : "\(summary.inconsistentPartitions) partitions"
-            Terminal.say(
+            Output.note(
                 "the records of \(partitions) did not match their digest: the node quarantines corrupt replicas when it "
                     + "starts, and they are rebuilt from their peers")
         }
-        Terminal.say(
+        Output.note(
             """
             now set \"backend\": {\"type\": \"\(target.type)\", \"path\": \"\(target.path)\"} in the \
             configuration; \(source.path) is no longer needed and cannot be opened again

@@ -5,7 +5,8 @@ import KVClient
 struct Delete: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "del", abstract: "Delete a key.",
-        discussion: "Deletes exactly one key, not a prefix. Deleting a key that does not exist succeeds."
+        discussion: "Deletes exactly one key, not a prefix. Deleting a key that does not exist succeeds.",
+        aliases: ["delete", "rm"]
     )
 
     @OptionGroup var target: TargetOptions
@@ -16,10 +17,11 @@ struct Delete: AsyncParsableCommand {
     @Option(help: "Send the request to this node.")
     var node: String?
 
-    @Argument var key: String
+    @Argument(help: "The key.") var key: String
 
     func run() async throws {
+        let client = target.client(node: node)
         let headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
-        _ = try await target.client.request(.delete, try target.target(key, [("node", node)]), headers: headers)
+        _ = try await client.request(.delete, try target.target(key, [("node", node)]), headers: headers)
     }
 }

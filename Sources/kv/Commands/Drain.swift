@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVClient
+import KVDocuments
 import KVProtocols
-import KVServer
 
 /// `kv drain`
 struct Drain: AsyncParsableCommand {
@@ -11,10 +11,35 @@ struct Drain: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @Argument(help: "The node's name.") var name: String
+    @Flag(help: "Show what would move without changing anything. Exits with status 1 if the drain would be rejected.")
+    var dryRun = false
 
     func run() async throws {
-        _ = try await target.client.request(.post, "/nodes/\(name.percentEncoded)/drain")
-        Terminal.say("\(name) is being drained; run `kv nodes` to see how many replicas remain")
+        let client = target.controller()
+        let path = "/nodes/\(name.percentEncoded)/drain"
+        if dryRun { return try await showPlan(path, client) }
+        _ = try await client.request(.post, path)
+        Output.note("\(name) is being drained; run `kv nodes` to see how many replicas remain")
+    }
+
+    private func showPlan(_ path: String, _ client: CommandClient) async throws {
+        let answer: ServerAnswer
+        do throws(CommandFailure) {
+            answer = try await client.request(.post, path + "?plan=true")
+        } catch {
+            guard error.code == .outcomeUnknown else { throw error }
+            // The request is a POST, but not a write.
+            throw CommandFailure(.error, "the controller did not return a plan; nothing was changed, so you can retry")
+        }
+        let plan = try client.decode(DrainPlanDocument.self, from: answer)
+        if let reason = plan.reason { throw CommandFailure(.error, "the drain would be rejected: \(reason)") }
+        Output.line("draining \(name) would move \(counted(plan.partitions, "replica")), about \(plan.bytes) bytes")
+        var table = Table("to", "replicas", "bytes", "bytes free")
+        for node in plan.nodes {
+            table.add(node.node, String(node.partitions), String(node.bytes), node.free.map { String($0) } ?? "-")
+        }
+        if !plan.nodes.isEmpty { table.print() }
+        for node in plan.short { Output.note("warning: \(node) does not have enough free space") }
     }
 }
 
@@ -27,7 +52,8 @@ struct Undrain: AsyncParsableCommand {
     @Argument(help: "The node's name.") var name: String
 
     func run() async throws {
-        _ = try await target.client.request(.post, "/nodes/\(name.percentEncoded)/undrain")
-        Terminal.say("\(name) can hold replicas again")
+        let client = target.controller()
+        _ = try await client.request(.post, "/nodes/\(name.percentEncoded)/undrain")
+        Output.note("\(name) can hold replicas again")
     }
 }

@@ -23,16 +23,17 @@ struct Events: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let client = target.controller()
         var after: UInt64?
         repeat {
             let path = target.query("/events", [("after", after.map { String($0) }), ("limit", String(limit))])
-            let answer = try await target.client.request(.get, path)
-            let events = try target.client.decode(EventsDocument.self, from: answer).events
+            let answer = try await client.request(.get, path)
+            let events = try client.decode(EventsDocument.self, from: answer).events
             if output.output == .json {
                 if after == nil || !events.isEmpty { answer.printJSON() }
             } else {
                 for event in events {
-                    Terminal.print(
+                    Output.line(
                         "\(Terminal.printable(event.time)) \(event.severity) \(Terminal.printable(event.message))")
                 }
             }

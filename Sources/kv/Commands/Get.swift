@@ -15,19 +15,17 @@ struct Get: AsyncParsableCommand {
     @Flag(help: "Read the node's local replica, which may be stale. Requires --node unless --url is a node.")
     var local = false
 
-    @Argument var key: String
+    @Argument(help: "The key.") var key: String
 
     func run() async throws {
+        let client = target.client(node: node)
         let path = try target.target(key, [("node", node), ("consistency", local ? "local" : nil)])
         let format = output.output ?? .raw
         let accept = format == .json ? "application/json" : "application/octet-stream"
-        let answer = try await target.client.request(.get, path, headers: [("accept", accept)])
+        let answer = try await client.request(.get, path, headers: [("accept", accept)])
         switch format {
         case .json: answer.printJSON()
-        case .raw:
-            Terminal.write(answer.body)
-            // The newline is for the prompt that follows; a pipe gets only the value.
-            if Terminal.Stream.output.isTerminal { Terminal.print("") }
+        case .raw: Terminal.write(Output.value(answer.body))
         case .table:
             var table = Table("key", "value", "version", "served by", "leader")
             table.add(

@@ -1,22 +1,38 @@
 import ArgumentParser
 import KVClient
 import KVDocuments
-import KVServer
 
 /// `kv health`
 struct Health: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Say whether one process can serve: exit code 0 or 1, for container health checks.")
+        abstract: "Check whether a process is ready, for container health checks.",
+        discussion: """
+            Exits with status 0 if every endpoint in --url is ready, and 1 otherwise. The default timeout is 2s. To \
+            check the health of the whole cluster, use `kv status --wait 0`.
+            """)
 
     @OptionGroup var target: TargetOptions
 
     func run() async throws {
-        let client = CommandClient(url: target.client.url, timeout: .seconds(2))
-        let answer = try await client.send(.get, "/readyz")
+        let timeout = Duration.milliseconds(target.requestedTimeout?.milliseconds ?? 2_000)
+        let endpoints = (target.urls ?? [TargetOptions.standardURL]).map { Endpoint(url: $0, timeout: timeout) }
+        var failures: [String] = []
+        for (endpoint, check) in endpoints.map({ endpoint in (endpoint, Task { try await Health.check(endpoint) }) }) {
+            do {
+                try await check.value
+                Output.line(endpoints.count == 1 ? "ready" : "\(endpoint.url) is ready")
+            } catch let failure as CommandFailure {
+                failures.append(failure.message)
+            }
+        }
+        guard failures.isEmpty else { throw CommandFailure(.error, failures.joined(separator: "\n")) }
+    }
+
+    private static func check(_ endpoint: Endpoint) async throws {
+        let answer = try await endpoint.send(.get, "/readyz")
         guard answer.status == 200 else {
             let reason = ProblemDocument(answer.body)?.summary ?? "status \(answer.status)"
-            throw CommandFailure(.error, "not ready: \(reason)")
+            throw CommandFailure(.error, "\(endpoint.url) is not ready: \(reason)")
         }
-        Terminal.print("ready")
     }
 }

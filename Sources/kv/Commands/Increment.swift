@@ -11,22 +11,22 @@ struct Increment: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(
-        help: ArgumentHelp("Seconds after which the key expires, if this increment creates it.", valueName: "seconds"))
-    var ttl: Double?
+    @Option(help: .duration("The time to live, if this increment creates the key."))
+    var ttl: DurationArgument<Seconds>?
 
-    @Argument var key: String
+    @Argument(help: "The key.") var key: String
     @Argument(help: "The amount to add.") var by: Int64 = 1
 
     func validate() throws {
-        if let ttl, !(ttl > 0 && ttl.isFinite) { throw ValidationError("--ttl must be greater than 0") }
+        if let ttl, ttl.seconds == 0 { throw ValidationError("--ttl must be greater than 0") }
     }
 
     func run() async throws {
-        let expiry = ttl.map { ",\"ttl\":\($0)" } ?? ""
-        let answer = try await target.client.request(
+        let client = target.client()
+        let expiry = ttl.map { ",\"ttl\":\($0.seconds)" } ?? ""
+        let answer = try await client.request(
             .post, try target.target(key, suffix: "/increment"), headers: [("content-type", "application/json")],
             body: Array("{\"by\":\(by)\(expiry)}".utf8))
-        try target.client.printWritten(answer, output.output ?? .raw) { $0.value ?? "" }
+        try client.printWritten(answer, output.output ?? .raw) { $0.value ?? "" }
     }
 }

@@ -6,7 +6,7 @@ import KVServer
 /// `kv ls`
 struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ls", abstract: "List keys in byte order.")
+        commandName: "ls", abstract: "List keys in byte order.", aliases: ["list"])
 
     /// The number of keys per request.
     static let pageLength = 1_000
@@ -31,6 +31,7 @@ struct List: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let client = target.client(node: node)
         var left = limit ?? Int.max
         var cursor: String?
         var incomplete: Set<Int> = []
@@ -42,8 +43,8 @@ struct List: AsyncParsableCommand {
                     ("prefix", prefix), ("limit", String(min(left, List.pageLength))), ("cursor", cursor),
                     ("values", values ? "true" : nil), ("node", node),
                 ])
-            let answer = try await target.client.request(.get, path)
-            let page = try target.client.decode(KeysDocument.self, from: answer)
+            let answer = try await client.request(.get, path)
+            let page = try client.decode(KeysDocument.self, from: answer)
             switch output.output ?? .raw {
             case .json: answer.printJSON()
             case .raw: printRaw(page)
@@ -75,12 +76,7 @@ struct List: AsyncParsableCommand {
     private func printRaw(_ page: KeysDocument) {
         var bytes: [UInt8] = []
         for entry in page.keys {
-            var line = Array(entry.key.utf8)
-            if values {
-                line.append(UInt8(ascii: "\t"))
-                line += entry.bytes ?? []
-            }
-            bytes += Terminal.line(line)
+            bytes += Output.row([Array(entry.key.utf8)] + (values ? [entry.bytes ?? []] : []))
         }
         Terminal.write(bytes)
     }

@@ -3,7 +3,6 @@ import Foundation
 import KVBackends
 import KVConfiguration
 import KVProtocols
-import KVServer
 
 /// `kv init`
 struct MakeConfiguration: AsyncParsableCommand {
@@ -23,8 +22,17 @@ struct MakeConfiguration: AsyncParsableCommand {
     @Option(parsing: .upToNextOption, help: "The address of each machine. The first also runs the controller.")
     var hosts: [String] =
         []
+    @Option(
+        help: ArgumentHelp(
+            "With --hosts, the directory for certificates and tokens on every machine.", valueName: "dir"),
+        completion: .directory)
+    var securityDir = "/etc/kv/security"
 
     func validate() throws {
+        // A relative path would depend on each process's working directory.
+        guard securityDir.hasPrefix("/"), !securityDir.contains(where: { "\"\\".contains($0) }) else {
+            throw ValidationError("--security-dir must be an absolute path without quotes or backslashes")
+        }
         guard nodes == nil || hosts.isEmpty else {
             throw ValidationError("--nodes and --hosts cannot be combined, because --hosts creates one node per host")
         }
@@ -48,7 +56,7 @@ struct MakeConfiguration: AsyncParsableCommand {
                 """
             )
         }
-        Terminal.say("Created \(file). \(next)")
+        Output.note("Created \(file). \(next)")
     }
 
     private var next: String {
@@ -61,9 +69,10 @@ struct MakeConfiguration: AsyncParsableCommand {
             : """
             Next:
               kv security init --config \(file)
-            It says which files each machine needs. Copy \(file) to all of them, then type on each:
-              kv node --config \(file) --name worker1     (worker2, ... on the others)
-            and on \(hosts[0]) also:
+            This needs write access to \(securityDir), and lists the files that each machine needs.
+            Copy those files and \(file) to the machines, then run on each:
+              kv node --config \(file) --name worker1     (worker2, ... on the other machines)
+            On \(hosts[0]), also run:
               kv controller --config \(file)
             """
     }
@@ -85,7 +94,7 @@ struct MakeConfiguration: AsyncParsableCommand {
             return process(
                 "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[index], 8000 + number, peer: 9000 + number)
         }
-        let security = hosts.isEmpty ? "" : ", \"security_folder\": \"security\""
+        let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         return """
             {
               "cluster": { "name": "\(name)"\(security) },

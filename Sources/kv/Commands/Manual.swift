@@ -1,42 +1,83 @@
 import ArgumentParser
+import KVHTTP
 import KVServer
 
 /// `kv manual`: the source of the manual page that `make install` creates.
 struct Manual: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Print the manual page, for man.", shouldDisplay: false)
+        abstract: "Print the man page in roff format.", shouldDisplay: false)
 
-    func run() async throws {
-        var page = """
-            .TH KV 1
-            .SH NAME
-            kv \\- a replicated key-value store: its servers and its client
-            .SH COMMANDS
+    private static let files: Reference.Entries = [
+        ("./cluster.json", "The configuration that `kv init` creates. Pass it with --config."),
+        ("./data/", "The data directories and logs of the built-in configuration."),
+        ("/etc/kv/cluster.json", "The configuration that the systemd units read."),
+        ("/etc/kv/security/", "The certificates and tokens of a cluster created with `kv init --hosts`."),
+        ("/var/lib/kv/", "The data directories of a cluster created with `kv init --hosts`."),
+    ]
 
-            """
-        page += Manual.section(KV.self, name: "kv")
-        for command in Manual.subcommands(of: KV.self) { page += Manual.section(command, name: "kv") }
-        Terminal.write(Array(page.utf8))
-    }
+    func run() async throws { Terminal.print(Manual.page) }
 
-    private static func subcommands(of command: any ParsableCommand.Type) -> [any ParsableCommand.Type] {
-        let configuration = command.configuration
-        let all = configuration.ungroupedSubcommands + configuration.groupedSubcommands.flatMap(\.subcommands)
-        return all.filter { $0.configuration.shouldDisplay }
-    }
-
-    /// The command's help unchanged, and that of its own subcommands.
-    private static func section(_ command: any ParsableCommand.Type, name: String) -> String {
-        let title = command == KV.self ? name : "\(name) \(command._commandName)"
-        let help = KV.helpMessage(for: command, columns: 80)
-        var text = ".SS \(title)\n.nf\n"
-        for line in help.split(separator: "\n", omittingEmptySubsequences: false) {
-            // A line that begins with one of these would be a request to the formatter.
-            let escaped = line.replacing("\\", with: "\\e").replacing("-", with: "\\-")
-            text += (escaped.hasPrefix(".") || escaped.hasPrefix("'") ? "\\&" : "") + escaped + "\n"
+    static var page: String {
+        var lines = [
+            ".TH KV 1 \"\" \"kv \(KVVersion.current)\" \"User Commands\"", ".nh", ".ad l",
+            ".SH NAME", "kv \\- server and client of a replicated key-value store",
+            ".SH SYNOPSIS", ".B kv",
+            "[\\fB\\-\\-url\\fR \\fIurls\\fR] \\fIcommand\\fR [\\fIoptions\\fR] [\\fIarguments\\fR]",
+            ".br", ".B kv \\-\\-version", ".SH DESCRIPTION", escaped(KV.overview), ".SH COMMANDS",
+        ]
+        for command in KV.children { lines += section(command, parent: "kv") }
+        for (title, entries) in [
+            ("EXIT STATUS", Reference.exitStatus), ("ENVIRONMENT", Reference.environment), ("FILES", files),
+        ] {
+            lines += [".SH \(title)"] + list(entries)
         }
-        text += ".fi\n"
-        guard command != KV.self else { return text }
-        return subcommands(of: command).reduce(text) { $0 + section($1, name: title) }
+        return lines.joined(separator: "\n")
+    }
+
+    private static func section(_ command: any ParsableCommand.Type, parent: String) -> [String] {
+        let configuration = command.configuration
+        guard configuration.shouldDisplay else { return [] }
+        let title = "\(parent) \(command.spelling)"
+        var lines = [
+            ".SS \(title)", "\\fB\(escaped(KV.usageString(for: command)))\\fR", ".PP", escaped(configuration.abstract),
+        ]
+        if !configuration.aliases.isEmpty { lines.append("Aliases: \(configuration.aliases.joined(separator: ", ")).") }
+        for paragraph in configuration.discussion.split(separator: "\n\n") {
+            let text = paragraph.split(separator: "\n").map { escaped(String($0)) }
+            lines.append(".PP")
+            lines += paragraph.hasPrefix(" ") ? [".nf"] + text + [".fi"] : text
+        }
+        lines += list(parameters(of: command))
+        for child in command.children { lines += section(child, parent: title) }
+        return lines
+    }
+
+    /// The parser has no stable API for a command's parameters, so they are read from its unwrapped help text.
+    private static func parameters(of command: any ParsableCommand.Type) -> Reference.Entries {
+        var entries: Reference.Entries = []
+        for block in KV.helpMessage(for: command, columns: 10_000).split(separator: "\n\n")
+        where block.hasPrefix("ARGUMENTS:") || block.hasPrefix("OPTIONS:") {
+            for line in block.split(separator: "\n").dropFirst() {
+                let words = line.split(separator: " ")
+                if line.hasPrefix("   "), !entries.isEmpty {
+                    entries[entries.count - 1].meaning += words.joined(separator: " ")
+                } else {
+                    let term = words.prefix { $0.hasPrefix("-") || $0.hasPrefix("<") }
+                    entries.append((term.joined(separator: " "), words.dropFirst(term.count).joined(separator: " ")))
+                }
+            }
+        }
+        return entries.filter { !$0.term.hasSuffix("--help") }
+    }
+
+    private static func list(_ entries: Reference.Entries) -> [String] {
+        entries.flatMap { [".TP", "\\fB\(escaped($0.term))\\fR", escaped($0.meaning)] }
+    }
+
+    /// Escapes one line. The formatter would take a leading dot for a request, and would curl the quotes in examples.
+    private static func escaped(_ line: String) -> String {
+        let text = line.replacing("\\", with: "\\e").replacing("-", with: "\\-").replacing("'", with: "\\(aq")
+            .replacing("`", with: "\\(ga")
+        return text.hasPrefix(".") ? "\\&" + text : text
     }
 }

@@ -1,7 +1,6 @@
 import ArgumentParser
 import KVClient
 import KVDocuments
-import KVServer
 
 /// `kv map`
 struct Map: AsyncParsableCommand {
@@ -11,14 +10,15 @@ struct Map: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Argument var key: String?
+    @Argument(help: "The key. If omitted, all partitions are shown.") var key: String?
 
     func run() async throws {
-        let answer = try await target.client.request(.get, target.query("/map", [("key", key)]))
+        let client = target.controller()
+        let answer = try await client.request(.get, target.query("/map", [("key", key)]))
         if output.output == .json { return answer.printJSON() }
         if key != nil {
-            let map = try target.client.decode(KeyMapDocument.self, from: answer)
-            Terminal.print(
+            let map = try client.decode(KeyMapDocument.self, from: answer)
+            Output.line(
                 "slot \(map.slot), partition \(map.partition), epoch \(map.epoch), leader \(map.leader ?? "none")")
             var table = Table("node", "address", "role")
             for name in map.replicas {
@@ -27,7 +27,7 @@ struct Map: AsyncParsableCommand {
             }
             return table.print()
         }
-        let map = try target.client.decode(MapDocument.self, from: answer)
+        let map = try client.decode(MapDocument.self, from: answer)
         var table = Table("partition", "epoch", "leader", "replicas", "moving from")
         for partition in map.partitions {
             table.add(

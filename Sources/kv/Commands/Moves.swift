@@ -13,14 +13,15 @@ struct Moves: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let answer = try await target.client.request(.get, "/partitions")
+        let client = target.controller()
+        let answer = try await client.request(.get, "/partitions")
         if output.output == .json { return answer.printJSON() }
-        let document = try target.client.decode(PartitionsDocument.self, from: answer)
-        for work in document.work { Terminal.print(Moves.line(work)) }
+        let document = try client.decode(PartitionsDocument.self, from: answer)
+        for work in document.work { Output.line(Moves.line(work)) }
         let moving = document.partitions.filter { $0.previous != nil || $0.progress != nil }
         guard !moving.isEmpty else {
             let waiting = document.summary.waiting
-            return Terminal.print(
+            return Output.line(
                 waiting == 0 ? "no moves in progress" : "no moves in progress; \(counted(waiting, "partition")) queued")
         }
         var table = Table("partition", "from", "to", "copied by", "keys", "left", "bytes", "left", "time left")
@@ -36,7 +37,7 @@ struct Moves: AsyncParsableCommand {
         }
         table.print()
         if document.summary.waiting > 0 {
-            Terminal.print("\(counted(document.summary.waiting, "more partition")) queued")
+            Output.line("\(counted(document.summary.waiting, "more partition")) queued")
         }
     }
 

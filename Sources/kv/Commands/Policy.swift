@@ -30,33 +30,34 @@ struct Policy: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let client = target.controller()
         let answer =
             if let replicas {
-                try await target.client.request(
+                try await client.request(
                     .put, "/policy", headers: [("Content-Type", "application/json")],
                     body: Array(
                         try JSONEncoder().encode(
                             PolicyDocument.Wanted(replicas: replicas, writeQuorum: writeQuorum, readQuorum: readQuorum))
                     ))
             } else {
-                try await target.client.request(.get, "/policy")
+                try await client.request(.get, "/policy")
             }
-        let policy = try target.client.decode(PolicyDocument.self, from: answer)
+        let policy = try client.decode(PolicyDocument.self, from: answer)
         let quorum = Quorum(write: policy.writeQuorum, read: policy.readQuorum)
         if quorum.needsEveryReplica(of: max(1, min(policy.replicas, policy.nodes))) {
-            Terminal.say("warning: \(Quorum.noFailureWarning)")
+            Output.note("warning: \(Quorum.noFailureWarning)")
         }
         if output.output == .json { return answer.printJSON() }
-        Terminal.print(
+        Output.line(
             "replicas \(policy.replicas), write quorum \(policy.writeQuorum), read quorum \(policy.readQuorum) "
                 + (policy.source == "command" ? "(set by kv policy)" : "(from the configuration)"))
         if policy.nodes < policy.replicas {
-            Terminal.print(
+            Output.line(
                 "only \(counted(policy.nodes, "node")) can hold replicas; the rest are created when you add nodes")
         }
         if policy.partitionsLeft > 0 {
-            Terminal.print("\(counted(policy.partitionsLeft, "partition")) still to be updated")
+            Output.line("\(counted(policy.partitionsLeft, "partition")) still to be updated")
         }
-        if let pending = policy.pending { Terminal.print(Terminal.printable(pending)) }
+        if let pending = policy.pending { Output.line(Terminal.printable(pending)) }
     }
 }

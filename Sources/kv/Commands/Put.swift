@@ -14,13 +14,13 @@ struct Put: AsyncParsableCommand {
 
               kv put delta -- -5
               printf %s @alice | kv put owner
-            """)
+            """, aliases: ["set"])
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(help: ArgumentHelp("Seconds after which the key expires.", valueName: "seconds"))
-    var ttl: String?
+    @Option(help: .duration("The time to live, after which the key expires."))
+    var ttl: DurationArgument<Seconds>?
 
     @Flag(help: "Write only if the key does not exist.")
     var ifAbsent = false
@@ -31,23 +31,24 @@ struct Put: AsyncParsableCommand {
     @Option(help: "Send the request to this node.")
     var node: String?
 
-    @Argument var key: String
+    @Argument(help: "The key.") var key: String
 
     @Argument(help: "The value, or @FILE to read a file. If omitted or -, it is read from standard input.")
-    var value: String
+    var value: String?
 
     func validate() throws {
         if ifAbsent, ifVersion != nil { throw ValidationError("--if-absent and --if-version cannot be combined") }
     }
 
     func run() async throws {
+        let client = target.client(node: node)
         var headers = [("content-type", "application/octet-stream")]
         if ifAbsent { headers.append(("if-none-match", "*")) }
         if let ifVersion { headers.append(("if-match", "\"\(ifVersion)\"")) }
-        let path = try target.target(key, [("ttl", ttl), ("node", node)])
-        let answer = try await target.client.request(
-            .put, path, headers: headers, body: try ValueSource(value).bytes())
-        try target.client.printWritten(answer, output.output ?? .raw) { $0.version }
+        let path = try target.target(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
+        let body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.omitted()
+        let answer = try await client.request(.put, path, headers: headers, body: body)
+        try client.printWritten(answer, output.output ?? .raw) { $0.version }
     }
 }
 
@@ -58,7 +59,7 @@ extension CommandClient {
     ) throws(CommandFailure) {
         if format == .json { return answer.printJSON() }
         let written = try decode(WrittenDocument.self, from: answer)
-        if format == .raw { return Terminal.print(raw(written)) }
+        if format == .raw { return Output.line(raw(written)) }
         var table = Table("key", "version", "acks", "required")
         table.add(written.key, written.version, String(written.acks), String(written.required))
         table.print()

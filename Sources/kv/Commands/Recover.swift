@@ -32,14 +32,15 @@ struct Recover: AsyncParsableCommand {
     func run() async throws {
         var target = target
         // The server waits for silent nodes, so this takes longer.
-        target.timeout = max(target.timeout, 30_000)
+        if target.timeout < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
+        let client = target.controller()
         let parameters = [
             ("accept_loss", acceptLoss ? "true" : nil),
             ("restored", restored.isEmpty ? nil : restored.joined(separator: ",")),
         ]
-        let answer = try await target.client.request(yes ? .post : .get, target.query("/recover", parameters))
+        let answer = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
         if output.output == .json { return answer.printJSON() }
-        let document = try target.client.decode(RecoveryDocument.self, from: answer)
+        let document = try client.decode(RecoveryDocument.self, from: answer)
         var table = Table("node", "state", "map", "keys")
         for node in document.nodes {
             table.add(
@@ -48,7 +49,7 @@ struct Recover: AsyncParsableCommand {
             )
         }
         table.print()
-        for line in sentences(document) { Terminal.print(line) }
+        for line in sentences(document) { Output.line(line) }
     }
 
     private static let words = [

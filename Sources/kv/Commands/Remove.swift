@@ -1,7 +1,6 @@
 import ArgumentParser
 import KVClient
 import KVProtocols
-import KVServer
 
 /// `kv remove`
 struct Remove: AsyncParsableCommand {
@@ -17,7 +16,8 @@ struct Remove: AsyncParsableCommand {
     @Argument(help: "The node's name.") var name: String
 
     func run() async throws {
-        _ = try await target.client.request(.delete, "/nodes/\(name.percentEncoded)")
-        Terminal.say("\(name) will be removed once its replicas have moved; run `kv moves` to see the progress")
+        let client = target.controller()
+        _ = try await client.request(.delete, "/nodes/\(name.percentEncoded)")
+        Output.note("\(name) will be removed once its replicas have moved; run `kv moves` to see the progress")
     }
 }

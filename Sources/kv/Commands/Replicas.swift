@@ -10,12 +10,13 @@ struct Replicas: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Argument var key: String
+    @Argument(help: "The key.") var key: String
 
     func run() async throws {
-        let answer = try await target.client.request(.get, target.query("/replicas", [("key", key)]))
+        let client = target.client()
+        let answer = try await client.request(.get, target.query("/replicas", [("key", key)]))
         if output.output == .json { return answer.printJSON() }
-        let document = try target.client.decode(ReplicasDocument.self, from: answer)
+        let document = try client.decode(ReplicasDocument.self, from: answer)
         var table = Table("node", "role", "state", "agrees", "version", "size", "hash")
         for replica in document.replicas {
             table.add(

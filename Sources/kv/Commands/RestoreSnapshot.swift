@@ -32,12 +32,13 @@ struct RestoreSnapshot: AsyncParsableCommand {
     @Argument(help: "The snapshot file, or - for standard input.", completion: .file()) var file: String
 
     func run() async throws {
+        let client = target.client()
         let total = try verify()
         // A wrong address must not look like a temporarily busy cluster.
-        _ = try await target.client.document("/health", as: ClusterNameDocument.self)
+        _ = try await client.document("/health", as: ClusterNameDocument.self)
         let input = try SnapshotInput(file)
         var reader = try SnapshotReader(read: input.read)
-        let writer = RestoreWriter(store: try target.client.store(), overwrites: overwrite)
+        let writer = RestoreWriter(store: try await client.store(), overwrites: overwrite)
         let bar = ProgressBar()
         defer { bar.end() }
         var counts = RestoreWriter.Counts()
@@ -51,7 +52,7 @@ struct RestoreSnapshot: AsyncParsableCommand {
             bar.show("restoring", UInt64(counts.all), of: total)
         }
         bar.end()
-        Terminal.say(
+        Output.note(
             "\(counts.written) written, \(counts.present) already present"
                 + (counts.gone == 0 ? "" : ", \(counts.gone) skipped (deleted or expired)"))
         guard counts.different == 0 else {

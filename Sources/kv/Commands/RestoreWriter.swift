@@ -62,7 +62,7 @@ struct RestoreWriter {
                 return try await ask()
             } catch var failure as CommandFailure where failure.code == .notFound {
                 // The existing value that prevented the creation of the key was deleted before it could be compared.
-                failure.isTransient = true
+                (failure.code, failure.isTransient) = (.error, true)
                 throw failure
             }
         }

@@ -13,14 +13,16 @@ struct RunController: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The address to listen on.", valueName: "host:port"))
     var listen: String?
 
-    @Option(help: ArgumentHelp("The data directory.", valueName: "dir"), completion: .directory)
+    @Option(
+        name: [.customLong("data-dir"), .long], help: ArgumentHelp("The data directory.", valueName: "dir"),
+        completion: .directory)
     var data: String?
 
     func run() async throws {
         var overrides = server.overrides()
         if let listen { overrides.set(.controllerListen, to: listen, flag: "--listen") }
         if let data { overrides.set(.controllerData, to: data, flag: "--data") }
-        let cluster = try server.configuration.load(overrides)
+        let cluster = try server.load(overrides)
         ProcessLimits.prepare()
         try await ControllerProcess(cluster: cluster, logger: ProcessLog.logger(cluster.controller.log))
             .run(stopOnEndOfInput: server.stopOnEndOfInput)

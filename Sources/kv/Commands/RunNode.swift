@@ -22,7 +22,9 @@ struct RunNode: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The address to listen on for peers.", valueName: "host:port"))
     var peerListen: String?
 
-    @Option(help: ArgumentHelp("The data directory.", valueName: "dir"), completion: .directory)
+    @Option(
+        name: [.customLong("data-dir"), .long], help: ArgumentHelp("The data directory.", valueName: "dir"),
+        completion: .directory)
     var data: String?
 
     func run() async throws {
@@ -31,7 +33,7 @@ struct RunNode: AsyncParsableCommand {
         if let listen { overrides.set(.nodeListen, to: listen, flag: "--listen") }
         if let peerListen { overrides.set(.nodePeerListen, to: peerListen, flag: "--peer-listen") }
         if let data { overrides.set(.nodeData, to: data, flag: "--data") }
-        let cluster = try server.configuration.load(overrides)
+        let cluster = try server.load(overrides)
         let names = cluster.nodes.map(\.name).joined(separator: ", ")
         guard let name = overrides.node ?? (cluster.nodes.count == 1 ? cluster.nodes[0].name : nil) else {
             throw CommandFailure(.error, "no node name was specified; set --name or KV_NODE_NAME to one of: \(names)")

@@ -29,7 +29,9 @@ struct SaveSnapshot: AsyncParsableCommand {
     @Option(help: "Save only this node's replicas.")
     var node: String?
 
-    @Option(help: ArgumentHelp("Save this data directory of a stopped node.", valueName: "dir"), completion: .directory)
+    @Option(
+        name: [.customLong("data-dir"), .long],
+        help: ArgumentHelp("Save this data directory of a stopped node.", valueName: "dir"), completion: .directory)
     var folder: String?
 
     @Option(help: ArgumentHelp("A backend option for --data-dir. Can be repeated.", valueName: "name=value"))
@@ -51,6 +53,9 @@ struct SaveSnapshot: AsyncParsableCommand {
     }
 
     func run() async throws {
+        guard file != "-" || !Terminal.Stream.output.isTerminal else {
+            throw ValidationError("cannot write a binary snapshot to a terminal; specify a file or redirect the output")
+        }
         let output = try SnapshotOutput(file, replacing: replace)
         let end: SnapshotEnd
         do {
@@ -60,7 +65,7 @@ struct SaveSnapshot: AsyncParsableCommand {
             output.abandon()
             throw error
         }
-        Terminal.say(
+        Output.note(
             """
             \(counted(end.records, "record")), \(end.bytes) bytes of keys and values, content \
             \(String(end.content, radix: 16))
@@ -81,7 +86,8 @@ struct SaveSnapshot: AsyncParsableCommand {
     }
 
     private func save(to output: SnapshotOutput) async throws -> SnapshotEnd {
-        let health = try await target.client.document("/health", as: ClusterNameDocument.self)
+        let client = target.client(node: node)
+        let health = try await client.document("/health", as: ClusterNameDocument.self)
         let head = SnapshotHead(
             source: node == nil ? .cluster : .node, name: node ?? health.cluster, createdAt: WallClock.milliseconds(),
             prefix: prefix ?? "")
@@ -90,7 +96,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         defer { bar.end() }
         var cursor: String?
         repeat {
-            let page = try await page(after: cursor)
+            let page = try await page(after: cursor, from: client)
             for entry in page.keys { try SaveSnapshot.add(entry, to: &writer) }
             bar.show("saving", writer.counts.records, of: 0)
             cursor = page.nextCursor
@@ -98,7 +104,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         return try writer.finish()
     }
 
-    private func page(after cursor: String?) async throws -> KeysDocument {
+    private func page(after cursor: String?, from client: CommandClient) async throws -> KeysDocument {
         let path = target.query(
             "/keys",
             [
@@ -106,7 +112,7 @@ struct SaveSnapshot: AsyncParsableCommand {
                 ("node", node), ("consistency", node == nil ? nil : "local"),
             ])
         return try await SaveSnapshot.page(Retry(for: SaveSnapshot.retryTimeout)) {
-            try await target.client.document(path, as: KeysDocument.self)
+            try await client.document(path, as: KeysDocument.self)
         }
     }
 

@@ -2,7 +2,6 @@ import ArgumentParser
 import Foundation
 import KVConfiguration
 import KVSecurity
-import KVServer
 
 /// `kv security`
 struct Security: AsyncParsableCommand {
@@ -29,7 +28,7 @@ struct Security: AsyncParsableCommand {
                     """
                 )
             }
-            return (cluster, SecurityFolder(path: path))
+            return (cluster, SecurityFolder(path: URL(fileURLWithPath: path).path))
         }
     }
 
@@ -47,15 +46,15 @@ struct Security: AsyncParsableCommand {
             try folder.create()
             try folder.makeAuthority(cluster: cluster.name)
             for process in cluster.securityMembers where try folder.makeCertificate(process, anew: renew) {
-                Terminal.say("created \(folder.path)/\(process.name).crt")
+                Output.note("created \(folder.path)/\(process.name).crt")
             }
             if !folder.has("tokens.json") {
                 let token = AccessToken(name: "admin")
                 try folder.write(token.text + "\n", to: "admin.token")
                 try TokenFile([.init(token, name: "admin", rights: .admin, prefix: nil)]).write(to: folder.tokens)
-                Terminal.say("created \(folder.path)/admin.token with admin permissions")
+                Output.note("created \(folder.path)/admin.token with admin permissions")
             }
-            Terminal.say(
+            Output.note(
                 """
                 \(folder.path) is ready. Configure clients with:
                   export KV_URL=\(cluster.controller.publicURL) KV_CA=\(folder.path)/ca.crt KV_TOKEN=$(cat \
@@ -73,7 +72,10 @@ struct Security: AsyncParsableCommand {
 
         @OptionGroup var place: Place
         @Argument(help: "The token's name: \(AccessToken.names).") var name: String
-        @Option(help: "The token's permissions: read, write or admin.", transform: AddToken.rights(of:)) var rights =
+        @Option(
+            name: [.customLong("permissions"), .long],
+            help: ArgumentHelp("The token's permissions: read, write or admin.", valueName: "level"),
+            transform: AddToken.rights(of:)) var rights =
             Grant.Rights.read
         @Option(help: "Restrict the token to keys with this prefix.") var prefix: String?
 
@@ -103,22 +105,22 @@ struct Security: AsyncParsableCommand {
             let token = AccessToken(name: name)
             file.set(.init(token, name: name, rights: rights, prefix: prefix))
             try file.write(to: folder.tokens)
-            Terminal.print(token.text)
+            Output.line(token.text)
         }
     }
 
     struct RemoveToken: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "remove", abstract: "Revoke a token.")
+            commandName: "remove", abstract: "Revoke a token.", aliases: ["revoke", "rm"])
 
         @OptionGroup var place: Place
-        @Argument var name: String
+        @Argument(help: "The token's name.") var name: String
 
         func run() async throws {
             let folder = try place.load().folder
             var file = try TokenFile(path: folder.tokens)
             guard file.remove(name) else {
-                throw CommandFailure(.notFound, "there is no token '\(name)'; run `kv security list` to see the names")
+                throw CommandFailure(.error, "there is no token '\(name)'; run `kv security list` to see the names")
             }
             try file.write(to: folder.tokens)
         }
@@ -126,7 +128,7 @@ struct Security: AsyncParsableCommand {
 
     struct ListTokens: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List tokens, without their secrets.")
+            commandName: "list", abstract: "List tokens, without their secrets.", aliases: ["ls"])
 
         @OptionGroup var place: Place
 

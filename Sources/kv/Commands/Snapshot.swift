@@ -29,13 +29,11 @@ struct InspectSnapshot: AsyncParsableCommand {
         let input = try SnapshotInput(file)
         var reader = try SnapshotReader(read: input.read)
         var lines: [UInt8] = []
-        let isTerminal = Terminal.Stream.output.isTerminal
         while let records = try reader.next() {
             guard keys else { continue }
             for entry in records {
-                let mark = entry.record.isTombstone ? "\tdeleted" : ""
-                let name = isTerminal ? Array(Terminal.printable(entry.key.description).utf8) : entry.key.bytes
-                lines += name + Array("\t\(entry.record.version)\(mark)\n".utf8)
+                let mark = entry.record.isTombstone ? [Array("deleted".utf8)] : []
+                lines += Output.row([entry.key.bytes, Array("\(entry.record.version)".utf8)] + mark)
             }
             Terminal.write(lines)
             lines.removeAll(keepingCapacity: true)
@@ -49,7 +47,7 @@ struct InspectSnapshot: AsyncParsableCommand {
             let document = InspectSnapshot.Document(
                 source: head.source.rawValue, name: head.name, createdAt: head.createdAt, prefix: head.prefix,
                 records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: content)
-            return Terminal.write(Array(try encoder.encode(document)) + [UInt8(ascii: "\n")])
+            return Terminal.write(Output.json(Array(try encoder.encode(document))))
         }
         let date = Date(timeIntervalSince1970: Double(head.createdAt) / 1_000)
         var table = Table("field", "value")

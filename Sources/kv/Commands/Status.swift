@@ -16,36 +16,35 @@ struct Status: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
-    @Option(
-        help: ArgumentHelp(
-            "Wait so long until all is well, and exit with 1 when it is not.", valueName: "seconds"))
-    var wait: Int?
+    @Option(help: .duration("Wait this long for the cluster to be healthy, and exit with status 1 if it is not."))
+    var wait: DurationArgument<Seconds>?
 
     func validate() throws {
-        if let wait, !(0...86_400).contains(wait) { throw ValidationError("--wait must be between 0 and 24h") }
+        if let wait, wait.seconds > 86_400 { throw ValidationError("--wait must be between 0 and 24h") }
     }
 
     func run() async throws {
-        guard let wait else { return try await show(target.client.request(.get, "/health")) }
-        let answer = try await Retry(for: .seconds(wait)).run(
+        let client = target.controller()
+        guard let wait else { return try await show(client.request(.get, "/health"), client) }
+        let answer = try await Retry(for: .milliseconds(wait.milliseconds)).run(
             explanation: { "\($0) (waited \(wait))" },
             {
-                let answer = try await target.client.request(.get, "/health")
-                let health = try target.client.decode(HealthDocument.self, from: answer)
+                let answer = try await client.request(.get, "/health")
+                let health = try client.decode(HealthDocument.self, from: answer)
                 if let lack = health.lack { throw CommandFailure(.error, lack, isTransient: true) }
                 return answer
             })
-        try await show(answer)
+        try await show(answer, client)
     }
 
-    private func show(_ answer: ServerAnswer) async throws {
+    private func show(_ answer: ServerAnswer, _ client: CommandClient) async throws {
         if output.output == .json { return answer.printJSON() }
-        let health = try target.client.decode(HealthDocument.self, from: answer)
-        let nodes = try await target.client.document("/nodes", as: NodesDocument.self)
-        Terminal.print("cluster \(Terminal.printable(health.cluster)): \(health.verdict), map \(health.mapEpoch)")
-        for line in health.reasons + (health.notes ?? []) { Terminal.print("  \(Terminal.printable(line))") }
+        let health = try client.decode(HealthDocument.self, from: answer)
+        let nodes = try await client.document("/nodes", as: NodesDocument.self)
+        Output.line("cluster \(Terminal.printable(health.cluster)): \(health.verdict), map \(health.mapEpoch)")
+        for line in health.reasons + (health.notes ?? []) { Output.line("  \(Terminal.printable(line))") }
         let partitions = health.partitions
-        Terminal.print(
+        Output.line(
             "partitions: \(partitions.total), ok \(partitions.ok), moving \(partitions.moving), under-replicated "
                 + "\(partitions.underReplicated), leaderless \(partitions.leaderless)")
         nodes.table.print()
@@ -54,15 +53,16 @@ struct Status: AsyncParsableCommand {
 
 /// `kv nodes`
 struct Nodes: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the nodes, problems first.")
+    static let configuration = CommandConfiguration(abstract: "List the nodes, problems first.", aliases: ["members"])
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let answer = try await target.client.request(.get, "/nodes")
+        let client = target.controller()
+        let answer = try await client.request(.get, "/nodes")
         if output.output == .json { return answer.printJSON() }
-        try target.client.decode(NodesDocument.self, from: answer).table.print()
+        try client.decode(NodesDocument.self, from: answer).table.print()
     }
 }
 
@@ -80,12 +80,14 @@ extension HealthDocument {
 }
 
 extension NodesDocument {
-    fileprivate var table: Table {
+    var table: Table {
         var table = Table(
             "node", "state", "address", "backend", "keys", "bytes", "replicas", "leading", "last seen", "reason")
         for node in nodes {
+            let isDrained = node.state == .draining && node.replicas == 0
             table.add(
-                node.name, node.state.rawValue, node.address, node.backend, String(node.keys), String(node.bytesOnDisk),
+                node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backend, String(node.keys),
+                String(node.bytesOnDisk),
                 String(node.replicas), String(node.leading), node.lastHeartbeatMsAgo.map { "\($0) ms ago" } ?? "never",
                 node.reasons.joined(separator: "; "))
         }

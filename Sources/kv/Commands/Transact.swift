@@ -58,14 +58,15 @@ struct Transact: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let client = target.client()
         let body =
             if let file { try ValueSource(file == "-" ? file : "@" + file).bytes() } else {
                 Array(try JSONEncoder().encode(try document()))
             }
-        let answer = try await target.client.request(
+        let answer = try await client.request(
             .post, target.query("/txn", [("timeout", String(target.timeout))]),
             headers: [("content-type", "application/json")], body: body)
-        let transacted = try target.client.decode(TransactedDocument.self, from: answer)
+        let transacted = try client.decode(TransactedDocument.self, from: answer)
         show(transacted, answer)
         guard transacted.committed else {
             throw CommandFailure(.preconditionFailed, "a comparison failed")
@@ -77,7 +78,7 @@ struct Transact: AsyncParsableCommand {
         case .json: answer.printJSON()
         case .raw:
             for result in transacted.results {
-                Terminal.write(Terminal.line(Array("\(result.key)\t".utf8) + Transact.bytes(of: result)))
+                Terminal.write(Output.row([Array(result.key.utf8), Transact.bytes(of: result)]))
             }
         case .table:
             var table = Table("op", "key", "value", "version")

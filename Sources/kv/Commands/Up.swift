@@ -30,15 +30,15 @@ struct Up: AsyncParsableCommand {
         ProcessLimits.prepare()
         let lock = try InstanceLock(path: ClusterSupervisor.beside(cluster.controller.backend.path, ".up"))
         defer { withExtendedLifetime(lock) {} }
-        Terminal.say(
+        Output.note(
             """
             cluster '\(cluster.name)': \(counted(cluster.nodes.count, "node")), \
             \(counted(cluster.policy.replicas, "replica")), write quorum \(cluster.policy.write), read quorum \
             \(cluster.policy.read),
             """
                 + (path.map { " from \($0)" } ?? " built-in configuration"))
-        if let remark = cluster.policy.remark(nodes: cluster.nodes.count) { Terminal.say(remark) }
-        for line in FolderReport.lines(of: cluster) { Terminal.say(Terminal.printable(line)) }
+        if let remark = cluster.policy.remark(nodes: cluster.nodes.count) { Output.note(remark) }
+        for line in FolderReport.lines(of: cluster) { Output.note(Terminal.printable(line)) }
         let supervisor = try ClusterSupervisor(
             cluster: cluster, configurationPath: path, executable: try Up.executable(), restarts: !noRestart)
         let quiet = Logger(label: "kv") { _ in SwiftLogNoOpLogHandler() }
@@ -51,7 +51,7 @@ struct Up: AsyncParsableCommand {
                 ],
                 gracefulShutdownSignals: [.sigterm, .sigint], logger: quiet))
         try await group.run()
-        Terminal.say("cluster '\(cluster.name)' is stopped")
+        Output.note("cluster '\(cluster.name)' is stopped")
     }
 
     /// The path of this program.

@@ -23,19 +23,20 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let answer = try await target.client.request(.get, "/upgrade")
+            let client = target.controller()
+            let answer = try await client.request(.get, "/upgrade")
             if output.output == .json { return answer.printJSON() }
-            let upgrade = try target.client.decode(UpgradeDocument.self, from: answer)
-            Terminal.print("the cluster level is \(upgrade.level); this release supports level \(upgrade.newest)")
+            let upgrade = try client.decode(UpgradeDocument.self, from: answer)
+            Output.line("the cluster level is \(upgrade.level); this release supports level \(upgrade.newest)")
             if upgrade.finished {
-                Terminal.print("no upgrade is in progress")
+                Output.line("no upgrade is in progress")
             } else if let next = upgrade.waitingFor.first {
                 let names = upgrade.waitingFor.map { Terminal.printable($0) }.joined(separator: ", ")
-                Terminal.print("still on the old release, or not sending heartbeats: \(names)")
-                Terminal.print(
+                Output.line("still on the old release, or not sending heartbeats: \(names)")
+                Output.line(
                     "next: kv upgrade next \(next), then restart the node with the new binary")
             } else {
-                Terminal.print(
+                Output.line(
                     "all nodes run the new release; next: kv upgrade finish (you cannot roll back afterwards)")
             }
         }
@@ -58,7 +59,7 @@ struct Upgrade: AsyncParsableCommand {
         private static let timeout = 60
 
         func run() async throws {
-            let client = target.client
+            let client = target.controller()
             let node = "/nodes/\(name.percentEncoded)"
             _ = try await client.request(.post, node + "/hand-over")
             try await until { try await client.document(node, as: NodeDocument.self).leading == 0 }
@@ -71,12 +72,12 @@ struct Upgrade: AsyncParsableCommand {
                     // already taken over.
                     _ = try await client.request(.post, node + "/hand-over")
                     // Any key will do, because the node no longer answers anything.
-                    return try await client.send(.get, "/kv/any?node=\(name.percentEncoded)").status >= 500
+                    return try await client.server().send(.get, "/kv/any?node=\(name.percentEncoded)").status >= 500
                 }
                 // Clients that asked the node before learn of it with their next request.
                 try await Task.sleep(for: .seconds(1))
             }
-            Terminal.say("\(name) is no longer a leader; restart it with the new binary")
+            Output.note("\(name) is no longer a leader; restart it with the new binary")
         }
 
         private func until(_ isDone: () async throws -> Bool) async throws {
@@ -96,7 +97,7 @@ struct Upgrade: AsyncParsableCommand {
                 do throws(CommandFailure) {
                     _ = try await client.request(.get, "/keys?limit=1&values=false&node=\(other.name.percentEncoded)")
                 } catch {
-                    Terminal.say("\(other.name) may still forward requests to \(name): \(error.message)")
+                    Output.note("\(other.name) may still forward requests to \(name): \(error.message)")
                 }
             }
         }
@@ -110,9 +111,10 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var target: TargetOptions
 
         func run() async throws {
-            let answer = try await target.client.request(.post, "/upgrade/finish")
-            let level = try target.client.decode(UpgradeDocument.self, from: answer).level
-            Terminal.say("the upgrade is finished: the cluster level is \(level)")
+            let client = target.controller()
+            let answer = try await client.request(.post, "/upgrade/finish")
+            let level = try client.decode(UpgradeDocument.self, from: answer).level
+            Output.note("the upgrade is finished: the cluster level is \(level)")
         }
     }
 }

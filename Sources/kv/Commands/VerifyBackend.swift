@@ -50,15 +50,15 @@ struct VerifyBackend: AsyncParsableCommand {
         var suite = ConformanceSuite(
             factory, options: parsed, temporaryFolder: folder, seed: seed, worker: .thisProgram, isLong: long)
         if Terminal.Stream.error.isTerminal {
-            suite.progress = { Terminal.say("         … \($0)") }
+            suite.progress = { Output.note("         … \($0)") }
         }
         if let script { return try run(script, suite) }
         let verification = ConformanceVerification(suite, only: only)
         guard !verification.cases.isEmpty else {
             throw CommandFailure(.error, "no case name contains \"\(only)\"; omit --only to run all cases")
         }
-        let summary = verification.run { Terminal.print(Terminal.printable($0.text, keepingLines: true)) }
-        Terminal.print(summary.text)
+        let summary = verification.run { Output.line(Terminal.printable($0.text, keepingLines: true)) }
+        Output.line(summary.text)
         // The results were already printed.
         if summary.failed > 0 { throw CommandFailure(.error, "") }
     }
@@ -67,7 +67,7 @@ struct VerifyBackend: AsyncParsableCommand {
         do {
             let text = try String(contentsOfFile: file, encoding: .utf8)
             try suite.run(OperationScript(text))
-            Terminal.print("all results are correct")
+            Output.line("all results are correct")
         } catch let failure as ConformanceFailure {
             throw CommandFailure(.error, failure.message)
         } catch {

@@ -1,13 +1,26 @@
 import ArgumentParser
+import CCommit
 import KVHTTP
+import KVProtocols
 import KVServer
 
 /// `kv version`
 struct Version: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Print the version of this program.")
+    static let configuration = CommandConfiguration(
+        abstract: "Print the version, commit and highest supported cluster level.",
+        discussion: "The first word is the version number. Use -o raw to print only that.")
 
-    func run() async throws {
-        Terminal.print(KVVersion.current)
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws { Output.line(text(commit: String(cString: kv_commit()))) }
+
+    func text(commit hash: String) -> String {
+        let commit = hash.isEmpty ? "unknown" : hash
+        return switch output.output {
+        case .raw: KVVersion.current
+        case .json: #"{"version":"\#(KVVersion.current)","commit":"\#(commit)","level":\#(ClusterLevel.newest)}"#
+        case .table, nil: "\(KVVersion.current) (commit \(commit.prefix(12)), cluster level \(ClusterLevel.newest))"
+        }
     }
 }
 

@@ -41,7 +41,7 @@ struct Watch: AsyncParsableCommand {
     func run() async throws {
         let path = target.query("/watch", [("prefix", prefix), ("node", node)])
         var watching = Watching(left: count ?? .max, format: output.output ?? .raw)
-        let client = target.client
+        let client = target.client(node: node)
         while true {
             do throws(CommandFailure) {
                 var events = try await client.events(path, after: watching.id)
@@ -76,11 +76,11 @@ private struct Watching {
     /// Returns whether there is more to show.
     mutating func take(_ event: EventParser.Event) -> Bool {
         id = event.id ?? id
-        if isInterrupted { Terminal.say("reconnected") }
+        if isInterrupted { Output.note("reconnected") }
         isInterrupted = false
         switch event.name {
         case "reset":
-            Terminal.say(hasBegun ? "some change events were lost; run `kv ls` to read the current keys" : "watching")
+            Output.note(hasBegun ? "some change events were lost; run `kv ls` to read the current keys" : "watching")
             hasBegun = true
         case "put", "delete", "expire":
             show(event)
@@ -99,16 +99,12 @@ private struct Watching {
         guard format == .raw else {
             // The event's name becomes a member of the document.
             let rest = event.data.dropFirst()
-            return Terminal.write(Array("{\"event\":\"\(event.name)\",".utf8) + rest + [UInt8(ascii: "\n")])
+            return Terminal.write(Output.json(Array("{\"event\":\"\(event.name)\",".utf8) + rest))
         }
         guard let change = Change(event) else {
             return Terminal.complain("cannot parse a change event; check that the server version is compatible")
         }
-        var line = Array("\(event.name)\t\(change.key)".utf8)
-        if let value = change.value {
-            line.append(UInt8(ascii: "\t"))
-            line += value
-        }
-        Terminal.write(Terminal.line(line))
+        let fields: [[UInt8]?] = [Array(event.name.utf8), Array(change.key.utf8), change.value]
+        Terminal.write(Output.row(fields.compactMap { $0 }))
     }
 }

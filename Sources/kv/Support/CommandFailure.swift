@@ -26,11 +26,25 @@ struct CommandFailure: Error, Hashable {
     /// Whether the same request may succeed in a moment: no server answered, or it refused for now. This does not mean
     /// that a write had no effect; the code tells that.
     var isTransient = false
+    /// Whether a write was never sent, or the server confirmed that it was not applied. Only then may it be resent.
+    var hadNoEffect = false
 
     init(_ code: Code, _ message: String, isTransient: Bool = false) {
         self.code = code
         self.message = message
         self.isTransient = isTransient
+    }
+
+    /// The failure of a request that had no effect at any endpoint. The most specific exit code takes precedence.
+    init(combining failures: [CommandFailure]) {
+        var messages: [String] = []
+        for message in failures.map(\.message) where !message.isEmpty && !messages.contains(message) {
+            messages.append(message)
+        }
+        if messages.count > 1 { messages.insert("the request failed at every endpoint that was tried:", at: 0) }
+        self.init(
+            failures.first { $0.code != .error }?.code ?? .error, messages.joined(separator: "\n  "),
+            isTransient: failures.contains(where: \.isTransient))
     }
 
     /// `nil` for errors that the argument parser handles: wrong usage, help, and exit codes.

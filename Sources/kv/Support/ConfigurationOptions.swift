@@ -12,8 +12,8 @@ struct ConfigurationOptions: ParsableArguments {
         completion: .file(extensions: ["json"]))
     var config: String?
 
-    /// The client's variables, which a server ignores.
-    private static let clientVariables = ["KV_URL", "KV_CA", "KV_TOKEN"]
+    /// The variables of the client and the build, which a server ignores.
+    private static let clientVariables = ["KV_URL", "KV_CA", "KV_TOKEN", "KV_COMMIT"]
 
     /// The values from flags and environment, without those of the file.
     func overrides() -> Overrides {
@@ -25,8 +25,12 @@ struct ConfigurationOptions: ParsableArguments {
 
     /// Reads and validates the file, or the default configuration without one.
     /// - Throws: `ConfigurationProblems`, all at once.
-    func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
+    func load(_ overrides: Overrides, warns: Bool = true) throws(ConfigurationProblems) -> ClusterConfiguration {
         guard let path = path(overrides) else {
+            if warns, FileManager.default.fileExists(atPath: "cluster.json") {
+                Output.note(
+                    "warning: using the built-in configuration; to use ./cluster.json, add --config cluster.json")
+            }
             return try ClusterConfiguration.load(
                 text: ClusterConfiguration.standardText, source: "(built-in configuration)", overrides: overrides,
                 knownBackends: BackendRegistry.standard)
@@ -49,6 +53,11 @@ struct ServerOptions: ParsableArguments {
 
     @Flag(help: "Shut down gracefully when standard input closes. Used by `kv up`.")
     var stopOnEndOfInput = false
+
+    /// Processes started by `kv up` do not repeat its warning about the choice of configuration.
+    func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
+        try configuration.load(overrides, warns: !stopOnEndOfInput)
+    }
 
     func overrides() -> Overrides {
         var overrides = configuration.overrides()

@@ -38,9 +38,12 @@ enum RawArguments {
             """)
     }
 
-    /// A hint in addition to the parser's message when one of these begins like an option.
+    /// A hint in addition to the parser's message for common mistakes.
     static func hint(for arguments: some Sequence<String>) -> String? {
         let typed = arguments.prefix { $0 != "--" }
+        if typed.contains("get"), typed.contains("--prefix") {
+            return "to read all keys with a prefix, run: kv ls --values PREFIX"
+        }
         guard let likeOption = typed.first(where: { $0.hasPrefix("-") && $0.dropFirst().first?.isNumber == true })
         else { return nil }
         return "keys, values and amounts that begin with - must follow --, for example: kv put KEY -- \(likeOption)"

@@ -83,6 +83,6 @@ final class ClusterSupervisor: Service {
     /// Prints a line about a process, or from it, to the terminal.
     private func show(_ name: String, _ line: String) {
         let padding = String(repeating: " ", count: longestName - name.count)
-        Terminal.say("\(name)\(padding) | \(Terminal.printable(line))")
+        Output.note("\(name)\(padding) | \(Terminal.printable(line))")
     }
 }

@@ -8,16 +8,18 @@ import Synchronization
 final class ClusterWatcher: Sendable {
     private static let interval = Duration.seconds(1)
     private static let startInterval = Duration.milliseconds(100)
+    /// Nodes that have not registered yet are normal at first, and worth reporting only after this time.
+    private static let quietStart = Duration.seconds(5)
 
     private let cluster: ClusterConfiguration
-    private let client: CommandClient
+    private let client: Endpoint
     private let healthy = Atomic<Bool>(false)
 
     /// - Throws: `SecurityError`
     init(cluster: ClusterConfiguration) throws {
         self.cluster = cluster
         let security = try ServerSecurity(folder: cluster.securityFolder, name: "controller")
-        client = CommandClient(
+        client = Endpoint(
             url: "\(security.scheme)://\(cluster.controller.advertise)", timeout: .seconds(2),
             transport: .success(ClientSecurity.member(of: security)))
     }
@@ -38,12 +40,16 @@ final class ClusterWatcher: Sendable {
     func watch() async {
         var lastEvent: UInt64?
         var verdict: HealthDocument.Verdict?
+        let quietUntil = ContinuousClock.now + ClusterWatcher.quietStart
+        Output.note("waiting for the nodes to start")
         while !Task.isCancelled {
             if let events = await answer(eventsPath(after: lastEvent), as: EventsDocument.self)?.events {
                 for event in events { say(event) }
                 lastEvent = events.last?.id ?? lastEvent ?? 0
             }
-            if let health = await answer("/health", as: HealthDocument.self), health.verdict != verdict {
+            if let health = await answer("/health", as: HealthDocument.self), health.verdict != verdict,
+                wasHealthy || health.verdict == .ok || ContinuousClock.now >= quietUntil
+            {
                 verdict = health.verdict
                 report(health)
             }
@@ -62,17 +68,17 @@ final class ClusterWatcher: Sendable {
                 health.reasons.isEmpty
                 ? ""
                 : ": " + health.reasons.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }.joined(separator: "; ")
-            return Terminal.say("cluster is \(health.verdict)\(Terminal.printable(reasons))")
+            return Output.note("cluster is \(health.verdict)\(Terminal.printable(reasons))")
         }
-        Terminal.say("cluster is healthy: \(health.nodes.up) of \(health.nodes.total) nodes are up")
+        Output.note("cluster is healthy: \(health.nodes.up) of \(health.nodes.total) nodes are up")
         guard !healthy.exchange(true, ordering: .relaxed) else { return }
-        Terminal.say("open \(cluster.controller.publicURL) in a browser; Ctrl-C stops the cluster")
-        for node in cluster.nodes { Terminal.say("  \(node.name): \(node.publicURL)") }
+        Output.note("open \(cluster.controller.publicURL) in a browser; Ctrl-C stops the cluster")
+        for node in cluster.nodes { Output.note("  \(node.name): \(node.publicURL)") }
     }
 
     private func say(_ event: ClusterEvent) {
         let mark = event.severity == "info" ? "" : "\(event.severity): "
-        Terminal.say("cluster: \(mark)\(Terminal.printable(event.message))")
+        Output.note("cluster: \(mark)\(Terminal.printable(event.message))")
     }
 
     /// The document at `path`; `nil` when the controller has none at the moment, which may change.

@@ -14,7 +14,7 @@ final class InstanceLock {
         try LogFile.createParents(of: path)
         descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else {
-            throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "can't open \(path): \(String(cString: strerror(errno)))")
         }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             var buffer = [UInt8](repeating: 0, count: 32)
@@ -23,10 +23,8 @@ final class InstanceLock {
             let holder = String(decoding: buffer[..<count].prefix { $0 > 0x20 }, as: UTF8.self)
             throw CommandFailure(
                 .error,
-                """
-                this cluster is already running: process \(holder.isEmpty ? "(unknown)" : holder) holds \
-                \(path). Stop that process or use a different configuration
-                """)
+                "this cluster is running already: process \(holder.isEmpty ? "(unknown)" : holder) holds \(path); "
+                    + "stop that one, or give this one another configuration")
         }
         ftruncate(descriptor, 0)
         let text = Array("\(getpid())\n".utf8)

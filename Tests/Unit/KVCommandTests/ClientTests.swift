@@ -21,7 +21,7 @@ import Testing
         ("http://host:1/", "http://host:1"), ("host:1", "http://host:1"), ("https://h", "https://h"),
     ])
     func `an address may come with or without scheme and slash`(_ given: String, _ url: String) {
-        #expect(CommandClient(url: given, timeout: .seconds(1)).url == url)
+        #expect(Endpoint(url: given, timeout: .seconds(1)).url == url)
     }
 
     @Test func `a value is text, standard input or a file`() {
@@ -34,7 +34,7 @@ import Testing
 
     @Test func `a value of the terminal may be a lone dash`() throws {
         let put = try #require(try KV.parseAsRoot(["put", "key", "-"]) as? Put)
-        #expect(ValueSource(put.value) == .standardInput)
+        #expect(put.value.map(ValueSource.init) == .standardInput)
     }
 
     @Test func `a file that is missing is said so`() {

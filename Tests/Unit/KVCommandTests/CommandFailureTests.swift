@@ -17,18 +17,19 @@ import Testing
         (404, "not_found", CommandFailure.Code.notFound), (412, "condition_failed", .preconditionFailed),
         (503, "no_quorum", .noQuorum), (503, "electing", .noQuorum), (503, "storage_failed", .error),
         (504, "outcome_unknown", .outcomeUnknown), (400, "bad_key", .error), (409, "not_a_number", .error),
+        (404, "not_a_member", .error), (404, "unknown_node", .error), (404, "unknown_path", .error),
     ])
     func `a status and its problem become an exit code`(
         _ status: Int, _ word: String, _ code: CommandFailure.Code
     ) throws {
         let problem = try #require(self.problem(#"{"title":"T","detail":"d","code":"\#(word)"}"#))
-        #expect(CommandClient.failure(status: status, problem, isWrite: true).code == code)
+        #expect(Endpoint.failure(status: status, problem, isWrite: true).code == code)
     }
 
     @Test func `a read has no unknown outcome`() throws {
         let problem = try #require(self.problem(#"{"title":"T","detail":"d","code":"timeout","outcome":"unknown"}"#))
-        #expect(CommandClient.failure(status: 504, problem, isWrite: false).code == .noQuorum)
-        #expect(CommandClient.failure(status: 503, problem, isWrite: true).code == .outcomeUnknown)
+        #expect(Endpoint.failure(status: 504, problem, isWrite: false).code == .noQuorum)
+        #expect(Endpoint.failure(status: 503, problem, isWrite: true).code == .outcomeUnknown)
     }
 
     @Test(arguments: [
@@ -39,9 +40,9 @@ import Testing
         _ status: Int, _ code: CommandFailure.Code
     ) {
         let answer = ServerAnswer(status: status, body: Array("<html>".utf8), headers: ["server": "nginx"])
-        #expect(CommandClient.foreign(answer, from: "http://h", isWrite: true).code == code)
-        #expect(CommandClient.foreign(answer, from: "http://h", isWrite: false).code == .error)
-        #expect(CommandClient.foreign(answer, from: "http://h", isWrite: false).message.contains("nginx"))
+        #expect(Endpoint.foreign(answer, from: "http://h", isWrite: true).code == code)
+        #expect(Endpoint.foreign(answer, from: "http://h", isWrite: false).code == .error)
+        #expect(Endpoint.foreign(answer, from: "http://h", isWrite: false).message.contains("nginx"))
     }
 
     @Test(arguments: [
@@ -50,11 +51,11 @@ import Testing
     ])
     func `what the server refuses for now may pass, what is wrong may not`(_ status: Int, _ isTransient: Bool) throws {
         let problem = try #require(self.problem(#"{"title":"T","code":"electing"}"#))
-        #expect(CommandClient.failure(status: status, problem, isWrite: true).isTransient == isTransient)
+        #expect(Endpoint.failure(status: status, problem, isWrite: true).isTransient == isTransient)
     }
 
     @Test func `no other attempt finds another address, or a shorter answer`() {
-        let client = CommandClient(url: "h:1", timeout: .seconds(1))
+        let client = Endpoint(url: "h:1", timeout: .seconds(1))
         for error in [HTTPClientError.invalidURL, .emptyHost, .emptyScheme] {
             let failure = client.failure(Silence(error), isWrite: true)
             #expect(!failure.isTransient)
@@ -93,7 +94,7 @@ import Testing
     }
 
     @Test func `wrong usage is left to the parser`() throws {
-        let error = #expect(throws: (any Error).self) { try KV.parseAsRoot(["put", "key"]) }
+        let error = #expect(throws: (any Error).self) { try KV.parseAsRoot(["put"]) }
         #expect(try CommandFailure(#require(error)) == nil)
         #expect(try KV.exitCode(for: #require(error)).rawValue == 64)
     }

@@ -10,7 +10,8 @@ import Testing
     @Test(
         arguments: [
             ([], 3, nil), (["--nodes", "1", "--backend", "lmdb"], 1, nil),
-            (["--hosts", "10.0.0.1", "10.0.0.2", "--name", "prod"], 2, "security"),
+            (["--hosts", "10.0.0.1", "10.0.0.2", "--name", "prod"], 2, "/etc/kv/security"),
+            (["--hosts", "10.0.0.1", "--security-dir", "/srv/tls"], 1, "/srv/tls"),
         ] as [([String], Int, String?)])
     func `the first configuration is right`(_ arguments: [String], _ nodes: Int, _ security: String?) throws {
         let command = try #require(try KV.parseAsRoot(["init"] + arguments) as? MakeConfiguration)

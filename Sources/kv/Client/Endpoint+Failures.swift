@@ -3,7 +3,7 @@ import KVClient
 import KVDocuments
 
 /// Converts failed answers to errors and exit codes for scripts.
-extension CommandClient {
+extension Endpoint {
     /// The error when there is no answer.
     func failure(_ silence: Silence, isWrite: Bool) -> CommandFailure {
         var message = "no response from \(url): \(silence.reason)"
@@ -12,7 +12,9 @@ extension CommandClient {
             message += " (if the cluster uses TLS, use an https:// URL)"
         }
         guard isWrite, !silence.isUnsent else {
-            return CommandFailure(.error, message, isTransient: silence.isTransient)
+            var failure = CommandFailure(.error, message, isTransient: silence.isTransient)
+            failure.hadNoEffect = true
+            return failure
         }
         return CommandFailure(
             .outcomeUnknown, message + "; the write may take effect now, later or never",
@@ -21,9 +23,11 @@ extension CommandClient {
 
     func failure(_ answer: ServerAnswer, isWrite: Bool) -> CommandFailure {
         guard let problem = ProblemDocument(answer.body), problem.code != nil else {
-            return CommandClient.foreign(answer, from: url, isWrite: isWrite)
+            return Endpoint.foreign(answer, from: url, isWrite: isWrite)
         }
-        return CommandClient.failure(status: answer.status, problem, isWrite: isWrite)
+        var failure = Endpoint.failure(status: answer.status, problem, isWrite: isWrite)
+        failure.hadNoEffect = problem.outcome == "not_applied" && failure.code != .outcomeUnknown
+        return failure
     }
 
     static func failure(status: Int, _ problem: ProblemDocument, isWrite: Bool) -> CommandFailure {
@@ -31,9 +35,8 @@ extension CommandClient {
         if problem.outcome == "unknown", isWrite { return CommandFailure(.outcomeUnknown, message, isTransient: true) }
         switch status {
         case 401: return CommandFailure(.error, "\(message) (set KV_TOKEN)")
-        // The server has no such page, which says nothing about a key.
-        case 404 where problem.code == "unknown_path": return CommandFailure(.error, message)
-        case 404: return CommandFailure(.notFound, message)
+        // An unknown path or node, or a node without a replica, says nothing about whether the key exists.
+        case 404 where problem.code == "not_found": return CommandFailure(.notFound, message)
         case 412: return CommandFailure(.preconditionFailed, message)
         case 503:
             let isQuorum = noQuorumCodes.contains(problem.code ?? "")

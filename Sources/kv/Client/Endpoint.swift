@@ -1,0 +1,130 @@
+import Foundation
+import KVClient
+import KVDocuments
+
+/// One address of a cluster, as a person has given it: the controller's, which forwards requests for keys, or a node's.
+///
+/// It sends each request once and to no other server. The server itself waits for a leader as long as the request
+/// allows, and the nodes' own addresses may be unreachable from a person's machine.
+struct Endpoint: Sendable {
+    /// `http://host:port`, without a slash at the end; the given text when that is no address.
+    let url: String
+    private(set) var timeout: Duration
+    private let address: Result<ServerAddress, CommandFailure>
+    /// The first request reports an error in it.
+    private let transport: Result<Transport, CommandFailure>
+
+    init(url: String, timeout: Duration, transport: Result<Transport, CommandFailure> = ClientSecurity.environment) {
+        address = Result { () throws(CommandFailure) in
+            do throws(StoreError) { return try ServerAddress(url) } catch {
+                throw CommandFailure(.error, error.message)
+            }
+        }
+        switch address {
+        case .success(let address): self.url = address.url
+        case .failure: self.url = url
+        }
+        self.timeout = timeout
+        self.transport = transport
+    }
+
+    var usesTLS: Bool { url.hasPrefix("https://") }
+
+    /// Whether the URL has a path, as it may behind a reverse proxy.
+    var hasPath: Bool { url.count { $0 == "/" } > 2 }
+
+    /// Another server, with the same credentials and timeout.
+    func sibling(at url: String) -> Endpoint { Endpoint(url: url, timeout: timeout, transport: transport) }
+
+    func limited(to timeout: Duration) -> Endpoint {
+        var endpoint = self
+        endpoint.timeout = max(.milliseconds(1), timeout)
+        return endpoint
+    }
+
+    /// Checks the address and the credentials without sending anything.
+    func validate() throws(CommandFailure) { _ = try connections() }
+
+    /// - Throws: `CommandFailure` when the address or a variable is wrong, or a token would be sent unencrypted.
+    private func connections() throws(CommandFailure) -> (ServerAddress, Transport) {
+        let (address, transport) = (try address.get(), try transport.get())
+        guard transport.access.mayBeSent(to: address) else {
+            throw CommandFailure(
+                .error,
+                "cannot send KV_TOKEN to \(url) in clear text; use https:// with KV_CA, or unset KV_TOKEN if the "
+                    + "cluster does not use TLS")
+        }
+        return (address, transport)
+    }
+
+    /// Sends one request and waits for the whole answer, whatever its status. Never sends twice.
+    /// - Parameter target: path and query, with everything escaped.
+    /// - Throws: `CommandFailure` when there is no answer: `.outcomeUnknown` for a write that may have arrived.
+    func send(
+        _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
+    ) async throws(CommandFailure) -> ServerAnswer {
+        let (address, transport) = try connections()
+        do throws(Silence) {
+            return try await transport.send(method, target, to: address, headers: headers, body: body, within: timeout)
+        } catch {
+            throw failure(error, isWrite: method != .get)
+        }
+    }
+
+    /// As `send`, but requires a status below 300.
+    /// - Throws: `CommandFailure` with the message and code of the problem document; a different one when the answer
+    ///   did not come from this store.
+    func request(
+        _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
+    ) async throws(CommandFailure) -> ServerAnswer {
+        let answer = try await send(method, target, headers: headers, body: body)
+        if answer.status >= 300 { throw failure(answer, isWrite: method != .get) }
+        guard !target.hasPrefix("/kv/") || answer.isOfNode else {
+            throw Endpoint.foreign(answer, from: url, isWrite: method != .get)
+        }
+        return answer
+    }
+
+    /// Begins to read server-sent events.
+    /// - Parameter id: that of the last event that was read, from which the server continues.
+    func events(_ target: String, after id: String?) async throws(CommandFailure) -> EventStream {
+        let (address, transport) = try connections()
+        let answer: Transport.EventAnswer
+        do throws(Silence) {
+            answer = try await transport.events(target, from: address, after: id, within: timeout)
+        } catch {
+            throw failure(error, isWrite: false)
+        }
+        switch answer {
+        case .events(let events): return events
+        case .answer(let answer): throw failure(answer, isWrite: false)
+        }
+    }
+
+    /// A client for the whole cluster of this address: requests go straight to the nodes that lead the keys, and writes
+    /// that were not applied are retried until `timeout`. For many keys.
+    func store(fallbacks: [Endpoint]) throws(CommandFailure) -> StoreClient {
+        let (address, transport) = try connections()
+        var addresses = [address]
+        for fallback in fallbacks { addresses.append(try fallback.connections().0) }
+        return StoreClient(addresses, transport, timeout)
+    }
+
+    /// The JSON document at `target`.
+    func document<Document: Decodable>(
+        _ target: String, as type: Document.Type
+    ) async throws(CommandFailure) -> Document {
+        try decode(type, from: try await request(.get, target))
+    }
+
+    func decode<Document: Decodable>(
+        _ type: Document.Type, from answer: ServerAnswer
+    ) throws(CommandFailure) -> Document {
+        do {
+            return try JSONDecoder().decode(type, from: Data(answer.body))
+        } catch {
+            throw CommandFailure(
+                .error, "cannot parse the response from \(url); check that it is a kv server of a compatible version")
+        }
+    }
+}

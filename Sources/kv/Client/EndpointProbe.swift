@@ -1,0 +1,99 @@
+import KVClient
+import KVDocuments
+
+/// Uses `GET /health` to find the server that can handle a command: the endpoint itself, or the controller of a node.
+struct EndpointProbe: Sendable {
+    enum Destination: Hashable, Sendable {
+        case anyServer
+        case controller
+        /// This node, or the controller, which forwards requests to it.
+        case node(String)
+    }
+
+    /// The relevant fields of both health documents. Only nodes send `node` and `controller`.
+    private struct Identity: Decodable {
+        var cluster: String
+        var node: String?
+        var controller: String?
+        var clusterID: String?
+
+        private enum CodingKeys: String, CodingKey {
+            case cluster, node, controller
+            case clusterID = "cluster_id"
+        }
+    }
+
+    /// A node that is not ready is a last resort: it can still serve local reads and report what is wrong.
+    private static let notReadyDelay = Duration.seconds(1)
+
+    let destination: Destination
+    /// With one endpoint there is nothing to choose, so a probe is sent only if it could change the result.
+    let hasAlternatives: Bool
+    /// Set if the user gave no endpoints. Any other endpoint is then a guess, and must be a node of this controller.
+    let defaultController: String?
+
+    func resolve(_ endpoint: Endpoint) async -> Result<Endpoint, CommandFailure> {
+        guard hasAlternatives || destination != .anyServer || endpoint.hasPath else { return .success(endpoint) }
+        do throws(CommandFailure) {
+            return .success(try await probe(endpoint))
+        } catch {
+            // The user did not ask for this endpoint, so its failure would only confuse.
+            return .failure(isGuess(endpoint) ? CommandFailure(.error, "") : error)
+        }
+    }
+
+    private func isGuess(_ endpoint: Endpoint) -> Bool { defaultController != nil && endpoint.url != defaultController }
+
+    private func probe(_ endpoint: Endpoint) async throws(CommandFailure) -> Endpoint {
+        let answer = try await endpoint.send(.get, "/health", headers: [("accept", "application/json")])
+        let identity: Identity
+        do throws(CommandFailure) {
+            identity = try endpoint.decode(Identity.self, from: answer)
+        } catch {
+            // Under a path such as /kv the probe reads a key, and a put would silently write the wrong key.
+            if endpoint.hasPath, answer.isOfNode, [200, 404].contains(answer.status) {
+                throw CommandFailure(
+                    .error, "\(endpoint.url) is not the base URL of a kv server; remove the path from --url or KV_URL")
+            }
+            // A proxy may expose only some routes.
+            if !hasAlternatives, answer.status < 500, ProblemDocument(answer.body)?.code == nil { return endpoint }
+            throw endpoint.failure(answer, isWrite: false)
+        }
+        if isGuess(endpoint), identity.controller != defaultController {
+            throw CommandFailure(.error, "\(endpoint.url) is not a node of the default cluster")
+        }
+        guard let node = identity.node, destination != .node(node) else { return endpoint }
+        guard destination == .anyServer else { return try await controller(of: node, identity, at: endpoint) }
+        if answer.status != 200, hasAlternatives { await Race.pause(Self.notReadyDelay) }
+        return endpoint
+    }
+
+    private func controller(
+        of node: String, _ identity: Identity, at endpoint: Endpoint
+    ) async throws(CommandFailure) -> Endpoint {
+        func failure(_ cause: String, isTransient: Bool = false) -> CommandFailure {
+            CommandFailure(
+                .error,
+                "cannot reach the controller through the node \(node) (\(endpoint.url)): \(cause). "
+                    + "Check that the controller is running, and set --url to its address", isTransient: isTransient)
+        }
+        guard let url = identity.controller else {
+            throw failure("the node does not report its controller, possibly because it runs an older release")
+        }
+        let controller = endpoint.sibling(at: url)
+        guard controller.usesTLS || !endpoint.usesTLS else { throw failure("\(url) does not use TLS") }
+        let found: Identity
+        do throws(CommandFailure) {
+            found = try await controller.document("/health", as: Identity.self)
+        } catch {
+            throw failure(error.message, isTransient: error.isTransient)
+        }
+        // Behind a tunnel the address can lead to another cluster, even one with the same names and ports.
+        guard found.clusterID != nil, identity.clusterID != nil else {
+            throw failure(
+                "either the node or \(url) has no cluster ID yet, so they cannot be matched", isTransient: true)
+        }
+        guard found.clusterID == identity.clusterID else { throw failure("\(url) belongs to another cluster") }
+        return controller
+    }
+}

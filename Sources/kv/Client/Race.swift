@@ -1,0 +1,51 @@
+/// Tries candidates in order and returns the first success. The next attempt starts when one fails or is slow, and slow
+/// attempts keep running. Attempts can therefore overlap, so they must not write.
+enum Race {
+    private enum Event<Value: Sendable>: Sendable {
+        case succeeded(Value)
+        case failed(Int, CommandFailure)
+        case slow(Int)
+    }
+
+    /// - Parameter headStart: how long an attempt runs before the next one starts.
+    /// - Throws: the combined failures if every attempt fails.
+    static func first<Candidate: Sendable, Value: Sendable>(
+        of candidates: [Candidate], headStart: Duration,
+        _ attempt: @escaping @Sendable (Candidate) async -> Result<Value, CommandFailure>
+    ) async throws(CommandFailure) -> Value {
+        try await withTaskGroup(of: Event<Value>.self, returning: Result<Value, CommandFailure>.self) { group in
+            defer { group.cancelAll() }
+            var failures: [Int: CommandFailure] = [:]
+            var started = 0
+            var startsNext = true
+            while failures.count < candidates.count {
+                if startsNext, started < candidates.count {
+                    let index = started
+                    started += 1
+                    group.addTask {
+                        switch await attempt(candidates[index]) {
+                        case .success(let value): .succeeded(value)
+                        case .failure(let failure): .failed(index, failure)
+                        }
+                    }
+                    group.addTask {
+                        await pause(headStart)
+                        return .slow(index)
+                    }
+                }
+                guard let event = await group.next() else { break }
+                switch event {
+                case .succeeded(let value): return .success(value)
+                case .failed(let index, let failure): (failures[index], startsNext) = (failure, true)
+                case .slow(let index): startsNext = index == started - 1
+                }
+            }
+            return .failure(CommandFailure(combining: candidates.indices.compactMap { failures[$0] }))
+        }.get()
+    }
+
+    /// Returns early when another attempt has won the race.
+    static func pause(_ duration: Duration) async {
+        do { try await Task.sleep(for: duration) } catch { return }
+    }
+}

@@ -1,0 +1,57 @@
+import ArgumentParser
+
+/// The unit of a duration that is given as a bare number.
+protocol DefaultUnit: Sendable {
+    static var microseconds: Double { get }
+}
+
+enum Seconds: DefaultUnit { static let microseconds = 1e6 }
+enum Milliseconds: DefaultUnit { static let microseconds = 1e3 }
+
+/// A duration such as `500ms`, `1.5s` or `1h30m`, from 0 to about 285 years, rounded to microseconds.
+struct DurationArgument<Unit: DefaultUnit>: ExpressibleByArgument, CustomStringConvertible, Sendable {
+    private let microseconds: Int
+    let description: String
+
+    init(seconds: Int) { (microseconds, description) = (seconds * 1_000_000, "\(seconds)s") }
+
+    init?(argument: String) {
+        let bare = Double(argument).map { $0 * Unit.microseconds }
+        guard let total = bare ?? Self.sum(argument[...]), total >= 0, total <= 9e15 else { return nil }
+        microseconds = Int(total.rounded())
+        description = bare == nil ? argument : argument + (Unit.self == Seconds.self ? "s" : "ms")
+    }
+
+    var defaultValueDescription: String { description }
+    var seconds: Double { Double(microseconds) / 1e6 }
+    /// Rounded up.
+    var milliseconds: Int { (microseconds + 999) / 1_000 }
+
+    func wholeSeconds(for option: String) throws -> Int {
+        guard microseconds.isMultiple(of: 1_000_000) else {
+            throw ValidationError("\(option) must be a whole number of seconds, not \(self)")
+        }
+        return microseconds / 1_000_000
+    }
+
+    private static func sum(_ text: Substring) -> Double? {
+        let units: [Substring: Double] = ["ms": 1e3, "s": 1e6, "m": 60e6, "h": 3_600e6, "d": 86_400e6]
+        var rest = text
+        var total = 0.0
+        repeat {
+            let digits = rest.prefix { $0.isNumber || $0 == "." }
+            let suffix = rest[digits.endIndex...].prefix(while: \.isLetter)
+            guard let number = Double(digits), let unit = units[suffix] else { return nil }
+            total += number * unit
+            rest = rest[suffix.endIndex...]
+        } while !rest.isEmpty
+        return total
+    }
+}
+
+extension ArgumentHelp {
+    /// The help of a `DurationArgument<Seconds>`.
+    static func duration(_ abstract: String) -> ArgumentHelp {
+        ArgumentHelp("\(abstract) For example 30s or 2m; a bare number is in seconds.", valueName: "duration")
+    }
+}

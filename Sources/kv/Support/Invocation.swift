@@ -1,0 +1,56 @@
+import ArgumentParser
+import KVConfiguration
+
+/// Prepares the command line for the parser, which accepts options only after their subcommand and does not suggest
+/// subcommands.
+enum Invocation {
+    private static let leadingOptions: Set<Substring> = ["--url", "--timeout", "--output", "-o"]
+
+    /// Moves client options after the subcommand.
+    /// - Throws: `ValidationError` for a missing or unknown command.
+    static func normalized(_ arguments: [String]) throws -> [String] {
+        var rest = arguments[...]
+        var path: [String] = []
+        var options: [String] = []
+        var command: any ParsableCommand.Type = KV.self
+        while let word = rest.first, !command.children.isEmpty {
+            if leadingOptions.contains(word.prefix { $0 != "=" }) {
+                let length = word.contains("=") ? 1 : 2
+                options += rest.prefix(length)
+                rest = rest.dropFirst(length)
+                continue
+            }
+            // The parser's own --version applies to every subcommand: `kv put KEY VALUE --version 1.2.3` would exit
+            // with 0 without writing anything.
+            if path.isEmpty, word == "--version" { return ["version"] + rest.dropFirst() }
+            if path.isEmpty, word == "help" { return Array(rest) }
+            if word.hasPrefix("-") { break }
+            guard let child = command.children.first(where: { $0.spellings.contains(word) }) else {
+                throw unknown(word, in: command, path: path)
+            }
+            command = child
+            path.append(rest.removeFirst())
+        }
+        // Printing the help would look like success to a service manager.
+        guard !path.isEmpty || !rest.isEmpty else { throw ValidationError("no command was specified") }
+        return path + options + rest
+    }
+
+    private static func unknown(_ word: String, in command: any ParsableCommand.Type, path: [String]) -> ValidationError
+    {
+        let parent = (["kv"] + path).joined(separator: " ")
+        let nearest = nearestName(to: word, among: command.children.flatMap { $0.spellings })
+        return ValidationError(
+            "unknown command '\(parent) \(word)'. "
+                + (nearest.map { "Did you mean '\(parent) \($0)'?" } ?? "Run '\(parent) --help' to list the commands."))
+    }
+}
+
+extension ParsableCommand {
+    /// The name on the command line. Types whose names have several words must set `commandName`.
+    static var spelling: String { configuration.commandName ?? String(describing: Self.self).lowercased() }
+
+    static var children: [any ParsableCommand.Type] { configuration.subcommands }
+
+    fileprivate static var spellings: [String] { [spelling] + configuration.aliases }
+}

@@ -1,0 +1,46 @@
+import KVServer
+
+/// Prints results and messages without letting keys, values or server responses control the terminal. Data that goes to
+/// a pipe or a file is unchanged.
+enum Output {
+    private static let isTerminal = Terminal.Stream.output.isTerminal
+
+    /// Prints text for people to standard output.
+    static func line(_ text: String) { Terminal.print(escaped(text)) }
+
+    /// Prints a message to standard error.
+    static func note(_ text: String) { Terminal.say(escaped(text)) }
+
+    /// A bare value. On a terminal it ends with a newline, so that the prompt starts on its own line.
+    static func value(_ bytes: [UInt8], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
+        isTerminal ? Array((escaped(String(decoding: bytes, as: UTF8.self)) + "\n").utf8) : bytes
+    }
+
+    /// A line of tab-separated fields.
+    static func row(_ fields: [[UInt8]], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
+        let shown =
+            isTerminal ? fields.map { Array(Terminal.printable(String(decoding: $0, as: UTF8.self)).utf8) } : fields
+        return Array(shown.joined(separator: [UInt8(ascii: "\t")])) + [UInt8(ascii: "\n")]
+    }
+
+    /// A JSON document with a final newline. JSON allows DEL and C1 controls in strings; a terminal gets them as
+    /// equivalent JSON escapes.
+    static func json(_ bytes: [UInt8], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
+        let document = bytes.last == UInt8(ascii: "\n") ? bytes : bytes + [UInt8(ascii: "\n")]
+        guard isTerminal else { return document }
+        return Array(
+            escaped(String(decoding: document, as: UTF8.self)) { ($0.count == 1 ? "\\u000" : "\\u00") + $0 }.utf8)
+    }
+
+    /// Escapes control characters other than newlines and tabs.
+    private static func escaped(_ text: String, as escape: (_ hex: String) -> String = { "\\u{\($0)}" }) -> String {
+        var result = ""
+        for scalar in text.unicodeScalars {
+            switch scalar.value {
+            case 0...8, 0x0B...0x1F, 0x7F...0x9F: result += escape(String(scalar.value, radix: 16))
+            default: result.unicodeScalars.append(scalar)
+            }
+        }
+        return result
+    }
+}

@@ -1,0 +1,129 @@
+import ArgumentParser
+import Foundation
+import KVBackends
+import KVConfiguration
+import KVDocuments
+import KVProtocols
+import Testing
+
+@testable import kv
+
+@Suite struct ConventionTests {
+    private func parse(_ line: String) throws -> any ParsableCommand {
+        try KV.parseAsRoot(Invocation.normalized(line.split(separator: " ").map(String.init)))
+    }
+
+    @Test(arguments: [("500ms", 500), ("1.1s", 1_100), ("2m", 120_000), ("1h30m", 5_400_000), ("1d", 86_400_000)])
+    func `durations have units`(text: String, milliseconds: Int) {
+        #expect(DurationArgument<Seconds>(argument: text)?.milliseconds == milliseconds)
+    }
+
+    @Test(arguments: ["", "s", "5x", "-1", "-1s", "nan", "inf", "1e99", "1m5", "1..2s", "5 s", "999999999d"])
+    func `invalid durations are rejected`(text: String) { #expect(DurationArgument<Seconds>(argument: text) == nil) }
+
+    @Test func `bare numbers keep their unit`() throws {
+        let put = try #require(try parse("put k v --timeout 70 --ttl 70") as? Put)
+        #expect(put.target.timeout == 70 && put.ttl?.seconds == 70)
+        #expect(try (parse("status --wait 2") as? Status)?.wait?.seconds == 2)
+        #expect(try (parse("bench cluster h:1 --timeout 7") as? BenchCluster)?.timeout.seconds == 7)
+    }
+
+    @Test func `client options can precede the command`() throws {
+        let put = try #require(try parse("--url a:1,b:2, --timeout=2s put -- k --url") as? Put)
+        #expect(put.target.urls == ["a:1", "b:2"] && put.target.timeout == 2_000 && put.value == "--url")
+        #expect(try (parse("--url a snapshot save f") as? SaveSnapshot)?.target.urls == ["a"])
+        #expect(try (parse("--url a upgrade") as? Upgrade.Show)?.target.urls == ["a"])
+    }
+
+    @Test(arguments: [
+        ("delete k", "del k"), ("rm k", "del k"), ("set k v", "put k v"), ("list", "ls"), ("members", "nodes"),
+        ("alarm ls", "alarm list"), ("node --data-dir d", "node --data d"), ("--version", "version"),
+        ("snapshot save f --data-dir d", "snapshot save f --folder d"),
+        ("security add n --permissions write", "security add n --rights write"),
+    ])
+    func `aliases are equivalent`(alias: String, original: String) throws {
+        #expect(try String(describing: parse(alias)) == String(describing: parse(original)))
+    }
+
+    @Test(arguments: [("stauts", "'kv status'?"), ("snapshot sve f", "'kv snapshot save'?"), ("--url a", "no command")])
+    func `a wrong command gets a suggestion`(line: String, hint: String) {
+        let error = #expect(throws: ValidationError.self) { try parse(line) }
+        #expect(error?.message.contains(hint) == true)
+    }
+
+    @Test func `the version comes first and is not an option of writes`() throws {
+        let version = try #require(try parse("--version") as? kv.Version)
+        #expect(
+            version.text(commit: "0123456789abcdef")
+                == "0.2.0 (commit 0123456789ab, cluster level \(ClusterLevel.newest))")
+        #expect(version.text(commit: "").contains("commit unknown"))
+        let error = try #require(throws: (any Error).self) { try parse("put k v --version 1.2.3") }
+        #expect(KV.exitCode(for: error) == .validationFailure)
+    }
+
+    @Test func `an omitted value is read from input that is not empty`() throws {
+        let pipe = Pipe()
+        try pipe.fileHandleForWriting.write(contentsOf: Data([0, 255, 10]))
+        try pipe.fileHandleForWriting.close()
+        #expect(try ValueSource.omitted(from: pipe.fileHandleForReading.fileDescriptor) == [0, 255, 10])
+        #expect(throws: ValidationError.self) {
+            try ValueSource.omitted(from: pipe.fileHandleForReading.fileDescriptor)
+        }
+    }
+
+    @Test func `control characters are escaped only for a terminal`() {
+        let value = Array("\u{1B}\t\u{9B}".utf8)
+        #expect(Output.value(value, isTerminal: false) == value)
+        #expect(Output.value(value, isTerminal: true) == Array("\\u{1b}\t\\u{9b}\n".utf8))
+        #expect(Output.row([[107], value], isTerminal: true) == Array("k\t\\u{1b}\\u{9}\\u{9b}\n".utf8))
+        #expect(Output.row([[107], [255]], isTerminal: false) == [107, 9, 255, 10])
+        #expect(Output.json(Array("\"\u{9B}\"".utf8), isTerminal: true) == Array("\"\\u009b\"\n".utf8))
+    }
+
+    @Test func `a dry run requests only the plan`() async throws {
+        let plan = #"{"partitions":0,"bytes":0,"nodes":[],"short":[],"reason":"too few nodes"}"#
+        let server = try await FakeServer(health: .controller, .json(plan))
+        let drain = try #require(try parse("drain w1 --dry-run --url \(server.url)") as? Drain)
+        await #expect(throws: CommandFailure(.error, "the drain would be rejected: too few nodes")) {
+            try await drain.run()
+        }
+        #expect(server.requests == ["POST /nodes/w1/drain?plan=true"])
+    }
+
+    @Test func `a dry run never has an unknown outcome`() async throws {
+        let server = try await FakeServer(health: .controller, .disconnect)
+        let drain = try #require(try parse("drain w1 --dry-run --url \(server.url)") as? Drain)
+        let failure = await #expect(throws: CommandFailure.self) { try await drain.run() }
+        #expect(failure?.code == .error && server.requests.count == 1)
+    }
+
+    @Test(arguments: [(0, "drained"), (1, "draining")])
+    func `a finished drain is shown as drained`(replicas: Int, state: String) {
+        var node = NodeDocument(name: "w1", state: .draining, reasons: [], weight: 1)
+        node.replicas = replicas
+        #expect(NodesDocument(nodes: [node]).table.rows[0][1] == state)
+    }
+
+    @Test func `the default endpoints match the built-in configuration`() throws {
+        let cluster = try ClusterConfiguration.load(
+            text: ClusterConfiguration.standardText, source: "test", overrides: Overrides(),
+            knownBackends: BackendRegistry.standard)
+        #expect(cluster.controller.publicURL == TargetOptions.standardURL)
+        #expect(cluster.nodes.map(\.publicURL) == TargetOptions.standardNodes)
+    }
+
+    @Test func `the man page describes every command under its real name`() {
+        let page = Manual.page
+        func check(_ command: any ParsableCommand.Type, _ title: String) {
+            let usage = KV.usageString(for: command) + " "
+            #expect(usage.hasPrefix(title + " ") && page.contains(".SS \(title)\n"), "\(title)")
+            for child in command.children { check(child, "\(title) \(child.spelling)") }
+        }
+        for command in KV.children where command.configuration.shouldDisplay {
+            check(command, "kv \(command.spelling)")
+        }
+        for title in ["SYNOPSIS", "ENVIRONMENT", "FILES"] { #expect(page.contains(".SH \(title)\n")) }
+        #expect(page.contains(".TP\n\\fB\\-\\-if\\-version <version>\\fR\nWrite only if the key has this version.\n"))
+        #expect(page.contains("<dir>\\fR\nThe data directory.\n"))
+    }
+}
