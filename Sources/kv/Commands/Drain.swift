@@ -24,9 +24,10 @@ struct Drain: AsyncParsableCommand {
 
     private func showPlan(_ path: String, _ client: CommandClient) async throws {
         let answer: ServerAnswer
-        do {
+        do throws(CommandFailure) {
             answer = try await client.request(.post, path + "?plan=true")
-        } catch let failure where failure.code == .outcomeUnknown {
+        } catch {
+            guard error.code == .outcomeUnknown else { throw error }
             // The request is a POST, but not a write.
             throw CommandFailure(.error, "the controller did not return a plan; nothing was changed, so you can retry")
         }
