@@ -194,7 +194,6 @@ final class Replicas {
         let partition = replica.partition
         for outgoing in output.now { dispatch(outgoing, of: partition) }
         if !output.afterPersist.isEmpty {
-            if !traces.isEmpty { traces.noteProposed(partition, output, by: cluster.me) }
             let position = context.storage.appended
             for outgoing in output.afterPersist {
                 gate.hold(

@@ -23,10 +23,13 @@ public struct WritePath: Hashable, Sendable {
 /// One write that is followed. The core notes the times, and the client's answer takes them along.
 final class WriteTrace: Sendable {
     private struct State {
-        var version: Version?
-        var stored: [NodeID: UInt64] = [:]
+        /// Covers all of the partition's writes: this one may wait before it is proposed, so its version is not known
+        /// until it has an outcome.
+        var stored: [Version: [NodeID: UInt64]] = [:]
         var isOver = false
     }
+
+    private static let maximumVersions = 1_024
 
     let partition: PartitionID
     private let members: [(id: NodeID, name: String)]
@@ -37,25 +40,23 @@ final class WriteTrace: Sendable {
         (self.partition, self.members) = (partition, members)
     }
 
-    var version: Version? { state.withLock { $0.version } }
     var isOver: Bool { state.withLock { $0.isOver } }
-
-    func proposed(_ version: Version) { state.withLock { $0.version = $0.version ?? version } }
 
     func stored(_ version: Version, by node: NodeID) {
         state.withLock { state in
-            if state.version == version, state.stored[node] == nil { state.stored[node] = WriteTrace.now() }
+            guard state.stored.count < Self.maximumVersions, state.stored[version]?[node] == nil else { return }
+            state.stored[version, default: [:]][node] = WriteTrace.now()
         }
     }
 
     /// The write has its answer. `nil` when this node did not lead its key.
-    func end() -> WritePath? {
+    func end(_ outcome: Outcome) -> WritePath? {
         state.withLock { state in
             state.isOver = true
-            guard state.version != nil else { return nil }
+            guard case .written(let version, _, _, _) = outcome, let stored = state.stored[version] else { return nil }
             return WritePath(
                 chosen: milliseconds(WriteTrace.now()),
-                members: members.map { .init(node: $0.name, onDisk: state.stored[$0.id].map(milliseconds)) })
+                members: members.map { .init(node: $0.name, onDisk: stored[$0.id].map(milliseconds)) })
         }
     }
 
@@ -102,17 +103,8 @@ final class WriteTraces {
         let trace = WriteTrace(
             partition: partition, members: members.map { ($0, core.cluster.name(of: $0) ?? "node \($0)") })
         if traced.count < Self.maximumTraces { traced.append(trace) }
-        core.operations.begin(partition, operation, deadline: deadline, from: .client { completion($0, trace.end()) })
-        // What waits for its key, or goes to another leader, would be taken for the next write here.
-        if trace.version == nil { traced.removeAll { $0 === trace } }
-    }
-
-    func noteProposed(_ partition: PartitionID, _ output: Output, by leader: NodeID) {
-        for outgoing in output.afterPersist where outgoing.to == leader {
-            guard case .accepted(let sequence) = outgoing.message else { continue }
-            let version = Version(ballot: outgoing.header.ballot, sequence: sequence)
-            for trace in traced where trace.partition == partition { trace.proposed(version) }
-        }
+        core.operations.begin(
+            partition, operation, deadline: deadline, from: .client { completion($0, trace.end($0.outcome)) })
     }
 
     func noteStored(_ partition: PartitionID, _ input: Input) {
