@@ -3,8 +3,10 @@
 import os
 import time
 
+from harness.http import Connection
+from harness.ports import LOOPBACK
+from harness.processes import shut_down
 from machine import BenchError, memory
-from serving import Client
 from servers import key_name
 
 
@@ -23,8 +25,7 @@ def away(cluster, keys, missed, value_bytes, say):
     cluster.await_healthy(600)
     victim = cluster.members[-1]
     loaded = _memory(cluster)
-    victim.terminate()
-    victim.await_end(300)
+    shut_down([victim])
     missed = range(0, keys, keys // missed)[:missed]
     _put(cluster, missed, value_bytes)
     began = time.monotonic()
@@ -49,7 +50,7 @@ def away(cluster, keys, missed, value_bytes, say):
 def _put(cluster, numbers, value_bytes, patience=60):
     """Through the first member. Right after another one stopped, some keys have no leader for a moment: they are put again, and
     no other, so that as much is written as is said."""
-    client, deadline = Client(cluster.ports[0]), time.monotonic() + patience
+    client, deadline = Connection((LOOPBACK, cluster.ports[0])), time.monotonic() + patience
     left = list(numbers)
     try:
         while left:

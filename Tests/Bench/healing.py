@@ -93,16 +93,16 @@ def draining(cluster, rounds, say):
         node = cluster.members[number % len(cluster.members)]
         others = _without(cluster, node)
         calm = load.run(others, "put", keys, seconds, rate=RATE)
-        cluster.controller.ask("POST", f"/nodes/{node.name}/drain")
+        cluster.ask(f"/nodes/{node.name}/drain", method="POST")
         meanwhile = load.run(others, "put", keys, seconds, rate=RATE)
-        left = next(found for found in cluster.controller.json("GET", "/nodes")["nodes"] if found["name"] == node.name)["replicas"]
+        left = next(found for found in cluster.ask("/nodes")["nodes"] if found["name"] == node.name)["replicas"]
         if left != 0:
             raise BenchError(f"{cluster.name}: {node.name} still holds {left} replicas after {seconds} s")
         results.append({"node": node.name, "calm": calm, "meanwhile": meanwhile})
         say(
             f"{cluster.name}: round {number + 1} of {rounds}: puts in microseconds {calm['latency_micros']} before, "
             f"{meanwhile['latency_micros']} while {node.name} is drained")
-        cluster.controller.ask("POST", f"/nodes/{node.name}/undrain")
+        cluster.ask(f"/nodes/{node.name}/undrain", method="POST")
     cluster.stop()
     return results
 
@@ -120,7 +120,7 @@ def _records(cluster, victim, keys):
     """How many records a member holds, from its backend; about three quarters of all, or the figure is not to be used."""
     deadline = time.monotonic() + 30
     while time.monotonic() < deadline:
-        found = next(node for node in cluster.controller.json("GET", "/nodes")["nodes"] if node["name"] == victim.name)
+        found = next(node for node in cluster.ask("/nodes")["nodes"] if node["name"] == victim.name)
         if 0.6 * keys < found["keys"] < 0.9 * keys:
             return found["keys"]
         time.sleep(0.2)
@@ -133,8 +133,8 @@ def _await_spread(cluster, patience):
     deadline = time.monotonic() + patience
     while time.monotonic() < deadline:
         cluster.await_healthy()
-        partitions = cluster.controller.json("GET", "/partitions")
-        held = [node["replicas"] for node in cluster.controller.json("GET", "/nodes")["nodes"]]
+        partitions = cluster.ask("/partitions")
+        held = [node["replicas"] for node in cluster.ask("/nodes")["nodes"]]
         if not partitions["work"] and max(held) - min(held) <= 1:
             return
         time.sleep(0.2)
@@ -142,7 +142,7 @@ def _await_spread(cluster, patience):
 
 
 def _events(cluster, after):
-    answer = cluster.controller.json("GET", "/events?limit=1000")
+    answer = cluster.ask("/events?limit=1000")
     return [event for event in answer["events"] if event["id"] > after]
 
 

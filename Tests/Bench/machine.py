@@ -7,7 +7,7 @@ import time
 TICK = 1 / os.sysconf("SC_CLK_TCK")
 
 
-class BenchError(Exception):
+class BenchError(OSError):
     """Why the benchmark can't go on, or must not be believed."""
 
 

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Callable
 
 import catchup
+import comparison
 import etcd
 import healing
 import redis
@@ -12,6 +13,7 @@ import scale
 import scenarios
 import servers
 import transacting
+import uncached
 
 
 @dataclass
@@ -25,8 +27,8 @@ class Bench:
     clusters: list = field(default_factory=list)
     """That `throughput` left stopped, with their data."""
 
-    def store(self, name, backend="lmdb", nodes=4):
-        return servers.Store(self.programs["kv"], backend, f"{self.folder}/{name}", nodes=nodes)
+    def store(self, name, backend="lmdb", nodes=4, **options):
+        return servers.Store(self.programs["kv"], backend, f"{self.folder}/{name}", nodes=nodes, **options)
 
     def etcd(self, name):
         return etcd.Etcd(self.programs["etcd"], f"{self.folder}/{name}")
@@ -39,13 +41,12 @@ def throughput(bench, results):
         bench.clusters.append(
             redis.Redis(bench.programs["redis-server"], bench.programs["redis-cli"], f"{bench.folder}/redis"))
     found = results["throughput"] = {"rounds": []}
-    for turn in scenarios.throughput(
-            bench.clusters, given.rounds, given.seconds, given.warm_up, given.keys, bench.say):
+    for turn in comparison.rounds(bench.clusters, given):
         found["rounds"].append(turn)
-    found["summary"], text = report.throughput(found["rounds"])
+    found["summary"] = comparison.summarize(found["rounds"])
     return (
-        f"64 connections over all members (of three: 66), {given.keys:,} random keys, values of 100 bytes; "
-        f"median and range of {given.rounds} rounds; ratios within a round\n\n{text}")
+        f"Throughput: 64 clients, {given.keys:,} keys, 100-byte values. Median (range) of {given.rounds} rounds of "
+        f"{given.seconds} s. Ratios are to etcd's faster gRPC mode.\n\n{comparison.table(found['summary'])}")
 
 
 def transactions(bench, results):
@@ -60,10 +61,21 @@ def transactions(bench, results):
 def latency(bench, results):
     """After `throughput`: at the rates that etcd reached there."""
     given = bench.given
-    peak = {what: found["etcd"]["per_second"] for what, found in results["throughput"]["summary"].items()}
     clusters = [cluster for cluster in bench.clusters if cluster.kind != "redis"]
-    found = results["latency"] = scale.same_rate(clusters, given.keys, given.seconds, peak, bench.say)
-    return f"Everybody at etcd's median rate and at nine tenths of it, sent at fixed times\n\n{report.same_rate(found)}"
+    found = results["latency"] = comparison.fixed_rate(clusters, given, results["throughput"]["summary"])
+    return f"Latency at 90% and 100% of etcd's gRPC throughput, through any node\n\n{report.same_rate(found)}"
+
+
+def uncached_reads(bench, results):
+    given = bench.given
+    found = results["uncached"] = []
+    for backend in given.backends:
+        # The scrub would read the evicted files back into the page cache.
+        store = bench.store(f"uncached-{backend}", backend, given.nodes, limits={"scrub_bytes_per_second": 0})
+        found.extend(uncached.measure(store, given))
+    return (
+        f"Uncached data: {given.nodes} nodes, 64 clients, {given.keys:,} keys, {given.value_bytes:,}-byte values. "
+        f"Each row is one run.\n\n{uncached.table(found)}")
 
 
 def overload(bench, results):
@@ -81,8 +93,9 @@ def curves(bench, results):
 
 def memory(bench, results):
     given = bench.given
-    found = results["memory"] = scenarios.resident(bench.store("memory"), given.memory_keys, given.seconds, bench.say)
-    return f"Memory, lmdb, {found['keys']:,} keys in all, three replicas on four nodes\n\n{report.resident(found)}"
+    store = bench.store("memory", nodes=given.nodes)
+    found = results["memory"] = scenarios.resident(store, given.memory_keys, given.seconds, bench.say)
+    return f"Memory, lmdb, {found['keys']:,} keys in all, three replicas on {given.nodes} nodes\n\n{report.resident(found)}"
 
 
 def failover(bench, results):
@@ -91,7 +104,7 @@ def failover(bench, results):
         kills[cluster.name] = scenarios.failover(cluster, bench.given.kills, bench.say)
     summary, text = report.failover(kills)
     results["failover"] = {"summary": summary, "kills": kills}
-    return f"SIGKILL of a leader to the next write of its keys, through another member\n\n{text}"
+    return f"SIGKILL of a leader to the next write of its keys, through another member (etcd: JSON gateway)\n\n{text}"
 
 
 def again(bench, results):
@@ -123,6 +136,6 @@ def returning(bench, results):
 
 ALL = {
     "throughput": throughput, "latency": latency, "transactions": transactions, "overload": overload, "scale": curves, "memory": memory,
-    "failover": failover, "healing": again, "draining": draining,
+    "uncached": uncached_reads, "failover": failover, "healing": again, "draining": draining,
     "catch-up": returning}
 """By the names that `--only` takes, in the order in which they are run."""

@@ -5,9 +5,10 @@ import socket
 import subprocess
 
 import load
+from harness.ports import free_port
+from harness.processes import Server
 from machine import BenchError
 from servers import Cluster, key_name, random_value
-from serving import Server, free_ports
 
 
 LOADING = 600
@@ -18,6 +19,7 @@ class Redis(Cluster):
     """Three masters, each with a replica; its log is synced once a second."""
 
     name = kind = "redis"
+    protocols = ("resp",)
     durability = (
         "a put is answered before a replica or the disk has it (appendfsync everysec, asynchronous replication); a get asks "
         "one node, which answers even if it was replaced meanwhile")
@@ -25,15 +27,14 @@ class Redis(Cluster):
     def __init__(self, executable, cli, folder):
         super().__init__(folder)
         self.cli = cli
-        everyone = free_ports(6, first=13_000)
-        # Its bus listens 10,000 above, which must not be among the ports that outgoing connections get.
+        everyone = [free_port() for _ in range(6)]
         for port in everyone:
             data = os.path.join(folder, f"redis{port}")
             os.makedirs(data)
             self.servers.append(Server(f"redis{port}", [
                 executable, "--port", str(port), "--bind", "127.0.0.1", "--dir", data, "--cluster-enabled", "yes",
                 "--cluster-config-file", "nodes.conf", "--appendonly", "yes", "--appendfsync", "everysec", "--save", "",
-                "--protected-mode", "yes", "--daemonize", "no"], folder))
+                "--protected-mode", "yes", "--daemonize", "no", "--cluster-port", str(free_port())], f"{data}.log"))
         self.members = self.servers[:3]
         self.ports = everyone[:3]
         self.everyone = everyone

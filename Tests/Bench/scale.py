@@ -5,7 +5,6 @@ import os
 import threading
 
 import load
-import report
 import servers
 from machine import BenchError, memory
 
@@ -120,25 +119,6 @@ def overload(cluster, keys, seconds, say):
         "peak": peak, "asked": peak * 10, "goodput": found["per_second"], "share": found["per_second"] / peak,
         "refused": found["failed"], "never_sent": found["never_sent"], "afterwards": again,
         "anon_before": highest.before, "anon_highest": highest.found}
-
-
-def same_rate(clusters, keys, seconds, peak, say):
-    """p50 and p99 of everybody at the rate that is etcd's own peak, and at nine tenths of it."""
-    results = {}
-    for cluster in clusters:
-        cluster.start()
-        results[cluster.name] = {}
-        for mix, rate in peak.items():
-            for share in (0.9, 1.0):
-                load.run(cluster, mix, keys, WARM_UP, check=True)
-                found = load.run(cluster, mix, keys, seconds, rate=int(rate * share))
-                p50, p99 = (milliseconds(found, name) for name in ("p50", "p99"))
-                results[cluster.name][f"{mix} {share}"] = {
-                    "rate": int(rate * share), "p50_ms": p50, "p99_ms": p99, "never_sent": found["never_sent"]}
-                say(f"{cluster.name}: {int(rate * share):,} {mix}s/s: p50 {report.latency(p50)}, p99 {report.latency(p99)} ms")
-        cluster.stop()
-        os.sync()
-    return results
 
 
 def milliseconds(found, name):

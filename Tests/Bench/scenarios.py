@@ -1,47 +1,14 @@
-"""What is measured: throughput side by side, memory with many keys, time without a leader."""
+"""What is measured: memory with many keys, time without a leader."""
 
-import http.client
-import os
 import random
 import threading
 import time
 
 import load
+from harness.http import Connection
+from harness.ports import LOOPBACK
 from machine import BenchError, folder_bytes, memory
-from serving import Client
-
-
-def throughput(clusters, rounds, seconds, warm_up, keys, say):
-    """Each cluster in its turn, `rounds` times, alone on the machine: the others are stopped meanwhile. Yields each round.
-
-    The order changes from round to round. The warm-up looks at every answer, the measured runs only at statuses."""
-    for cluster in clusters:
-        say(f"{cluster.name}: loading {keys:,} keys")
-        cluster.start()
-        cluster.load(keys)
-        cluster.verify(keys)
-        cluster.stop()
-        os.sync()
-    for number in range(rounds):
-        turn = {}
-        for place in range(len(clusters)):
-            cluster = clusters[(place + number) % len(clusters)]
-            cluster.start()
-            turn[cluster.name] = {}
-            for what in ("put", "get"):
-                load.run(cluster, what, keys, warm_up, check=True)
-                result = load.run(cluster, what, keys, seconds)
-                turn[cluster.name][what] = result
-                say(
-                    f"round {number + 1} of {rounds}: {cluster.name}: {result['per_second']:,.0f} {what}s/s, "
-                    f"p99 {result['latency_micros']['p99'] / 1000:.1f} ms, "
-                    f"{result['server_cpu_micros_per_operation']:.0f} us of servers' and "
-                    f"{result['generator_cpu_micros_per_operation']:.0f} us of the generator's processor time each")
-            cluster.verify(keys)
-            cluster.stop()
-            # What this one left to the kernel must not be written during the next one's turn.
-            os.sync()
-        yield turn
+from scale import Highest
 
 
 def resident(cluster, keys, seconds, say):
@@ -53,14 +20,16 @@ def resident(cluster, keys, seconds, say):
     result = {"keys": keys, "empty": look()}
     say(f"{cluster.name}: loading {keys:,} keys for the memory figures")
     started = time.monotonic()
-    cluster.load(keys)
-    result["load_seconds"] = time.monotonic() - started
-    result["drain_seconds"] = cluster.drain()
-    result["loaded"] = look()
-    load.run(cluster, "get", keys, seconds, check=True)
-    result["after_reads"] = look()
+    with Highest(cluster.servers) as highest:
+        cluster.load(keys)
+        result["load_seconds"] = time.monotonic() - started
+        result["drain_seconds"] = cluster.drain()
+        result["loaded"] = look()
+        load.run(cluster, "get", keys, seconds, check=True)
+        result["after_reads"] = look()
+    result["peak_anon"] = highest.found
     cluster.stop()
-    result["disk_bytes"] = {server.name: folder_bytes(f"{cluster.folder}/{server.name}") for server in cluster.members}
+    result["disk_bytes"] = {server.name: folder_bytes(cluster.data(server.name)) for server in cluster.members}
     return result
 
 
@@ -124,13 +93,13 @@ class _Writer:
         self.thread = threading.Thread(target=self.work, daemon=True)
 
     def work(self):
-        client = Client(self.port, PATIENCE)
+        client = Connection((LOOPBACK, self.port), PATIENCE)
         first, successes, deadline = None, 0, time.monotonic() + 60
         while time.monotonic() < deadline:
             try:
                 status, leader = self.cluster.put_once(client, self.key)
-            except (OSError, http.client.HTTPException) as error:
-                status, leader = "no answer" if isinstance(error, TimeoutError) else type(error).__name__, None
+            except OSError as error:
+                status, leader = "timeout" if isinstance(error.__cause__, TimeoutError) else type(error).__name__, None
             now = time.monotonic()
             if status != 200:
                 self.failures.append((now, str(status)))

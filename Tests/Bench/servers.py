@@ -1,6 +1,6 @@
 """The contestants: clusters of servers on this machine, and what all of them can be asked."""
 
-import http.client
+import binascii
 import json
 import os
 import random
@@ -8,8 +8,13 @@ import re
 import threading
 import time
 
+from harness import cluster, processes
+from harness.http import JSON, Connection, request
+from harness.ports import LOOPBACK
+from harness.waiting import await_ready
 from machine import BenchError
-from serving import Client, Server, free_ports
+
+SLOTS = 16_384
 
 
 def key_name(number):
@@ -43,10 +48,7 @@ class Cluster:
         self.await_healthy(patience)
 
     def stop(self, patience=300):
-        for server in self.servers:
-            server.terminate()
-        for server in self.servers:
-            server.await_end(patience)
+        processes.shut_down(self.servers, patience)
 
     def backlog(self):
         """Bytes that members have acknowledged and still have to move to where they stay."""
@@ -65,23 +67,7 @@ class Cluster:
 
     def await_healthy(self, patience=120, problem=None):
         """Until every member serves and every key has all its replicas in step; or until there is no other `problem`."""
-        deadline = time.monotonic() + patience
-        while True:
-            for server in self.servers:
-                server.check()
-            found = self.problem(problem)
-            if found is None:
-                return
-            if time.monotonic() > deadline:
-                raise BenchError(f"{self.name} is not healthy after {patience} s: {found}")
-            time.sleep(0.05)
-
-    def problem(self, find=None):
-        """Why the cluster isn't healthy, or None."""
-        try:
-            return (find or self.find_problem)()
-        except (OSError, http.client.HTTPException, BenchError) as error:
-            return str(error)
+        await_ready(self.servers, problem or self.find_problem, patience)
 
     def load(self, count, value_bytes=100):
         """Puts keys 0 to count - 1 in batches, through all members, and checks that each was accepted."""
@@ -90,7 +76,7 @@ class Cluster:
         lock, problems = threading.Lock(), []
 
         def work(port):
-            client = Client(port)
+            client = Connection((LOOPBACK, port))
             try:
                 while not problems:
                     with lock:
@@ -98,7 +84,7 @@ class Cluster:
                     if first is None:
                         break
                     self.put_batch(client, range(first, min(first + batch, count)), value_bytes)
-            except (OSError, http.client.HTTPException, BenchError) as error:
+            except OSError as error:
                 problems.append(error)
             finally:
                 client.close()
@@ -114,7 +100,7 @@ class Cluster:
     def verify(self, count, samples=50):
         """Reads a few keys through every member: each must have a value of 100 bytes."""
         for port in self.ports:
-            client = Client(port)
+            client = Connection((LOOPBACK, port))
             for _ in range(samples):
                 number = random.randrange(count)
                 length = len(self.get(client, number))
@@ -127,68 +113,36 @@ class Store(Cluster):
     """This store: a controller and four nodes, three replicas, one kind of backend."""
 
     kind, batch = "kv", 1_000
+    protocols = ("http",)
     durability = (
         "a put is answered when 2 of 3 replicas have it in their journals, synced with fdatasync; "
         "a get asks the leader, which confirms with a majority that it still leads")
 
-    def __init__(self, executable, backend, folder, nodes=4, partitions=64):
+    def __init__(self, executable, backend, folder, nodes=4, partitions=64, settings=None, limits=None):
         super().__init__(folder)
         self.name = backend
-        ports = free_ports(1 + 2 * nodes)
-        self.controller_port, self.ports, peers = ports[0], ports[1:nodes + 1], ports[nodes + 1:]
-        names = [f"worker{n}" for n in range(1, nodes + 1)]
-        replicas = min(3, nodes)
-        configuration = {
-            "cluster": {
-                "name": "bench", "partitions": partitions,
-                "replication": {
-                    "replicas": replicas, "write_quorum": replicas // 2 + 1, "read_quorum": replicas // 2 + 1}},
-            "controller": {
-                "listen": f"127.0.0.1:{self.controller_port}",
-                "backend": {"type": backend, "path": os.path.join(folder, "controller")}},
-            "nodes": [
-                {"name": name, "listen": f"127.0.0.1:{port}", "peer_listen": f"127.0.0.1:{peer}",
-                 "backend": {"type": backend, "path": os.path.join(folder, name)}}
-                for name, port, peer in zip(names, self.ports, peers)]}
-        path = os.path.join(folder, "cluster.json")
-        with open(path, "w") as file:
-            json.dump(configuration, file, indent=2)
-        controller = Server("controller", [executable, "controller", "--config", path], folder)
-        self.members = [
-            Server(name, [executable, "node", "--config", path, "--name", name], folder) for name in names]
-        self.servers = [controller, *self.members]
-        self.controller = Client(self.controller_port)
+        self.cluster = cluster.Cluster(
+            executable, folder, nodes, backend, {"name": "bench", "partitions": partitions} | (settings or {}),
+            lambda name: {"limits": limits} if limits and name != cluster.CONTROLLER else {})
+        self.ask, self.data = self.cluster.ask, self.cluster.data
+        self.servers = list(self.cluster.servers.values())
+        self.members = [self.cluster.servers[name] for name in self.cluster.nodes]
+        self.ports = [self.cluster.http[name][1] for name in self.cluster.nodes]
 
     def find_problem(self):
-        health = self.controller.json("GET", "/health")
-        if health["verdict"] != "ok" or health["nodes"]["up"] != len(self.members):
-            return "; ".join(health["reasons"]) or f"the verdict is {health['verdict']}"
-        for partition in self.controller.json("GET", "/partitions")["partitions"]:
-            if partition["state"] != "ok" or partition["lagging"] or not partition["synced"]:
-                return f"partition {partition['partition']} is {partition['state']}, or not synced yet"
-            if partition["leader"] != partition["members"][0]:
-                return f"partition {partition['partition']} is not led by its preferred leader yet"
-        for server, port in zip(self.members, self.ports):
-            client = Client(port, timeout=5)
-            try:
-                own = client.json("GET", "/health")
-            finally:
-                client.close()
-            if own["verdict"] != "ok" or own["partitions"]["leaderless"]:
-                return f"{server.name}: {own['reasons'] or 'partitions without a leader'}"
-            if own["peers"]["connected"] != own["peers"]["total"]:
-                return f"{server.name} is not connected to all peers"
-        return None
+        return self.cluster.find_unsettled()
+
+    def routes(self, keys):
+        """One byte for each key: the index of its leader in `ports`."""
+        leaders = [self.cluster.nodes.index(partition["leader"]) for partition in self.ask("/map")["partitions"]]
+        slots = (binascii.crc_hqx(key_name(number).encode(), 0) % SLOTS for number in range(keys))
+        return bytes(leaders[slot * len(leaders) // SLOTS] for slot in slots)
 
     def backlog(self):
         return sum(self.metric(port, "kv_overlay_bytes") for port in self.ports)
 
     def metric(self, port, name):
-        client = Client(port)
-        try:
-            status, _, text = client.ask("GET", "/metrics")
-        finally:
-            client.close()
+        status, _, text = request((LOOPBACK, port), "GET", "/metrics")
         found = re.search(rf"^{name} (\d+)".encode(), text, re.MULTILINE)
         if status != 200 or found is None:
             raise BenchError(f"port {port} has no {name} in its metrics")
@@ -203,7 +157,7 @@ class Store(Cluster):
         """The numbers whose keys were not put, each with what was answered."""
         operations = ",".join(
             f'{{"op":"put","key":"{key_name(number)}","value":"{random_value(value_bytes)}"}}' for number in numbers)
-        status, _, answer = client.ask("POST", "/batch", f'{{"operations":[{operations}]}}')
+        status, _, answer = client.ask("POST", "/batch", JSON, f'{{"operations":[{operations}]}}'.encode())
         if status == 200 and answer.count(b'"status":200') == len(numbers):
             return []
         if status != 200:
@@ -216,12 +170,12 @@ class Store(Cluster):
 
     def leader(self):
         """The member that leads most partitions, and keys that it leads, each of another partition."""
-        partitions = self.controller.json("GET", "/partitions")["partitions"]
+        partitions = self.ask("/partitions")["partitions"]
         leaders = [partition["leader"] for partition in partitions]
         index = max(range(len(self.members)), key=lambda n: (leaders.count(self.members[n].name), random.random()))
         keys, seen = [], set()
         for number in random.sample(range(1_000), 1_000):
-            place = self.controller.json("GET", f"/map?key={key_name(number)}")
+            place = self.ask(f"/map?key={key_name(number)}")
             if place["leader"] == self.members[index].name and place["partition"] not in seen:
                 seen.add(place["partition"])
                 keys.append(number)
@@ -231,5 +185,5 @@ class Store(Cluster):
 
     def put_once(self, client, number):
         """Puts once, as fast as can be: (status, which leader decided)."""
-        status, headers, _ = client.ask("PUT", f"/kv/{key_name(number)}", f'{{"value":"{"v" * 100}"}}')
-        return status, headers.get("KV-Leader")
+        status, headers, _ = client.ask("PUT", f"/kv/{key_name(number)}", JSON, b'{"value":"%s"}' % (b"v" * 100))
+        return status, headers.get("kv-leader")

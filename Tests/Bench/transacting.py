@@ -5,6 +5,7 @@ import statistics
 from collections.abc import Callable
 from typing import Any
 
+import generator
 import load
 
 CROWD = 1_000
@@ -24,8 +25,8 @@ def run(store: Any, other: Any, keys: int, rounds: int, seconds: int, warm_up: i
             cluster.start()
             turn[cluster.name] = {}
             for what in ("put", "txn"):
-                load.run(cluster, what, keys, warm_up, check=True)
-                turn[cluster.name][what] = load.run(cluster, what, keys, seconds)
+                runs = [generator.run(cluster, what, keys, seconds, warm_up, each) for each in cluster.protocols]
+                turn[cluster.name][what] = max(runs, key=lambda found: found["per_second"])
             if cluster is store:
                 for name, counters in (("own", CROWD), ("same", 1)):
                     turn[cluster.name][name] = load.run(cluster, "count", counters, seconds, count=CROWD)
@@ -50,7 +51,9 @@ def ratios(turns: list[Any], store: str, other: str) -> dict[str, list[float]]:
     return {
         "transactions, as a part of single puts": [figure(t, store, "txn") / figure(t, store, "put") for t in turns],
         "their p99, as a multiple of that of puts": [p99(t, "txn") / p99(t, "put") for t in turns],
-        "transactions, as a multiple of etcd's": [figure(t, store, "txn") / figure(t, other, "txn") for t in turns],
+        "transactions, as a multiple of etcd's over gRPC (its faster connection mode)": [
+            figure(t, store, "txn") / figure(t, other, "txn") for t in turns
+        ],
         f"{CROWD:,} clients on the same two keys, as a part of two keys each": [
             figure(t, store, "same") / figure(t, store, "own") for t in turns
         ],

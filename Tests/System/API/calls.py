@@ -1,6 +1,6 @@
 """The requests: every operation with success, and with the errors that are easily provoked."""
 
-import time
+from harness.waiting import eventually
 
 PATHS = {
     # Sources/Node/HTTP/NodeRoutes.swift
@@ -14,14 +14,6 @@ PATHS = {
 """What the servers' code tells apart."""
 JSON = {"Content-Type": "application/json"}
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
-
-
-def await_that(condition, what, patience=60):
-    deadline = time.monotonic() + patience
-    while not condition():
-        if time.monotonic() > deadline:
-            raise OSError(f"after {patience} s it is still not so that {what}")
-        time.sleep(0.05)
 
 
 def refusals(ask, tags):
@@ -201,14 +193,14 @@ def departures(controller, leaving, staying):
         controller("GET", "/partitions", 200)
     controller("DELETE", f"/nodes/{leaving.name}", 202)
     controller("DELETE", f"/nodes/{staying.name}", 409, "conflict")
-    await_that(lambda: leaving.look("/readyz").status == 503, f"{leaving.name} knows that it was removed")
+    eventually(lambda: leaving.look("/readyz").status == 503, f"{leaving.name} knows that it was removed")
     leaving("GET", "/readyz", 503, "not_ready")
     leaving("GET", "/health", 503)
 
 
 def losses(controller, left, dead):
     """Two of three nodes were killed."""
-    await_that(lambda: "alarm" in controller.look("/health").content, "the controller has noticed the loss")
+    eventually(lambda: "alarm" in controller.look("/health").content, "the controller has noticed the loss")
     for path in ("/health", "/nodes", f"/nodes/{dead}", "/partitions", "/map", "/map?key=a", "/events"):
         controller("GET", path, 200)
     controller.messages("/stream", {"state"})

@@ -10,7 +10,7 @@ import time
 
 import load
 import transaction
-from client import Connection
+from harness.http import Connection
 from transaction import ACCOUNTS, OPENING, Transaction, gets, reading
 
 MIX = (("read", 30), ("by version", 25), ("by value", 15), ("increments", 30))

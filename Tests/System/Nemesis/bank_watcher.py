@@ -5,8 +5,8 @@ import time
 
 import load
 import transaction
-from client import Connection
 from follower import Follower
+from harness.http import Connection
 from history import parse_version
 from transaction import ACCOUNTS, TAG, TOTAL, reading
 

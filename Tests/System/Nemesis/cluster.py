@@ -2,49 +2,24 @@
 
 import json
 import os
-import random
 import shutil
-import socket
 import subprocess
 import sys
-import time
 import urllib.parse
 
-import client
 import network
-import processes
-from processes import Server
+from harness import configuration, processes
+from harness.configuration import CONTROLLER, FAST_DETECTION
+from harness.http import SECURITY, get_json, has_status
+from harness.ports import free_port, host_port
+from harness.processes import Server
+from harness.waiting import await_none, problem_of
 from tools import Control
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 BACKENDS = {"file": ("file",), "sqlite": ("sqlite",), "lmdb": ("lmdb",), "mixed": ("file", "sqlite", "lmdb")}
-NODES = tuple(f"worker{number}" for number in range(1, 6))
-CONTROLLER = "controller"
+NODES = configuration.node_names(5)
 SMALL_DISK_BYTES = 40 << 20
-
-
-class Ports:
-    """In a private network everybody has the usual ports. On the loopback everybody needs others: some that nobody
-    listens on, and that outgoing connections don't get."""
-
-    FIRST, LAST = 20_000, 32_000
-
-    def __init__(self, is_private):
-        self.is_private = is_private
-        self.candidates = iter(random.sample(range(self.FIRST, self.LAST), self.LAST - self.FIRST))
-
-    def get(self, usual):
-        if self.is_private:
-            return usual
-        for port in self.candidates:
-            with socket.socket() as probe:
-                probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                try:
-                    probe.bind(("127.0.0.1", port))
-                except OSError:
-                    continue
-            return port
-        raise OSError("no free port")
 
 
 class Cluster:
@@ -58,11 +33,10 @@ class Cluster:
         self.backends[CONTROLLER] = BACKENDS[backend][-1]
         self.cuts, self.control, self.proxy, self.away = {}, {}, None, {"worker5"}
         """`away`: nodes that nobody expects to be there."""
-        ports = Ports(self.is_private)
-        self.http = {name: (net.addresses[name], ports.get(8000)) for name in (CONTROLLER, *NODES)}
-        self.peers = {name: (net.addresses[name], ports.get(9000)) for name in NODES}
+        self.http = {name: (net.addresses[name], self.port(8000)) for name in (CONTROLLER, *NODES)}
+        self.peers = {name: (net.addresses[name], self.port(9000)) for name in NODES}
         self.front = {
-            name: (network.PROXY if self.is_private else "127.0.0.1", ports.get(9100 + number))
+            name: (network.PROXY if self.is_private else "127.0.0.1", self.port(9100 + number))
             for number, name in enumerate(NODES)
         }
         self.uses_proxy, self.is_encrypted = uses_proxy, is_encrypted
@@ -70,6 +44,10 @@ class Cluster:
         self.servers = {name: self.server(name) for name in (CONTROLLER, *NODES)}
 
     # Setting up
+
+    def port(self, usual):
+        """In a private network, every server has its own address and can use the usual port."""
+        return usual if self.is_private else free_port()
 
     def data(self, name):
         return os.path.join(self.folder, "disks", name, "data")
@@ -86,66 +64,40 @@ class Cluster:
                 subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK_BYTES}", "none", disk], check=True)
         config = self.write_configuration()
         if self.is_encrypted:
-            command = [self.executable, "security", "init", "--config", config]
-            made = subprocess.run(command, capture_output=True, env=processes.inherited())
-            if made.returncode:
-                raise OSError(made.stderr.decode())
-            client.SECURITY.use(self.security)
+            processes.output([self.executable, "security", "init", "--config", config])
+            SECURITY.use(self.security)
 
     def write_configuration(self):
         config = os.path.join(self.folder, "cluster.json")
-        with open(config, "w") as file:
-            json.dump(self.configuration(), file, indent=2)
+        configuration.write(config, self.configuration())
         return config
 
     def configuration(self):
         """Times are short, so that much happens in a minute; segments are small, so that they are recycled."""
-        nodes = []
-        for name in NODES:
-            node = {
-                "name": name,
-                "listen": address(self.http[name]),
-                "peer_listen": address(self.peers[name]),
-                "backend": {"type": self.backends[name], "path": self.data(name)},
-                "limits": {
-                    "max_value_bytes": 65_536,
-                    "journal_segment_bytes": 1 << 20,
-                    "overlay_bytes": 1 << 20,
-                    "disk_reserve_bytes": 0,
-                },
-                "log": {"level": "info"},
-            }
-            if self.uses_proxy:
-                node["peer_advertise"] = address(self.front[name])
-            nodes.append(node)
-        return {
-            "cluster": {
-                "name": "nemesis",
-                "partitions": 16,
-                "replication": {"replicas": 3, "write_quorum": 2, "read_quorum": 2},
-                "heartbeat_ms": 200,
-                "fail_after_ms": 1200,
-                "replace_after_ms": 2000,
-                "bootstrap_wait_ms": 2000,
-                **(
-                    {"security_folder": self.security}
-                    if self.is_encrypted
-                    else {"allow_insecure_network": self.is_private}
-                ),
-            },
-            "controller": {
-                "listen": address(self.http[CONTROLLER]),
-                "backend": {"type": self.backends[CONTROLLER], "path": self.data(CONTROLLER)},
-                "log": {"level": "info"},
-            },
-            "nodes": nodes,
+        settings = FAST_DETECTION | {"name": "nemesis", "replace_after_ms": 2000, "bootstrap_wait_ms": 2000}
+        if self.is_encrypted:
+            settings["security_folder"] = self.security
+        else:
+            settings["allow_insecure_network"] = self.is_private
+        return configuration.document(settings, self.http, self.peers, self.backends, self.data, self.server_settings)
+
+    def server_settings(self, name):
+        settings = {"log": {"level": "info"}}
+        if name == CONTROLLER:
+            return settings
+        settings["limits"] = {
+            "max_value_bytes": 65_536,
+            "journal_segment_bytes": 1 << 20,
+            "overlay_bytes": 1 << 20,
+            "disk_reserve_bytes": 0,
         }
+        if self.uses_proxy:
+            settings["peer_advertise"] = host_port(self.front[name])
+        return settings
 
     def server(self, name):
         config = os.path.join(self.folder, "cluster.json")
-        command = [self.executable, "controller", "--config", config]
-        if name != CONTROLLER:
-            command = [self.executable, "node", "--config", config, "--name", name]
+        command = configuration.server_command(self.executable, config, name)
         environment = {}
         if self.tools.shim:
             self.control[name] = Control(os.path.join(self.folder, f"{name}.control"))
@@ -219,14 +171,11 @@ class Cluster:
 
     def ask(self, path, method="GET"):
         """The controller's JSON. Raises OSError."""
-        return client.get_json(self.http[CONTROLLER], path, method=method)
+        return get_json(self.http[CONTROLLER], path, method=method)
 
     def problem(self):
         """Why the cluster isn't whole, or None."""
-        try:
-            return self.find_problem()
-        except OSError as error:
-            return str(error)
+        return problem_of(self.find_problem)
 
     def find_problem(self):
         problems = []
@@ -245,7 +194,7 @@ class Cluster:
         if problems:
             return "; ".join(problems)
         for name in self.present:
-            health = client.get_json(self.http[name], "/health")
+            health = get_json(self.http[name], "/health")
             if health["verdict"] != "ok" or health["partitions"]["leaderless"]:
                 return f"{name}: {health['reasons'] or health['partitions']}"
         return None
@@ -254,9 +203,9 @@ class Cluster:
         """Which key's replicas differ, or None."""
         for key in keys:
             try:
-                answer = client.get_json(self.http[self.present[0]], f"/replicas?key={urllib.parse.quote(key)}")
+                answer = get_json(self.http[self.present[0]], f"/replicas?key={urllib.parse.quote(key)}")
             except OSError as error:
-                if "status 404" in str(error):
+                if has_status(error, 404):
                     continue
                 return str(error)
             if len(answer["replicas"]) != 3 or not all(replica["agrees"] for replica in answer["replicas"]):
@@ -270,19 +219,4 @@ class Cluster:
 
     def await_equal(self, keys, patience):
         """The same for the replicas of these keys. They differ now and then while somebody writes."""
-        return await_none(lambda: self.replicas_problem(keys), 1, patience, lambda problem: None)
-
-
-def await_none(look, times, patience, watch):
-    began, good = time.monotonic(), 0
-    while True:
-        problem = look()
-        watch(problem)
-        good = 0 if problem else good + 1
-        if good == times or time.monotonic() - began > patience:
-            return time.monotonic() - began, problem
-        time.sleep(0.3)
-
-
-def address(pair):
-    return f"{pair[0]}:{pair[1]}"
+        return await_none(lambda: self.replicas_problem(keys), 1, patience)

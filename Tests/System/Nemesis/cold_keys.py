@@ -7,7 +7,7 @@ import random
 import time
 
 import load
-from client import Connection
+from harness.http import Connection
 from history import BASE, Operation
 
 PREFIX = "cold-"

@@ -3,12 +3,11 @@
 import base64
 import json
 import os
-import sys
 
-import client
 from cluster import NODES, Cluster
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "..", "Bench"))
+from harness.etcd import EtcdCluster
+from harness.http import Lost, NotSent
+from harness.waiting import problem_of
 
 
 class Nothing:
@@ -63,37 +62,30 @@ class Store:
 class Etcd:
     """Three members of etcd with its defaults, through the JSON gateway. The leader is killed."""
 
-    name = "etcd"
+    name = "etcd (JSON gateway)"
 
     def __init__(self, executable, folder):
-        import etcd
-        import serving
-
-        self.kill_all = serving.kill_all
-        self.cluster = etcd.Etcd(executable, os.path.join(folder, "etcd"))
-        self.members = [server.name for server in self.cluster.members]
-        self.addresses = {
-            name: ("127.0.0.1", port) for name, port in zip(self.members, self.cluster.ports, strict=True)
-        }
+        self.cluster = EtcdCluster(executable, os.path.join(folder, "etcd"))
+        self.members, self.addresses = list(self.cluster.servers), self.cluster.http
 
     def start(self):
-        self.cluster.start()
+        for server in self.cluster.servers.values():
+            server.start()
 
     def problem(self):
-        return self.cluster.problem()
+        return problem_of(self.cluster.find_problem)
 
     def leaders(self, keys):
-        index, _ = self.cluster.leader()
-        return dict.fromkeys(keys, self.members[index])
+        return dict.fromkeys(keys, self.cluster.leader())
 
     def victim(self, rng, leaders):
         return next(iter(leaders.values()))
 
     def kill(self, name):
-        self.cluster.members[self.members.index(name)].kill()
+        self.cluster.servers[name].kill()
 
     def revive(self, name):
-        self.cluster.members[self.members.index(name)].start()
+        self.cluster.servers[name].start()
 
     def request(self, kind, key, patience_ms):
         encoded = base64.b64encode(key.encode()).decode()
@@ -103,12 +95,13 @@ class Etcd:
         return "POST", "/v3/kv/put", {}, json.dumps({"key": encoded, "value": value}).encode()
 
     def stop(self):
-        self.kill_all()
+        for name in self.members:
+            self.kill(name)
 
 
 def succeeded(connection, request):
     """Whether there was a good answer."""
     try:
         return connection.ask(*request)[0] in (200, 201)
-    except (client.NotSent, client.Lost):
+    except (NotSent, Lost):
         return False

@@ -9,10 +9,10 @@ import subprocess
 import time
 import urllib.parse
 
-import client
-import processes
 from cluster import NODES, Cluster
 from contestants import Nothing
+from harness import processes
+from harness.http import get_json, request
 
 RESTART_SECONDS = 0.5
 
@@ -74,11 +74,7 @@ class Supervised(Cluster):
 
     def metric(self, name, metric):
         """0 if the release does not have the metric."""
-        with contextlib.closing(client.Connection(self.http[name], 10)) as connection:
-            try:
-                status, _, body = connection.ask("GET", "/metrics")
-            except (client.NotSent, client.Lost) as error:
-                raise OSError(f"{name}: /metrics: {error}") from None
+        status, _, body = request(self.http[name], "GET", "/metrics", timeout=10)
         if status != 200:
             raise OSError(f"{name}: /metrics: status {status}")
         return sum(int(value) for value in re.findall(rf"^{metric}(?:{{.*}})? (\d+)", body.decode(), re.MULTILINE))
@@ -86,7 +82,7 @@ class Supervised(Cluster):
     def local_records(self, name, prefix):
         records, query = set(), {"consistency": "local", "values": "true", "limit": 1000, "prefix": prefix}
         while True:
-            page = client.get_json(self.http[name], f"/keys?{urllib.parse.urlencode(query)}")
+            page = get_json(self.http[name], f"/keys?{urllib.parse.urlencode(query)}")
             records |= {(entry["key"], entry["version"], entry.get("value")) for entry in page["keys"]}
             if page["next_cursor"] is None:
                 return records

@@ -9,7 +9,7 @@ import time
 import injections
 from backend_images import read_image
 from cold_keys import PREFIX
-from program import say
+from harness.program import say
 
 CHANGED_KEYS, PROBED_KEYS = 30, 30
 FLUSH_SECONDS, EXPOSURE_SECONDS = 0.5, 2

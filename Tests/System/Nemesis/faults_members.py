@@ -3,6 +3,7 @@
 import time
 
 from fault import Fault, Impossible
+from harness.http import NotSent, Rejected, has_status
 
 
 class Join(Fault):
@@ -37,7 +38,7 @@ class Drain(Fault):
         try:
             self.cluster.ask(path, method)
         except OSError as error:
-            if "status" in str(error) or "refused" in str(error):
+            if isinstance(error, Rejected | NotSent):
                 raise Impossible(str(error)) from None
             self.is_sure = False
             return f", perhaps: {error}"
@@ -63,7 +64,7 @@ class Drain(Fault):
             self.cluster.ask(f"/nodes/{self.victim}/undrain", "POST")
         except OSError as error:
             # 409: it is not draining. The request may never have arrived.
-            if "status 409" not in str(error):
+            if not has_status(error, 409):
                 raise Impossible(str(error)) from None
 
 
@@ -85,7 +86,7 @@ class Leave(Drain):
             node = self.cluster.ask(f"/nodes/{self.victim}")
             has_left = node["id"] == 0
         except OSError as error:
-            if "status 404" not in str(error):
+            if not has_status(error, 404):
                 raise Impossible(str(error)) from None
             has_left = True
         if not has_left:

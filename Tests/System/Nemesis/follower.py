@@ -6,7 +6,7 @@ import threading
 import time
 import urllib.parse
 
-from client import SECURITY
+from harness.http import SECURITY
 
 SILENCE_SECONDS = 5
 """A node says something every second."""

@@ -5,6 +5,7 @@ import threading
 import time
 
 import client
+from harness.http import Connection, Lost, NotSent
 from history import BASE, LARGEST_INCREMENT, Operation
 
 MIX = (("get", 34), ("put", 22), ("cas", 16), ("increment", 14), ("create", 8), ("delete", 6))
@@ -54,11 +55,11 @@ def perform(connection, operation, language=client):
     operation.start = time.monotonic_ns()
     try:
         answer = connection.ask(*request)
-    except client.NotSent:
+    except NotSent:
         operation.end = time.monotonic_ns()
         operation.outcome = "not_applied" if operation.is_write else "unknown"
         return False, None
-    except client.Lost:
+    except Lost:
         operation.end, operation.outcome = None, "unknown"
         return False, None
     end = time.monotonic_ns()
@@ -97,7 +98,7 @@ class _Worker:
 
     def connection(self, target):
         if target not in self.connections:
-            self.connections[target] = client.Connection(self.load.targets[target], ANSWER_SECONDS)
+            self.connections[target] = Connection(self.load.targets[target], ANSWER_SECONDS)
         return self.connections[target]
 
     def learn(self, operation):

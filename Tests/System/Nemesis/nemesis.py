@@ -212,7 +212,8 @@ class Nemesis:
 
     def late(self, problem):
         """The node whose disk says only now that it was harmed; it says what an operator has to do."""
-        found = re.findall(r"(\w+) is failed: storage is degraded: damaged:", problem)
+        # "failed" is the node's state, and "damaged" is the storage error's code.
+        found = re.findall(r"(\w+) is failed: [^;]*\bdamaged:", problem)
         return found[0] if len(found) == 1 and found[0] in self.suspects else None
 
     def wait(self, patience):

@@ -4,13 +4,15 @@ The test moves into a network and a mount namespace of its own first, so that no
 all of it is gone when the test ends. Packets are dropped where they arrive, by who sent them: one direction at a time.
 Only root can do that; without it everything runs on 127.0.0.1 and links can't be cut."""
 
+import ctypes
 import os
 import shutil
 import subprocess
 
-import processes
-from program import say
+from harness import processes
+from harness.program import say
 
+CLONE_NEWNS, CLONE_NEWNET = 0x0002_0000, 0x4000_0000
 SUBNET = "10.77.0"
 CLIENTS, PROXY = f"{SUBNET}.1", f"{SUBNET}.2"
 
@@ -36,9 +38,7 @@ class PrivateNetwork:
         if lacking:
             packages = " ".join(sorted({NEEDED[command] for command in lacking}))
             raise OSError(f"no {', '.join(lacking)} here, which cut links need: apt-get install {packages}")
-        processes.check_call(
-            processes.LIBC.unshare(processes.CLONE_NEWNET | processes.CLONE_NEWNS), "enter private namespaces"
-        )
+        enter_namespaces()
         try:
             run("mount", "--make-rprivate", "/")
             run("ip", "link", "set", "lo", "up")
@@ -90,6 +90,12 @@ class Loopback:
 
     def namespace(self, name):
         return None
+
+
+def enter_namespaces():
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, f"enter private namespaces: {os.strerror(number)}")
 
 
 def is_root():

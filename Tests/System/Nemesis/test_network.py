@@ -16,8 +16,7 @@ class ChoiceTests(unittest.TestCase):
             mock.patch.object(network, "is_root", lambda: root),
             mock.patch.object(network, "say", said.append),
             mock.patch.object(network.shutil, "which", which),
-            mock.patch.object(network.processes.LIBC, "unshare", lambda flags: 0),
-            mock.patch.object(network.processes, "check_call", side_effect=refusal),
+            mock.patch.object(network, "enter_namespaces", side_effect=refusal),
             mock.patch.object(network, "run"),
             mock.patch.object(network.PrivateNetwork, "connect"),
         ):

@@ -6,7 +6,7 @@ import select
 import time
 
 import load
-from client import Connection
+from harness.http import Connection
 from history import Operation
 
 ADDRESSES = 3

@@ -6,10 +6,10 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-import client
 from cluster import CONTROLLER, NODES, Cluster
 from contestants import Nothing
-from program import say
+from harness.http import get_json, has_status
+from harness.program import say
 
 START_SECONDS, HEAL_SECONDS, COMMAND_SECONDS = 60, 120, 90
 FIRST_LEVEL = 5
@@ -96,7 +96,7 @@ class Releases(Cluster):
         try:
             return self.ask("/upgrade")["level"]
         except OSError as error:
-            if "status 404" not in str(error):
+            if not has_status(error, 404):
                 raise
             return FIRST_LEVEL
 
@@ -121,7 +121,7 @@ class Listener:
     def run(self) -> None:
         while not self.stopping.wait(0.25):
             try:
-                health = client.get_json(self.cluster.http[CONTROLLER], "/health")
+                health = get_json(self.cluster.http[CONTROLLER], "/health")
             except OSError:
                 continue
             if health["verdict"] != "ok":

@@ -6,9 +6,9 @@ import random
 import unittest
 
 import kvstore
+from harness.waiting import eventually
 from kvstore import Conflict, Delete, Get, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Put, Refused, Unavailable
 from scripted import HANG_UP, Mock, answer, problem, value, written
-from store import eventually
 
 LOGIN = answer(200, b"<html>Who are you?</html>", "text/html")
 GATEWAY = answer(502, b"<html>Bad gateway</html>", "text/html")

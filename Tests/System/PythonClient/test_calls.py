@@ -8,6 +8,8 @@ import threading
 import unittest
 
 import kvstore
+from harness.program import ROOT
+from harness.waiting import eventually
 from kvstore import (
     Change,
     Client,
@@ -23,7 +25,7 @@ from kvstore import (
     Result,
     Transacted,
 )
-from store import ROOT, Store, eventually
+from store import Store
 
 KEYS = [
     "a",

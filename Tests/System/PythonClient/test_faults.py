@@ -8,8 +8,9 @@ import time
 import unittest
 from collections import Counter
 
+from harness.waiting import eventually
 from kvstore import Change, Client, Conflict, Get, NotApplied, OutcomeUnknown, Reset, Unavailable
-from store import Store, eventually
+from store import Store
 
 seconds = 40
 """How long nodes are killed."""
@@ -188,7 +189,7 @@ class FaultTests(unittest.TestCase):
             kills += 1
             self.await_work(load, 100)
             store.servers[name].start()
-            store.await_health()
+            store.await_healthy()
         return kills
 
     def check(self, load, client):

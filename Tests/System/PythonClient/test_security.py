@@ -6,8 +6,9 @@ import threading
 import unittest
 from unittest import mock
 
+from harness.waiting import eventually
 from kvstore import Client, NotThisStore, Refused
-from store import Store, eventually
+from store import Store
 
 
 class SecurityTests(unittest.TestCase):
@@ -16,7 +17,7 @@ class SecurityTests(unittest.TestCase):
         cls.store = Store(nodes=1, is_secure=True)
         cls.addClassCleanup(cls.store.stop)
         cls.store.command("security", "init")
-        cls.store.start()
+        cls.store.start(wait=False)
         cls.ca = os.path.join(cls.store.folder, "security", "ca.crt")
         with open(os.path.join(cls.store.folder, "security", "admin.token")) as file:
             cls.token = file.read().strip()
@@ -75,11 +76,15 @@ class SecurityTests(unittest.TestCase):
     def test_plain_text_and_unknown_authorities(self):
         with Client(self.store.front, ca=self.ca, token=self.token, timeout=60) as client:
             client.put("k", b"")  # Everybody is up.
-        for scheme, error, sentence in (("http", Refused, "encrypted"), ("https", NotThisStore, "trusted")):
+        for scheme, error in (("http", Refused), ("https", NotThisStore)):
             with Client(f"{scheme}://{self.store.front}", timeout=60) as client:
-                with self.assertRaisesRegex(error, sentence) as caught:
+                with self.assertRaises(error) as caught:
                     client.put("k", b"")
                 self.assertEqual(caught.exception.outcome, "not_applied")
+                if error is Refused:
+                    self.assertEqual(caught.exception.code, "encryption_required")
+                else:
+                    self.assertIn("trusted", str(caught.exception))
 
 
 if __name__ == "__main__":

@@ -25,6 +25,10 @@ class Rejected(OSError):
         self.status = status
 
 
+def has_status(error, status):
+    return isinstance(error, Rejected) and error.status == status
+
+
 class Security:
     """What connections to the cluster need when it is encrypted."""
 

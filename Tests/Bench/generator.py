@@ -1,0 +1,56 @@
+"""Builds and runs the load generator in native/, which drives kvstore and etcd from the same event loop."""
+
+import functools
+import json
+import os
+import shutil
+import subprocess
+
+from harness.processes import output
+from harness.program import ROOT
+from machine import BenchError, cpu_seconds
+
+CLIENTS = 64
+
+
+def compile_c(name, *arguments):
+    """Compiles sources in native/ and returns the path of the result."""
+    target = os.path.join(ROOT, ".build", "bench-tools", name)
+    os.makedirs(os.path.dirname(target), exist_ok=True)
+    command = [shutil.which("cc") or "clang", "-O2", "-Wall", "-D_GNU_SOURCE", "-o", target, *arguments]
+    output(command, cwd=os.path.join(ROOT, "Tests", "Bench", "native"))
+    return target
+
+
+@functools.cache
+def binary():
+    return compile_c("generator", "generator.c", "http.c", "grpc.c", "-lnghttp2")
+
+
+def generate(cluster, what, keys, seconds, warm_up, protocol, routes=b"", rate=0, value_bytes=100, once=range(0)):
+    """Runs gets, puts or txns on uniformly random keys. Raises BenchError if any response is an error or is wrong.
+
+    Clients are spread over the nodes, unless `routes` gives a node index for each key. `rate` schedules a fixed number
+    of requests per second. `once` is a range of a fixed permutation of the keys: each of its keys is requested once,
+    and the run ends early if they run out."""
+    plan = (protocol, what, CLIENTS, keys, value_bytes, warm_up, seconds, rate, once.start, len(once), *cluster.ports)
+    command = [binary(), *map(str, plan)]
+    done = subprocess.run(command, input=routes, capture_output=True, timeout=warm_up + seconds + 60)
+    if done.returncode != 0:
+        raise BenchError(f"{cluster.name}, {what} over {protocol}: {done.stderr.decode(errors='replace')}")
+    return json.loads(done.stdout)
+
+
+def run(cluster, what, keys, seconds, warm_up, protocol, to_leader=False, rate=0):
+    """Like `generate`, and also waits for the backends to flush, so that the CPU time includes deferred work."""
+    cluster.await_healthy()
+    routes = cluster.routes(keys) if to_leader else b""
+    before = cpu_seconds(cluster.pids)
+    result = generate(cluster, what, keys, seconds, warm_up, protocol, routes, rate)
+    # etcd's responses do not name the leader, so `forwarded` would not reveal an election.
+    if to_leader and cluster.kind == "etcd" and cluster.routes(keys) != routes:
+        raise BenchError("etcd's leader changed during a leader-direct run; repeat it on an idle machine")
+    result["drain_seconds"] = cluster.drain()
+    result["server_cpu_micros_per_operation"] = (cpu_seconds(cluster.pids) - before) * 1e6 / result["requests"]
+    result["generator_cpu_micros_per_operation"] = result["cpu_seconds"] * 1e6 / result["requests"]
+    return result

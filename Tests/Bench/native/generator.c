@@ -1,0 +1,235 @@
+// A single-threaded load generator for kvstore (HTTP/1.1) and etcd (gRPC) on 127.0.0.1.
+// generator.py runs it and documents the arguments. It prints JSON, or exits with status 1 at the first bad response.
+#include "generator.h"
+
+#include <arpa/inet.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { MAX_CLIENTS = 256, MAX_KEYS = 1000000, MAX_SAMPLES = 1 << 26, VALUES = 64, TIMEOUT_SECONDS = 20 };
+// A prime above MAX_KEYS, so that multiplying by it permutes the keys.
+static const long STRIDE = 2654435761;
+
+static struct {
+    const Protocol *protocol;
+    Operation operation;
+    bool multiplexed, routed;
+    long clients, keys, value_bytes, warm_up, seconds, rate, first, limit, servers;
+    int ports[MAX_SERVERS];
+    uint8_t routes[MAX_KEYS];
+} plan;
+
+static Client clients[MAX_CLIENTS];
+static Connection connections[MAX_CLIENTS * MAX_SERVERS];
+static char values[VALUES][MAX_VALUE + 1];
+static int poller, connection_count;
+// A FIFO queue of idle clients, so that a low fixed rate still uses all servers.
+static Client *idle[MAX_CLIENTS];
+static long issued, completed, forwarded_count, sent[MAX_SERVERS];
+static float samples[MAX_SAMPLES];
+static long sample_count, in_window;
+static double began, window_start, window_end, last_response;
+
+void fail(const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    vfprintf(stderr, format, arguments);
+    va_end(arguments);
+    fputc('\n', stderr);
+    exit(1);
+}
+
+static double now(void) {
+    struct timespec time;
+    clock_gettime(CLOCK_MONOTONIC, &time);
+    return time.tv_sec + time.tv_nsec / 1e9;
+}
+
+void send_all(Connection *connection, const void *bytes, size_t length) {
+    for (size_t done = 0; done < length;) {
+        ssize_t count = send(connection->socket, (const char *)bytes + done, length - done, MSG_NOSIGNAL);
+        if (count < 0) fail("cannot send to port %d: %m", connection->port);
+        done += count;
+    }
+}
+
+void append_response(Client *client, const void *bytes, size_t length) {
+    if (length >= MAX_MESSAGE - client->response_length) fail("a response exceeds %d bytes", MAX_MESSAGE);
+    memcpy(client->response + client->response_length, bytes, length);
+    client->response_length += length;
+    client->response[client->response_length] = 0;
+}
+
+void complete(Client *client, bool forwarded) {
+    last_response = now();
+    in_window += last_response >= window_start && last_response < window_end;
+    if (client->started >= window_start) {
+        if (sample_count == MAX_SAMPLES) fail("more than %d requests; use a shorter run", MAX_SAMPLES);
+        samples[sample_count++] = last_response - client->started;
+    }
+    forwarded_count += forwarded;
+    idle[completed++ % plan.clients] = client;
+}
+
+static Connection *connect_to(int port, Client *owner) {
+    Connection *connection = &connections[connection_count++];
+    *connection = (Connection){.socket = socket(AF_INET, SOCK_STREAM, 0), .port = port, .owner = owner};
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    struct epoll_event event = {.events = EPOLLIN, .data.ptr = connection};
+    if (connect(connection->socket, (struct sockaddr *)&address, sizeof address) ||
+        setsockopt(connection->socket, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) ||
+        epoll_ctl(poller, EPOLL_CTL_ADD, connection->socket, &event))
+        fail("cannot connect to port %d: %m", port);
+    if (plan.protocol->open) plan.protocol->open(connection);
+    return connection;
+}
+
+static void connect_clients(void) {
+    poller = epoll_create1(0);
+    for (int server = 0; server < plan.servers; server++) {
+        if (plan.routed && !memchr(plan.routes, server, plan.keys)) continue;
+        Connection *connection = NULL;
+        for (int index = 0; index < plan.clients; index++) {
+            if (!plan.routed && index % plan.servers != server) continue;
+            if (!connection || !plan.multiplexed) connection = connect_to(plan.ports[server], &clients[index]);
+            clients[index].connections[server] = connection;
+        }
+    }
+    for (int index = 0; index < plan.clients; index++) idle[index] = &clients[index];
+}
+
+static void issue(double started) {
+    long key = (plan.limit ? (plan.first + issued) * STRIDE : random()) % plan.keys;
+    Client *client = idle[issued++ % plan.clients];
+    snprintf(client->key, sizeof client->key, "bench/%012ld", key);
+    if (plan.operation == TXN) snprintf(client->second_key, sizeof client->second_key, "{bench/%012ld}2", key);
+    client->operation = plan.operation;
+    client->value = values[random() % VALUES];
+    client->value_length = plan.value_bytes;
+    client->started = started;
+    client->status_ok = false;
+    client->request_sent = client->response_length = 0;
+    int server = plan.routed ? plan.routes[key] : (client - clients) % plan.servers;
+    sent[server]++;
+    plan.protocol->request(client->connections[server], client);
+}
+
+static bool has_more(void) { return now() < window_end && (!plan.limit || issued < plan.limit); }
+
+// Returns the seconds until the next request is due, or 0 if only a response can allow another request.
+static double issue_due(void) {
+    while (issued - completed < plan.clients && has_more()) {
+        double time = now(), due = plan.rate ? began + (double)issued / plan.rate : time;
+        if (due > time) return due - time;
+        issue(due);
+    }
+    return 0;
+}
+
+static void run(void) {
+    last_response = began = now();
+    window_start = began + plan.warm_up;
+    window_end = window_start + plan.seconds;
+    while (has_more() || completed < issued) {
+        double pause = issue_due();
+        if (plan.protocol->flush)
+            for (int index = 0; index < connection_count; index++) plan.protocol->flush(&connections[index]);
+        if (pause) {  // epoll_wait's timeout is in whole milliseconds.
+            struct timespec timeout = {(long)pause, (pause - (long)pause) * 1e9};
+            ppoll(&(struct pollfd){.fd = poller, .events = POLLIN}, 1, &timeout, NULL);
+        }
+        struct epoll_event events[MAX_CLIENTS];
+        int count = epoll_wait(poller, events, MAX_CLIENTS, pause ? 0 : 100);
+        for (int index = 0; index < count; index++) {
+            char bytes[65536];
+            Connection *connection = events[index].data.ptr;
+            ssize_t length = read(connection->socket, bytes, sizeof bytes);
+            if (length <= 0) fail("port %d closed the connection", connection->port);
+            plan.protocol->receive(connection, bytes, length);
+        }
+        if (now() - last_response > TIMEOUT_SECONDS) fail("no response for %d s", TIMEOUT_SECONDS);
+    }
+}
+
+static int compare_samples(const void *left, const void *right) {
+    float a = *(const float *)left, b = *(const float *)right;
+    return a < b ? -1 : a > b;
+}
+
+// Scheduled requests that were never sent rank as the slowest.
+static void print_percentile(int percent, long never_sent) {
+    long rank = (sample_count + never_sent) * percent / 100;
+    if (rank < sample_count) printf("\"p%d\":%.1f", percent, samples[rank] * 1e6);
+    else printf("\"p%d\":null", percent);
+}
+
+static void report(void) {
+    if (!in_window) fail("no request completed during the measurement");
+    bool ended_early = plan.limit && last_response < window_end;
+    double seconds = ended_early ? last_response - window_start : plan.seconds;
+    long never_sent = plan.rate ? plan.rate * plan.seconds - sample_count : 0;
+    printf("{\"cpu_seconds\":%f,", (double)clock() / CLOCKS_PER_SEC);
+    printf("\"requests\":%ld,\"per_second\":%f,\"never_sent\":%ld,", completed, in_window / seconds, never_sent);
+    printf("\"forwarded\":%ld,\"connections\":%d,\"sent_per_member\":[", forwarded_count, connection_count);
+    for (int server = 0; server < plan.servers; server++) printf("%s%ld", server ? "," : "", sent[server]);
+    printf("],\"latency_micros\":{");
+    qsort(samples, sample_count, sizeof *samples, compare_samples);
+    print_percentile(50, never_sent);
+    printf(",");
+    print_percentile(99, never_sent);
+    printf("}}\n");
+}
+
+static long number(const char *name, const char *text, long minimum, long maximum) {
+    char *end;
+    long value = strtol(text, &end, 10);
+    if (end == text || *end || value < minimum || value > maximum) fail("%s must be %ld to %ld", name, minimum, maximum);
+    return value;
+}
+
+static int choice(const char *text, const char *const names[3]) {
+    for (int index = 0; index < 3; index++)
+        if (!strcmp(text, names[index])) return index;
+    fail("%s is not one of %s, %s and %s", text, names[0], names[1], names[2]);
+}
+
+static void read_plan(int count, char **arguments) {
+    plan.servers = count - 11;
+    if (plan.servers < 1 || plan.servers > MAX_SERVERS)
+        fail("usage: PROTOCOL OPERATION CLIENTS KEYS VALUE_BYTES WARM_UP SECONDS RATE FIRST LIMIT PORT... < ROUTES");
+    int protocol = choice(*++arguments, (const char *[]){"http", "grpc", "grpc-multiplexed"});
+    plan.protocol = protocol ? &grpc_protocol : &http_protocol;
+    plan.multiplexed = protocol == 2;
+    plan.operation = choice(*++arguments, (const char *[]){"get", "put", "txn"});
+    plan.clients = number("CLIENTS", *++arguments, 1, MAX_CLIENTS);
+    plan.keys = number("KEYS", *++arguments, 1, MAX_KEYS);
+    plan.value_bytes = number("VALUE_BYTES", *++arguments, 1, MAX_VALUE);
+    plan.warm_up = number("WARM_UP", *++arguments, 0, 3600);
+    plan.seconds = number("SECONDS", *++arguments, 1, 3600);
+    plan.rate = number("RATE", *++arguments, 0, MAX_SAMPLES);
+    plan.first = number("FIRST", *++arguments, 0, plan.keys);
+    plan.limit = number("LIMIT", *++arguments, 0, plan.keys - plan.first);
+    for (int server = 0; server < plan.servers; server++) plan.ports[server] = number("PORT", *++arguments, 1, 65535);
+    long routes = fread(plan.routes, 1, MAX_KEYS, stdin);
+    plan.routed = routes > 0;
+    if (plan.routed && routes != plan.keys) fail("ROUTES must be empty or have one byte for each key");
+    for (long key = 0; key < routes; key++)
+        if (plan.routes[key] >= plan.servers) fail("the route of key %ld is not the index of a port", key);
+}
+
+int main(int count, char **arguments) {
+    read_plan(count, arguments);
+    srandom(getpid());
+    for (int value = 0; value < VALUES; value++)
+        for (int index = 0; index < plan.value_bytes; index++) values[value][index] = 'a' + random() % 26;
+    connect_clients();
+    run();
+    report();
+}

@@ -1,0 +1,44 @@
+// The interface between the load generator's event loop and its two protocols.
+#pragma once
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { MAX_SERVERS = 12, MAX_VALUE = 16384, MAX_MESSAGE = 2 * MAX_VALUE + 1024 };
+typedef enum { GET, PUT, TXN } Operation;
+typedef struct Client Client;
+
+typedef struct {
+    int socket, port;
+    Client *owner;  // The client that opened it, which is its only user unless it is multiplexed.
+    void *session;  // Protocol state.
+} Connection;
+
+// A client has at most one request in flight.
+struct Client {
+    Connection *connections[MAX_SERVERS];
+    Operation operation;
+    char key[32], second_key[40];  // A transaction puts both.
+    const char *value;
+    size_t value_length;
+    double started;
+    bool status_ok;
+    size_t request_length, request_sent, response_length;
+    char request[MAX_MESSAGE], response[MAX_MESSAGE];
+};
+
+typedef struct {
+    void (*open)(Connection *);  // Optional.
+    void (*request)(Connection *, Client *);
+    void (*receive)(Connection *, const char *bytes, size_t length);
+    void (*flush)(Connection *);  // Optional. Called before the event loop waits.
+} Protocol;
+
+extern const Protocol http_protocol, grpc_protocol;
+
+_Noreturn void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void send_all(Connection *, const void *bytes, size_t length);
+// Keeps the response NUL-terminated. Fails if it exceeds MAX_MESSAGE.
+void append_response(Client *, const void *bytes, size_t length);
+// Records a verified response. `forwarded` means that the response names another server as the leader.
+void complete(Client *, bool forwarded);
