@@ -3,7 +3,7 @@
 import { call } from "./api.js";
 import { button, el, setText } from "./dom.js";
 import { list, plural } from "./format.js";
-import { cluster, may, quorumsOf } from "./live.js";
+import { cluster, isDisconnected, may, quorumsOf } from "./live.js";
 import { showProblem } from "./notice.js";
 import { awayNames } from "./sentence.js";
 
@@ -24,7 +24,7 @@ export function alarmLine() {
   const text = el("p");
   const answer = el("div", { className: "answer", aria: { role: "status" } });
   const press = button(
-    "Replace the lost nodes",
+    "Acknowledge and re-replicate",
     async () => {
       answer.replaceChildren();
       try {
@@ -38,13 +38,13 @@ export function alarmLine() {
   const place = el("div", { className: "alarm", hidden: true }, text, press, answer);
   const render = () => {
     const lost = [...(cluster.health?.alarm ?? [])].sort();
-    place.hidden = lost.length === 0 || cluster.connection === "away";
+    place.hidden = lost.length === 0 || isDisconnected();
     if (place.hidden) return;
     const { left, count } = possible();
     const can = count
-      ? `If they stay away, the others can make new replicas in ${plural(count, "partition")}.`
-      : `The ${plural(left, "node")} left can’t replace them: start one of those that were lost.`;
-    setText(text, `${list(lost)} were lost at once, so nothing is moved. ${can}`);
+      ? `If they will not return, acknowledge the alarm to re-replicate ${plural(count, "partition")}.`
+      : `The remaining ${plural(left, "node")} cannot replace them. Restart one of the failed nodes.`;
+    setText(text, `${list(lost)} failed at the same time, so re-replication is paused. ${can}`);
     press.hidden = !may("admin");
     press.disabled = count === 0;
   };

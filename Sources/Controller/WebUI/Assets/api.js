@@ -19,8 +19,8 @@ export function keyPath(key) {
   if (key === "." || key === "..") {
     // The URL standard removes these segments, percent-encoded or not, before the request leaves the browser.
     throw new Problem({
-      title: "A browser cannot name this key",
-      detail: `The keys "." and ".." vanish from web addresses. Use the kv command for them.`,
+      title: "This key cannot be used in a browser",
+      detail: `Browsers remove "." and ".." from URLs. Use the kv CLI for these keys.`,
       ...notApplied,
     });
   }
@@ -28,8 +28,8 @@ export function keyPath(key) {
     return `kv/${encodeURIComponent(key)}`;
   } catch {
     throw new Problem({
-      title: "The key is not valid text",
-      detail: "It holds half of a surrogate pair.",
+      title: "The key is not valid Unicode",
+      detail: "It contains an unpaired surrogate.",
       ...notApplied,
     });
   }
@@ -48,8 +48,8 @@ export function withQuery(path, parameters) {
 function unreachable(error, writes) {
   const late = error?.name === "TimeoutError";
   return new Problem({
-    title: late ? "No answer in time" : "The controller cannot be reached",
-    detail: late ? `Nothing came back within ${callTimeout / 1000} seconds.` : "The connection failed or broke.",
+    title: late ? "Request timed out" : "Cannot reach the controller",
+    detail: late ? `There was no response within ${callTimeout / 1000} seconds.` : "The connection failed or closed.",
     outcome: writes ? "unknown" : undefined,
   });
 }
@@ -103,8 +103,8 @@ export async function call(path, { method = "GET", headers = {}, json, signal, a
   if (!response.ok && !(acceptAnyStatus && body)) throw problemOf(response, body, text, writes);
   if (!readable) {
     throw new Problem({
-      title: "The answer cannot be understood",
-      detail: `Status ${response.status}, but the body is not JSON.`,
+      title: "Invalid response",
+      detail: `The status is ${response.status}, but the body is not JSON.`,
       status: response.status,
       outcome: writes ? "unknown" : undefined,
     });

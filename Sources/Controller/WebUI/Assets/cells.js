@@ -7,12 +7,12 @@ import { role } from "./sentence.js";
 /** The gravest first: that one is drawn where several partitions share a column. */
 export const roles = ["away", "copies", "behind", "leads", "holds"];
 
-const signs = { leads: "leads", holds: "holds", copies: "is being copied", behind: "is behind", away: "node away" };
+const signs = { leads: "leader", holds: "follower", copies: "syncing", behind: "lagging", away: "node down" };
 const phrases = {
-  holds: ["follows", "follow"],
-  behind: ["is behind", "are behind"],
-  copies: ["is being copied to", "are being copied to"],
-  away: ["is away", "are away"],
+  holds: ["is a follower", "are followers"],
+  behind: ["is lagging", "are lagging"],
+  copies: ["is syncing", "are syncing"],
+  away: ["is down", "are down"],
 };
 
 function outline(kind, left, right, height) {
@@ -55,7 +55,7 @@ export function legend() {
     );
   return el(
     "ul",
-    { className: "legend", aria: { "aria-label": "Signs" } },
+    { className: "legend", aria: { "aria-label": "Legend" } },
     Object.entries(signs).map(([kind, text]) => el("li", {}, sign(kind), text)),
   );
 }
@@ -63,8 +63,8 @@ export function legend() {
 /** A partition in words: who leads it, and what the others do. */
 export function describe(partition, away) {
   const { leader, members, state, progress } = partition;
-  const nobody = state === "leaderless" ? "can’t be read or written" : "a leader is being chosen";
-  const parts = [leader ? `${leader} leads` : nobody];
+  const nobody = state === "leaderless" ? "unavailable" : "electing a leader";
+  const parts = [leader ? `${leader} is the leader` : nobody];
   for (const [kind, [one, many]] of Object.entries(phrases)) {
     const names = members.filter((name) => name !== leader && role(partition, name, away) === kind);
     if (names.length) parts.push(`${list(names)} ${names.length > 1 ? many : one}`);

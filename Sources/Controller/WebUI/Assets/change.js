@@ -8,6 +8,7 @@ import { visible } from "./format.js";
 import { showNotice, showProblem } from "./notice.js";
 import { read, remove, write } from "./record.js";
 import { toFolder } from "./route.js";
+import { confirmDiscard, hasUnsavedChanges, trackChanges } from "./unsaved.js";
 import { valueEditor } from "./value.js";
 
 /**
@@ -15,12 +16,17 @@ import { valueEditor } from "./value.js";
  * a change. `onDone()` draws the value anew, `reload()` reads it again, `onWritten(body)` hears what a write answered.
  */
 export function changes({ shown, place, news, answer, onDone, reload, onWritten }) {
-  let entered = null;
+  let editor = null;
+  /** The record that the edit is based on. `shown.record` can be reloaded while the editor is open. */
+  let base = null;
+  let comparison = null;
+  trackChanges(() => shown.editing && editor.field.value !== (base?.value ?? ""), shown.signal);
 
   function edit() {
     shown.editing = true;
-    const editor = valueEditor({ record: shown.record, onCancel: cancel, onSave: save });
-    entered = editor.entered;
+    base = shown.record;
+    editor = valueEditor({ record: base, onCancel: cancel, onSave: save });
+    editor.field.addEventListener("input", () => comparison?.place.isConnected && comparison.update());
     place.replaceChildren(editor.form);
     editor.field.focus({ preventScroll: true });
   }
@@ -30,7 +36,8 @@ export function changes({ shown, place, news, answer, onDone, reload, onWritten 
     answer.replaceChildren();
   }
 
-  function cancel() {
+  async function cancel() {
+    if (hasUnsavedChanges() && !(await confirmDiscard())) return;
     end();
     if (shown.record) onDone();
     else location.hash = toFolder(folderOf(shown.key));
@@ -38,12 +45,13 @@ export function changes({ shown, place, news, answer, onDone, reload, onWritten 
 
   async function save(change) {
     answer.replaceChildren();
-    const { key, record, where } = shown;
+    const { key, where } = shown;
     try {
       const { body, milliseconds } = await write(key, {
         ...change,
-        version: record?.version ?? null,
-        expiresAt: record?.expires_at,
+        version: base?.version ?? null,
+        expiry: change.expiry === "keep" && !base?.expires_at ? null : change.expiry,
+        expiresAt: base?.expires_at,
         leader: where?.leader,
       });
       end();
@@ -51,32 +59,30 @@ export function changes({ shown, place, news, answer, onDone, reload, onWritten 
       await reload();
       onWritten(body);
     } catch (error) {
-      if (error.code === "condition_failed") await showConflict(change);
+      if (error.code === "condition_failed") await showConflict();
       else showProblem(answer, error);
     }
   }
 
   /** Shows both texts; whichever is chosen, the other one was seen. */
-  async function showConflict(change) {
+  async function showConflict() {
     try {
       const theirs = await read(shown.key, shown.where, shown.signal);
       news.replaceChildren();
       shown.told = theirs?.version ?? null;
-      const keeps = change.expiry === "keep" && !theirs?.expires_at;
-      answer.replaceChildren(
-        conflict({
-          theirs,
-          mine: change.value,
-          onTake: () => {
-            end();
-            return reload();
-          },
-          onWrite: () => {
-            shown.record = theirs;
-            return save(keeps ? { ...change, expiry: null } : change);
-          },
-        }),
-      );
+      comparison = conflict({
+        theirs,
+        mine: () => editor.field.value,
+        onTake: () => {
+          end();
+          return reload();
+        },
+        onWrite: () => {
+          base = theirs;
+          return save(editor.entered());
+        },
+      });
+      answer.replaceChildren(comparison.place);
       answer.scrollIntoView({ block: "nearest" });
     } catch (error) {
       showProblem(answer, error);
@@ -92,18 +98,15 @@ export function changes({ shown, place, news, answer, onDone, reload, onWritten 
       await reload();
     } catch (error) {
       if (error.code !== "condition_failed") return showProblem(answer, error);
-      const again = button("Show it", reload);
+      const again = button("Show new version", reload);
       showNotice(answer, {
         tone: "warn",
-        title: "Not deleted: somebody changed it meanwhile",
-        detail: "Look at the new value first.",
+        title: "Not deleted: another client changed this key",
+        detail: "Review the new value, then try again.",
         actions: [again],
       });
     }
   }
 
-  /** Compares what is being typed with what somebody else wrote meanwhile. */
-  const compareNow = () => showConflict(entered());
-
-  return { edit, erase, compareNow };
+  return { edit, erase, compareNow: showConflict };
 }

@@ -114,7 +114,7 @@ export function chart({ title, read, more, text, lead = "", top, onPoint }) {
     setAttribute(
       picture,
       "aria-label",
-      `${title}: now ${figure.textContent}, at most ${text(Math.max(...values.map((value) => value ?? 0)))}`,
+      `${title}: now ${figure.textContent}, peak ${text(Math.max(...values.map((value) => value ?? 0)))}`,
     );
   };
   return { place, draw, point };

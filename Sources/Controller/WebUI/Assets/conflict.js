@@ -3,25 +3,30 @@
 import { compare } from "./compare.js";
 import { button, el } from "./dom.js";
 
-/** `theirs` is the value now, or null when the key was deleted; `mine` is the text that was to be written. */
+/**
+ * `theirs` is the stored record, or null when the key was deleted; `mine()` returns the text in the editor.
+ * Returns {place, update}; call `update` when that text changes.
+ */
 export function conflict({ theirs, mine, onTake, onWrite }) {
-  const title = theirs ? "Not written: somebody changed it meanwhile" : "Not written: somebody deleted it meanwhile";
-  return el(
+  const stored = theirs
+    ? { title: `Theirs (version ${theirs.version})`, text: theirs.encoding ? "(binary value)" : theirs.value }
+    : { title: "Theirs (deleted)", text: null };
+  const panes = el("div");
+  const update = () => panes.replaceChildren(compare(stored, { title: "Yours (not saved)", text: mine() }));
+  update();
+  const title = `Not saved: another client ${theirs ? "changed" : "deleted"} this key`;
+  const place = el(
     "div",
     { className: "notice conflict", data: { tone: "warn" } },
     el("p", { className: "notice-title", textContent: title }),
-    compare(
-      {
-        title: theirs ? `Theirs, version ${theirs.version}` : "Theirs: no value",
-        text: theirs ? (theirs.encoding ? "(not text)" : theirs.value) : null,
-      },
-      { title: "Yours, not written", text: mine },
-    ),
+    theirs && el("p", { textContent: "To keep both changes, merge them in the editor before you overwrite." }),
+    panes,
     el(
       "div",
       { className: "row" },
-      button("Take theirs", onTake, { id: "take" }),
-      button(theirs ? `Write mine over version ${theirs.version}` : "Write mine again", onWrite, { id: "overwrite" }),
+      button("Discard my changes", onTake, { id: "take" }),
+      button(theirs ? `Overwrite version ${theirs.version}` : "Recreate the key", onWrite, { id: "overwrite" }),
     ),
   );
+  return { place, update };
 }

@@ -21,12 +21,11 @@ export const confirmDelete = (shown, record) =>
   question({
     title: "Delete this key?",
     action: "Delete",
-    keep: "Keep it",
     content: [
       el("p", {}, el("bdi", { className: "mono break", textContent: shown })),
       el("p", {
         className: "quiet",
-        textContent: `Only version ${record.version}, which you see, is deleted. A newer one stays.`,
+        textContent: `The key is deleted only if it is still at version ${record.version}.`,
       }),
     ],
   });

@@ -25,14 +25,14 @@ function planView({ partitions, bytes: size, nodes, short }) {
       el("td", { className: "number", textContent: bytes(node.bytes) }),
       el("td", {
         className: "number",
-        textContent: `${bytes(node.free)}${short.includes(node.node) ? ", too little" : ""}`,
+        textContent: `${bytes(node.free)}${short.includes(node.node) ? " (insufficient)" : ""}`,
       }),
     ),
   );
-  const titles = ["Goes to", "Replicas", "Data", "Free disk"];
+  const titles = ["Destination", "Replicas", "Data", "Free space"];
   return [
     el("p", {
-      textContent: `${plural(partitions, "replica")} with ${bytes(size)} move. Keys can be read and written meanwhile.`,
+      textContent: `${plural(partitions, "replica")} (${bytes(size)}) will move. Keys stay available during the move.`,
     }),
     nodes.length
       ? el(
@@ -56,7 +56,7 @@ function planView({ partitions, bytes: size, nodes, short }) {
       ? el("p", {
           className: "notice",
           data: { tone: "warn" },
-          textContent: `The disk of ${list(short)} is too small for this.`,
+          textContent: `There is not enough free space on ${list(short)}.`,
         })
       : null,
   ].filter(Boolean);
@@ -70,14 +70,14 @@ export async function planned(name, kind, change) {
       ? [
           el("p", {
             textContent:
-              "All its replicas move to the other nodes. This controller can’t say beforehand how much that is.",
+              "All of its replicas will move to other nodes. This controller version cannot estimate their size.",
           }),
         ]
       : plan.reason
-        ? [el("p", { textContent: `This can’t be done now: ${plan.reason}.`.replace("..", ".") })]
+        ? [el("p", { className: "notice", data: { tone: "warn" }, textContent: plan.reason })]
         : planView(plan);
-  const title = kind === "drain" ? `Empty ${name}?` : `Remove ${name} for good?`;
-  const action = plan?.reason ? null : kind === "drain" ? "Empty it" : "Remove it";
+  const title = kind === "drain" ? `Drain ${name}?` : `Remove ${name} permanently?`;
+  const action = plan?.reason ? null : kind === "drain" ? "Drain" : "Remove";
   if (!(await question({ title, content, action }))) return false;
   await change();
   return true;

@@ -6,7 +6,7 @@ import { incidents } from "./incidents.js";
 import { parts, when } from "./lines.js";
 import { cluster, needAllEvents, watch } from "./live.js";
 
-const severities = { "": "everything", warning: "warnings and errors", error: "errors" };
+const severities = { "": "all events", warning: "warnings and errors", error: "errors" };
 const ranks = ["info", "warning", "error"];
 
 const eventRow = (event) =>
@@ -90,8 +90,9 @@ export function show(place, { signal }) {
         el("section", {}, el("h2", { className: "day", textContent: day }), el("ol", { className: "incidents" })),
       (section, [, each]) => reconcile(section.lastElementChild, each, (incident) => incident.id, create, update),
     );
-    const text = `${plural(found.length, "incident")} in the last ${plural(cluster.events.length, "event")}.`;
-    setText(said, found.length ? text : "Nothing like this happened lately.");
+    const problems = found.filter((incident) => incident.severity !== "info");
+    const text = `${plural(problems.length, "incident")} in the last ${plural(cluster.events.length, "event")}.`;
+    setText(said, found.length ? text : "No recent events match the filter.");
   };
   let told = null;
   const stop = watch(() => {

@@ -2,7 +2,7 @@
 
 import { call, withQuery } from "./api.js";
 import { chart } from "./chart.js";
-import { cluster, watch } from "./live.js";
+import { cluster, shouldPoll, watch } from "./live.js";
 import { el, setAttribute, setText } from "./dom.js";
 import { clock, lasting, moment, short } from "./format.js";
 
@@ -11,9 +11,9 @@ const ranges = [
   ["12h", "12 h"],
   ["7d", "7 days"],
 ];
-const rate = (value) => (Number.isFinite(value) ? `${short(value)} /s` : "–");
+const rate = (value) => (Number.isFinite(value) ? `${short(value)}/s` : "–");
 const time = (value) => (Number.isFinite(value) ? lasting(value) : "–");
-const share = (value) => (Number.isFinite(value) ? `${Math.round(value * 100)} %` : "–");
+const share = (value) => (Number.isFinite(value) ? `${Math.round(value * 100)}%` : "–");
 const sum = (a = [], b = []) => a.map((value, index) => (value === null ? null : value + (b[index] ?? 0)));
 const slower = (a = [], b = []) =>
   a.map((value, index) => (value === null ? (b[index] ?? null) : Math.max(value, b[index] ?? 0)));
@@ -27,13 +27,24 @@ const kinds = (node) => [
   },
   { title: "Reads", read: (series) => series.reads ?? [], text: rate },
   {
-    title: node ? "Duration" : "Slowest node",
-    lead: "99 % in ",
+    title: node ? "Latency" : "Slowest node",
+    lead: "p99 ",
     read: (series) => slower(series.write_ms, series.read_ms),
     text: time,
   },
   { title: node ? "Disk used" : "Fullest disk", read: (series) => series.disk ?? [], text: share, top: 1 },
 ];
+
+const minimumSamples = 24;
+
+/** Drops the time before the first sample, which would squeeze a new cluster's charts into their right edge. */
+function trimmed({ from, step_ms, series }) {
+  const { length } = series.writes ?? [];
+  const first = series.writes?.findIndex((value) => value !== null) ?? 0;
+  const start = Math.max(0, Math.min(first, length - minimumSamples));
+  const kept = Object.entries(series).map(([name, values]) => [name, values.slice(start)]);
+  return { from: from + start * step_ms, step_ms, series: Object.fromEntries(kept) };
+}
 
 /** The charts of the cluster, or of one node, until `signal` aborts. A controller without a history shows none. */
 export function history({ node = null, signal }) {
@@ -45,7 +56,7 @@ export function history({ node = null, signal }) {
   const to = el("span", { textContent: "now" });
   const choice = el(
     "div",
-    { className: "choice", aria: { role: "group", "aria-label": "Span of the charts" } },
+    { className: "choice", aria: { role: "group", "aria-label": "Time range" } },
     ranges.map(([name, label]) => {
       const made = el("button", {
         type: "button",
@@ -92,10 +103,10 @@ export function history({ node = null, signal }) {
     clearTimeout(timer);
     const wanted = range;
     try {
-      if (!document.hidden) {
+      if (shouldPoll()) {
         const { body } = await call(withQuery("history", { range, node }), { signal });
         if (wanted !== range) return;
-        answer = body;
+        answer = trimmed(body);
         draw();
       }
     } catch (error) {

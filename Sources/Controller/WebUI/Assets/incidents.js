@@ -7,42 +7,72 @@ const together = 15_000;
 const at = (event) => Date.parse(event.time);
 const since = (incident, time) => lasting(time - incident.startsAt);
 
+const isOutage = (event, kind) => event.kind === kind && event.code === "no_quorum";
+const hasOpenOutage = ({ events }) => events.findLast((event) => event.code === "no_quorum")?.kind === "alarm_raised";
+
+/** The size and total length of an incident's outages, or false if it had none. */
+function outageOf(incident) {
+  const events = incident.events.filter((event) => event.code === "no_quorum");
+  if (!events.length) return false;
+  const text = `${plural(Math.max(...events.map((event) => event.partitions ?? 0)), "partition")} unavailable`;
+  const duration = events.reduce((sum, event) => sum + (event.duration_ms ?? 0), 0);
+  return hasOpenOutage(incident) ? text : `${text} for ${lasting(duration)}`;
+}
+
+function repairOf(incident) {
+  const { events, nodes, back } = incident;
+  const ended = events.filter((event) => event.kind === "rereplication_finished");
+  // Events stored by older releases have no code; a cancelled one usually moved no partitions.
+  const done = ended.filter((event) => event.code !== "cancelled" && event.partitions !== 0);
+  if (done.length) {
+    const which = done.length < nodes.length ? list(done.map((event) => event.node)) : "";
+    return `${which} re-replicated after ${since(incident, at(done.at(-1)))}`;
+  }
+  if (ended.length) return "re-replication cancelled";
+  const paused = events.findLast((event) => event.code === "mass_failure")?.kind === "alarm_raised";
+  return paused && back.size < nodes.length && "re-replication paused";
+}
+
 /** How each kind of incident is told: its title, then what else is known. */
 const tell = {
   lost(incident) {
-    const { nodes, held, wholeAt, back, alarm } = incident;
+    const { nodes, held, back } = incident;
     const gone = nodes.filter((name) => !back.has(name));
     return [
-      `${list(nodes)} lost${nodes.length > 1 ? " together" : ""}`,
-      held && plural(held, "replica"),
-      alarm && "too many at once, so nothing was moved",
-      wholeAt && `all replicas made again after ${since(incident, wholeAt)}`,
+      `${list(nodes)} went down`,
+      outageOf(incident) || (held && `${plural(held, "replica")} affected`),
+      repairOf(incident),
       gone.length
-        ? `${back.size ? list(gone) : ""} not back yet`
+        ? `${back.size ? list(gone) : ""} still down`
         : `back after ${since(incident, Math.max(...back.values()))}`,
     ];
   },
+  outage: (incident) => ["Outage", outageOf(incident)],
   drain(incident) {
     const [name] = incident.nodes;
     const { held, doneAt, endedAt } = incident;
-    if (endedAt && !doneAt) return [`${name} was to be emptied, and holds data again`];
+    if (endedAt && !doneAt) return [`Drain of ${name} cancelled`];
     return [
-      doneAt ? `${name} emptied` : `${name} is being emptied`,
+      doneAt ? `${name} drained` : `Draining ${name}`,
       held && plural(held, "replica"),
-      doneAt && `in ${since(incident, doneAt)}`,
-      endedAt && "holds data again",
+      doneAt && `took ${since(incident, doneAt)}`,
+      endedAt && "later undrained",
     ];
   },
   spread(incident) {
     const { held, doneAt } = incident;
     return [
-      doneAt ? "Replicas spread evenly" : "Replicas are being spread evenly",
+      doneAt ? "Rebalancing finished" : "Rebalancing",
       doneAt && held && plural(held, "partition"),
-      doneAt && `in ${since(incident, doneAt)}`,
+      doneAt && `took ${since(incident, doneAt)}`,
     ];
   },
   start({ events, nodes }) {
-    return [events[0].message, nodes.length && `${plural(nodes.length, "node")} came with it`];
+    const created = events.some((event) => event.kind === "cluster_created");
+    return [
+      created ? "Cluster created" : "Controller started",
+      nodes.length && `${plural(new Set(nodes).size, "node")} ${created ? "joined" : "connected"}`,
+    ];
   },
   other: ({ events }) => [events[0].message],
 };
@@ -57,7 +87,7 @@ const opens = {
 
 function begin(event) {
   return {
-    kind: opens[event.kind] ?? "other",
+    kind: isOutage(event, "alarm_raised") ? "outage" : (opens[event.kind] ?? "other"),
     events: [event],
     nodes: event.node ? [event.node] : [],
     startsAt: at(event),
@@ -72,17 +102,17 @@ const joins = {
     const { nodes, back } = incident;
     const mine = nodes.includes(event.node);
     if (event.kind === "failure_detected") {
-      if (mine || at(event) - incident.startsAt > together) return false;
+      if (mine || back.size === nodes.length || at(event) - incident.startsAt > together) return false;
       nodes.push(event.node);
       nodes.sort();
       incident.held += event.partitions ?? 0;
-    } else if (/^alarm_/.test(event.kind)) {
-      const lately = back.size === nodes.length && at(event) - Math.max(...back.values()) > together;
-      if (event.node || lately) return false;
-      incident.alarm ||= event.kind === "alarm_raised";
+    } else if (event.code === "no_quorum") {
+      return event.kind === "alarm_raised" ? back.size < nodes.length : hasOpenOutage(incident);
+    } else if (event.code === "mass_failure") {
+      return back.size < nodes.length || at(event) - Math.max(...back.values()) <= together;
     } else if (returns.test(event.kind)) {
       if (!mine || (back.has(event.node) && at(event) - back.get(event.node) > together)) return false;
-    } else if (event.kind === "rereplication_finished" && mine) incident.wholeAt = at(event);
+    } else if (event.kind === "rereplication_finished") return mine;
     // What is spread evenly right after a loss or a return is spread because of it.
     else if (event.kind === "rebalance_started") return at(event) - at(incident.events.at(-1)) <= together;
     else if (event.kind === "rebalance_finished")
@@ -90,6 +120,7 @@ const joins = {
     else return (mine || !event.node) && /^(rereplication_started|move_progress)$/.test(event.kind);
     return true;
   },
+  outage: (incident, event) => isOutage(event, "alarm_cleared") && hasOpenOutage(incident),
   drain(incident, event) {
     if (event.node !== incident.nodes[0] || incident.endedAt) return false;
     if (event.kind === "node_drained") incident.doneAt = at(event);
@@ -104,11 +135,11 @@ const joins = {
     return true;
   },
   start(incident, event) {
-    if (
-      at(event) - incident.startsAt > together ||
-      !/^(node_up|node_joined|node_returned|cluster_created)$/.test(event.kind)
-    )
-      return false;
+    const { events } = incident;
+    // A new cluster waits for its nodes, however long they take to start.
+    const isForming = events[0].code === "first_start" && !events.some(({ kind }) => kind === "cluster_created");
+    if (!isForming && at(event) - incident.startsAt > together) return false;
+    if (!/^(node_up|node_joined|node_returned|cluster_created)$/.test(event.kind)) return false;
     if (event.node) incident.nodes.push(event.node);
     return true;
   },

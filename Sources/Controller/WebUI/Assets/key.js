@@ -1,20 +1,31 @@
 // One key: its value, and what each of its nodes holds of it, kept up to date while one looks.
 
 import { changes } from "./change.js";
-import { compare } from "./compare.js";
 import { crumbs } from "./crumbs.js";
-import { button, el, setData, setText } from "./dom.js";
-import { moment } from "./format.js";
+import { button, el, link, setData, setText } from "./dom.js";
+import { moment, visible } from "./format.js";
 import { describe, isCutOff, isExpired, marks } from "./keystate.js";
-import { cluster, may } from "./live.js";
+import { cluster, may, shouldPoll } from "./live.js";
+import { showLocalValue } from "./local.js";
 import { membersPanel } from "./members.js";
 import { showNotice, showProblem } from "./notice.js";
 import { placeOf, read, readFrom, replicasOf } from "./record.js";
+import { toFolder, toKey } from "./route.js";
+import { suggest } from "./search.js";
+import { nodeSelector } from "./selector.js";
 import { tracePanel } from "./trace.js";
 import { valueActions, valueView } from "./value.js";
 
 /** How often the nodes are asked what they hold; no connection is kept for it. */
 const pollInterval = 2_000;
+
+/** Links to what starts with an absent key, because the user may have been looking for a prefix. */
+async function showSimilar(place, key, signal) {
+  // The links are only a hint, and the read of the key itself reports any failure.
+  const names = (await suggest(key, signal).catch(() => [])).filter((name) => name !== key);
+  const links = names.map((name) => link(visible(name), name.endsWith("/") ? toFolder(name) : toKey(name)));
+  place.replaceChildren(...(links.length ? ["Did you mean:", ...links] : []));
+}
 
 export function show(place, { name: key, signal }) {
   /** `record` is undefined while it isn't known and null when there is no value. */
@@ -30,6 +41,7 @@ export function show(place, { name: key, signal }) {
     expired: null,
   };
   let following = false;
+  let latestLoad = 0;
 
   const detail = el("p");
   const aside = el("p");
@@ -42,9 +54,13 @@ export function show(place, { name: key, signal }) {
   const valuePlace = el("div", { className: "value-place" });
   const [news, answer] = [0, 1].map(() => el("div", { className: "answer", aria: { role: "status" } }));
   const below = el("div", { className: "below" });
-  const members = membersPanel({ signal, onCompare });
+  const similar = el("p", { className: "notice similar" });
+  const source = nodeSelector("read-from", signal);
+  source.addEventListener("change", reload);
+  const members = membersPanel({ source, signal, onShow: (node) => showLocalValue(below, shown, node) });
   place.append(
     head,
+    similar,
     el(
       "div",
       { className: "columns" },
@@ -92,13 +108,13 @@ export function show(place, { name: key, signal }) {
     if (!record)
       return valuePlace.replaceChildren(
         el("h2", { textContent: "Value" }),
-        el("p", { className: "quiet", textContent: record === null ? "There is none." : "" }),
+        el("p", { className: "quiet", textContent: record === null ? "This key does not exist." : "" }),
       );
     const follow = el("button", {
       type: "button",
       id: "follow",
       textContent: "Follow",
-      title: "Show every new version at once",
+      title: "Show new versions automatically",
       aria: { "aria-pressed": String(following) },
     });
     follow.addEventListener("click", () => {
@@ -115,7 +131,7 @@ export function show(place, { name: key, signal }) {
       valuePlace.append(
         el("p", {
           className: "quiet",
-          textContent: "No browser can name this key in an address. The command kv changes it.",
+          textContent: "Browsers cannot put this key in a URL. Use the kv CLI to change it.",
         }),
       );
   }
@@ -126,7 +142,7 @@ export function show(place, { name: key, signal }) {
     const [best] = shown.replicas.filter((replica) => replica.state === "ok" && !replica.deleted).sort(newest);
     if (!best) return;
     const found = await readFrom(key, best.node, signal);
-    const text = `This is what ${best.node} holds. Others may hold something newer, so it can’t be changed now.`;
+    const text = `This is the local value on ${best.node}. It may be stale, and it cannot be edited without a quorum.`;
     valuePlace.replaceChildren(
       el("p", { className: "notice", data: { tone: "warn" }, textContent: text }),
       valueView(found),
@@ -144,24 +160,28 @@ export function show(place, { name: key, signal }) {
     if (signal.aborted) return;
     renderHead();
     renderMembers();
-    if (!shown.record && isCutOff(shown)) await showRemains().catch(() => {});
+    if (!shown.record && !shown.editing && isCutOff(shown)) await showRemains().catch(() => {});
   }
 
   async function load() {
+    const thisLoad = ++latestLoad;
     shown.stale = true;
     shown.where = await placeOf(key, signal).catch(() => null);
     const asked = askNodes();
-    try {
-      shown.record = await read(key, shown.where, signal);
-      shown.problem = null;
-    } catch (error) {
-      shown.record = undefined;
-      shown.problem = error;
-    }
-    if (signal.aborted) return;
+    const result = await read(key, shown.where, signal, source.value).then(
+      (record) => ({ record, problem: null }),
+      (problem) => ({ record: undefined, problem }),
+    );
+    // A slow response from the previously selected node must not replace a newer one.
+    if (signal.aborted || thisLoad !== latestLoad) return;
+    if (shown.problem) answer.replaceChildren();
+    Object.assign(shown, result);
     renderHead();
-    if (!shown.problem) renderValue();
-    else if (!isCutOff(shown)) showProblem(answer, shown.problem);
+    renderMembers();
+    if (!shown.problem || !isCutOff(shown)) renderValue();
+    if (shown.problem && !isCutOff(shown)) showProblem(answer, shown.problem);
+    similar.hidden = shown.record !== null;
+    if (!similar.hidden) showSimilar(similar, key, signal);
     await asked;
     if (!signal.aborted) renderMembers();
   }
@@ -169,24 +189,8 @@ export function show(place, { name: key, signal }) {
   function reload() {
     news.replaceChildren();
     shown.told = undefined;
-    if (!shown.editing) answer.replaceChildren();
+    if (!shown.editing && !shown.problem) answer.replaceChildren();
     return load();
-  }
-
-  async function onCompare(node) {
-    const held = await readFrom(key, node, signal).catch(() => null);
-    const { record } = shown;
-    below.replaceChildren(
-      el(
-        "section",
-        { className: "panel", aria: { "aria-label": "Comparison" } },
-        compare(
-          { title: `The latest value, version ${record?.version ?? "–"}`, text: record?.value ?? null },
-          { title: `On ${node}, version ${held?.version ?? "–"}`, text: held?.value ?? null },
-        ),
-      ),
-    );
-    below.scrollIntoView({ block: "nearest" });
   }
 
   function announce(version) {
@@ -197,7 +201,9 @@ export function show(place, { name: key, signal }) {
       tone: "idle",
       title: version ? `Changed just now: version ${version}` : "Deleted just now",
       actions: [
-        shown.editing ? button("Compare with mine", change.compareNow) : button("Show it", reload, { id: "show-new" }),
+        shown.editing
+          ? button("Compare with mine", change.compareNow)
+          : button("Show new version", reload, { id: "show-new" }),
       ],
     });
   }
@@ -219,7 +225,7 @@ export function show(place, { name: key, signal }) {
 
   let looking = false;
   const polls = setInterval(async () => {
-    if (looking || document.hidden || (shown.record === undefined && !shown.problem)) return;
+    if (looking || !shouldPoll() || (shown.record === undefined && !shown.problem)) return;
     looking = true;
     // When nobody answers, the next turn asks again; the header says whether the controller is away.
     await look().catch(() => {});

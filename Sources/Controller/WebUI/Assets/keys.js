@@ -1,23 +1,26 @@
-// Keys as folders. The store keeps its keys in order, so a listing is complete and not a sample.
+// The key list, flat or grouped by prefix. The store keeps its keys in order, so a listing is not a sample.
 
 import { crumbs, folderOf } from "./crumbs.js";
-import { button, el, link, setData, setText } from "./dom.js";
+import { button, el, link, setText } from "./dom.js";
 import { bytes, lasting, moment, oneLine, plural, ranges, visible } from "./format.js";
-import { nextPage } from "./listing.js";
+import { countKeys, nextPage } from "./listing.js";
 import { cluster, may } from "./live.js";
 import { showNotice, showProblem } from "./notice.js";
 import { serverNow } from "./record.js";
-import { toFolder, toKey } from "./route.js";
+import { toFlatList, toFolder, toKey } from "./route.js";
 
 const pause = 120;
 
+/** Counting scans the keys, so beyond this many it continues only on request. */
+const automaticCount = 3_000;
+
 function row(entry, folder) {
-  const { key, value, encoding, size, expires_at: expires } = entry;
-  const note = encoding ? "binary" : value === "" ? "empty" : "";
+  const { key, isPrefix, value, encoding, size, expires_at: expires } = entry;
+  const note = isPrefix ? "prefix" : encoding ? "binary" : value === "" ? "empty" : "";
   return el(
     "tr",
-    {},
-    el("th", { scope: "row" }, link(visible(key.slice(folder.length)) || "(no name)", toKey(key))),
+    { className: isPrefix ? "prefix" : "" },
+    el("th", { scope: "row" }, link(visible(key.slice(folder.length) || key), isPrefix ? toFolder(key) : toKey(key))),
     el("td", { className: "preview", textContent: note || oneLine(value ?? ""), data: { note: note !== "" } }),
     el("td", { className: "number", textContent: size === undefined ? "" : bytes(size) }),
     el("td", {
@@ -29,11 +32,10 @@ function row(entry, folder) {
 }
 
 /** A field for the name of a key that does not exist yet; its value is written where keys are changed. */
-function newKey(folder) {
+function newKey(currentFolder) {
   const field = el("input", {
     id: "new-key",
     type: "text",
-    value: folder,
     spellcheck: false,
     autocapitalize: "off",
     required: true,
@@ -41,13 +43,13 @@ function newKey(folder) {
   const form = el(
     "form",
     { className: "panel new-key", hidden: true, autocomplete: "off" },
-    el("label", { htmlFor: "new-key", textContent: "Name of the new key" }),
+    el("label", { htmlFor: "new-key", textContent: "Key name" }),
     field,
     el("button", { type: "submit", className: "primary", textContent: "Next" }),
   );
   field.addEventListener("input", () => {
     const size = new TextEncoder().encode(field.value).length;
-    field.setCustomValidity(size > 480 ? `A key has at most 480 bytes; this one has ${size}.` : "");
+    field.setCustomValidity(size > 480 ? `The key is ${size} bytes long. The limit is 480 bytes.` : "");
   });
   form.addEventListener("submit", (event) => {
     event.preventDefault();
@@ -57,6 +59,8 @@ function newKey(folder) {
     "New key",
     () => {
       form.hidden = !form.hidden;
+      field.value = currentFolder();
+      field.setCustomValidity("");
       if (!form.hidden) field.focus();
     },
     { id: "new" },
@@ -64,122 +68,119 @@ function newKey(folder) {
   return { open, form };
 }
 
-export function show(place, { name, signal }) {
-  const folder = folderOf(name);
-  const filter = el("input", {
-    id: "filter",
-    type: "search",
-    value: name.slice(folder.length),
-    placeholder: "Starts with …",
-    spellcheck: false,
-    autocapitalize: "off",
-    aria: { "aria-label": "Names that start with" },
-  });
-  const made = newKey(folder);
-  const folders = el("ul", { className: "folders" });
+/** Shows the number of keys with a prefix. Errors go to `problems`. */
+async function showTotal(place, problems, prefix, signal, limit = automaticCount) {
+  try {
+    for await (const { count, done, complete } of countKeys(prefix, signal)) {
+      place.replaceChildren(`${done && complete ? "" : "At least "}${plural(count, "key")} in total.`);
+      if (done || count < limit) continue;
+      const countAll = () => showTotal(place, problems, prefix, signal, Infinity);
+      place.append(button("Count all", countAll, { className: "small" }));
+      return;
+    }
+  } catch (error) {
+    if (!signal.aborted) showProblem(problems, error);
+  }
+}
+
+function summary(rows, prefix, hasMore, isPartial) {
+  const prefixes = rows.querySelectorAll(".prefix").length;
+  const keys = rows.childElementCount - prefixes;
+  const counts = [prefixes && plural(prefixes, "prefix", "prefixes"), keys && plural(keys, "key")].filter(Boolean);
+  if (counts.length) return `Showing ${hasMore ? "the first " : ""}${counts.join(" and ")}.`;
+  if (isPartial) return "No keys were found in the available partitions.";
+  return prefix ? `No key starts with “${visible(prefix)}”.` : "There are no keys yet.";
+}
+
+/** The listing of one prefix. It loads its first page immediately. */
+function keyList(prefix, flat, signal) {
   const rows = el("tbody");
   const titles = ["Key", "Value", "Size", "Expires"].map((title, index) =>
     el("th", { scope: "col", className: index > 1 ? "number" : "", textContent: title }),
   );
-  const table = el("table", { className: "keys" }, el("thead", {}, el("tr", {}, titles)), rows);
-  const said = el("p", { className: "quiet", aria: { role: "status" } });
-  const answer = el("div", { className: "answer" });
-  const more = button("Show more", () => load(false), { id: "more", hidden: true });
-  place.append(
-    el(
-      "header",
-      { className: "title" },
-      el(
-        "h1",
-        { tabIndex: -1 },
-        folder ? [link("Keys", toFolder("")), el("span", { className: "mono" }, crumbs(folder))] : "Keys",
-      ),
-      el("div", { className: "filters" }, filter, may("write") ? made.open : null),
-    ),
-    made.form,
-    el(
-      "section",
-      { className: "panel flush", aria: { "aria-label": "Folders and keys" } },
-      folders,
-      table,
-      answer,
-      el("div", { className: "foot" }, said, more),
-    ),
-  );
-
+  const table = el("table", { className: "keys", hidden: true }, el("thead", {}, el("tr", {}, titles)), rows);
+  const shown = el("p", { id: "shown", textContent: "Loading…", aria: { role: "status" } });
+  const total = el("p", { id: "total", className: "row" });
+  const [warning, problems] = [0, 1].map(() => el("div", { className: "answer", aria: { role: "status" } }));
+  const more = el("div", { className: "foot", hidden: true }, button("Show more", load, { id: "more" }));
+  const missing = new Set();
   let cursor = null;
-  let current = null;
 
-  function draw(found, anew) {
-    const links = found.folders.map((prefix) =>
-      el("li", {}, link(visible(prefix.slice(folder.length)), toFolder(prefix))),
-    );
-    const lines = found.keys.map((entry) => row(entry, folder));
-    if (anew) {
-      folders.replaceChildren(...links);
-      rows.replaceChildren(...lines);
-    } else {
-      folders.append(...links);
-      rows.append(...lines);
-    }
-    folders.hidden = folders.childElementCount === 0;
-    table.hidden = rows.childElementCount === 0;
-    setData(
-      table,
-      "sizes",
-      found.keys.some((entry) => entry.size !== undefined),
-    );
-    more.hidden = !cursor;
-    const counts = [
-      [folders, "folder"],
-      [rows, "key"],
-    ].filter(([list]) => list.childElementCount);
-    const text = counts.map(([list, word]) => plural(list.childElementCount, word)).join(" and ");
-    const none =
-      folder + filter.value ? `No key starts with “${visible(folder + filter.value)}”.` : "There are no keys yet.";
-    setText(said, text ? text + (cursor ? " shown; there are more." : "") : none);
-    answer.replaceChildren();
-    if (found.missing.length) {
-      const detail = `${plural(found.missing.length, "partition")} did not answer: ${ranges(found.missing)}.`;
-      showNotice(answer, { tone: "warn", title: "Keys are missing from this list", detail });
+  async function load() {
+    const isFirst = cursor === null;
+    problems.replaceChildren();
+    try {
+      const found = await nextPage({ prefix, delimiter: flat ? null : "/" }, cursor, signal);
+      cursor = found.cursor;
+      for (const partition of found.missing) missing.add(partition);
+      rows.append(...found.entries.map((entry) => row(entry, flat ? "" : folderOf(prefix))));
+      table.hidden = rows.childElementCount === 0;
+      more.hidden = !cursor;
+      setText(shown, summary(rows, prefix, Boolean(cursor), missing.size > 0));
+      if (missing.size) {
+        const detail = `${plural(missing.size, "partition")} did not respond: ${ranges(missing)}.`;
+        showNotice(warning, { tone: "warn", title: "Keys are missing from this list", detail });
+      } else if (isFirst && (cursor || rows.querySelector(".prefix"))) showTotal(total, problems, prefix, signal);
+    } catch (error) {
+      if (signal.aborted) return;
+      if (isFirst) setText(shown, "");
+      showProblem(problems, error).scrollIntoView({ block: "nearest" });
     }
   }
 
-  async function load(anew) {
+  load();
+  return [warning, problems, el("div", { className: "list-summary quiet" }, shown, total), table, more];
+}
+
+export function show(place, { view, name, signal }) {
+  const flat = view === "all";
+  const filter = el("input", {
+    id: "filter",
+    type: "search",
+    placeholder: "Filter by prefix",
+    spellcheck: false,
+    autocapitalize: "off",
+    aria: { "aria-label": "Filter by prefix" },
+  });
+  // A token that is restricted to a prefix cannot list anything outside it.
+  let prefix = name.startsWith(cluster.who.prefix) ? name : cluster.who.prefix;
+  filter.value = prefix;
+  const mode = (text, id, pressed, to) =>
+    button(text, () => location.assign(to(prefix)), { id, aria: { "aria-pressed": pressed } });
+  const modes = el(
+    "div",
+    { className: "choice", aria: { role: "group", "aria-label": "Layout" } },
+    mode("Flat list", "flat", flat, toFlatList),
+    mode("By prefix", "grouped", !flat, toFolder),
+  );
+  const made = newKey(() => folderOf(prefix));
+  const heading = el("h1", { tabIndex: -1 });
+  const controls = el("div", { className: "filters" }, modes, filter, may("write") && made.open);
+  const list = el("section", { className: "panel flush", aria: { "aria-label": "Keys" } });
+  place.append(el("header", { className: "title" }, heading, controls), made.form, list);
+
+  let current = null;
+  function render() {
     current?.abort();
     current = new AbortController();
-    const mine = AbortSignal.any([signal, current.signal]);
-    try {
-      const found = await nextPage(folder + filter.value, anew ? null : cursor, mine);
-      cursor = found.cursor;
-      draw(found, anew);
-    } catch (error) {
-      if (mine.aborted) return;
-      // A token that is for some keys only begins with those.
-      const { prefix } = cluster.who;
-      if (error.code === "forbidden" && !name.startsWith(prefix)) return location.replace(toFolder(prefix));
-      if (anew)
-        [folders, table].forEach((part) => {
-          part.hidden = true;
-        });
-      setText(said, "");
-      showProblem(answer, error);
-    }
+    const folder = flat ? "" : folderOf(prefix);
+    const path = [link("Keys", toFolder("")), el("span", { className: "mono" }, crumbs(folder))];
+    heading.replaceChildren(...(folder ? path : ["Keys"]));
+    list.replaceChildren(...keyList(prefix, flat, AbortSignal.any([signal, current.signal])));
   }
 
   let timer = null;
   filter.addEventListener("input", () => {
     clearTimeout(timer);
-    // What is typed belongs to the address, but does not begin the view anew; a slash leads into a folder.
-    const address = toFolder(folder + filter.value);
-    if (filter.value.includes("/")) location.hash = address;
-    else window.history.replaceState(null, "", address);
-    timer = setTimeout(() => load(true), pause);
+    prefix = filter.value;
+    // Navigating would rebuild the view and take the focus from the field.
+    window.history.replaceState(null, "", (flat ? toFlatList : toFolder)(prefix));
+    timer = setTimeout(render, pause);
   });
   filter.addEventListener("keydown", (event) => {
-    const found = [...folders.querySelectorAll("a"), ...rows.querySelectorAll("a")];
+    const found = list.querySelectorAll("tbody a");
     if (event.key === "Enter" && found.length === 1) found[0].click();
   });
   signal.addEventListener("abort", () => clearTimeout(timer));
-  load(true);
+  render();
 }

@@ -1,7 +1,7 @@
 // What can be said of a key in one line.
 
 import { lasting, moment, plural } from "./format.js";
-import { quorumsOf } from "./live.js";
+import { isDisconnected, quorumsOf } from "./live.js";
 import { serverNow } from "./record.js";
 
 export const isExpired = (record) => Boolean(record?.expires_at) && record.expires_at <= serverNow();
@@ -16,39 +16,37 @@ export const isCutOff = (shown) => shown.replicas.length > 0 && answering(shown.
 /** [tone, text] for `shown`: the record, what its replicas hold, the last write, or why it can't be read. */
 export function describe(shown) {
   const { record, replicas, where, problem, written, expired, stale } = shown;
-  if (problem?.code === "forbidden") return ["warn", "This token may not read this key."];
+  if (isDisconnected()) return ["idle", "The current state of this key is unknown."];
+  if (problem?.code === "forbidden") return ["warn", "Your token does not have permission to read this key."];
   if (isCutOff(shown) && !stale) {
-    const count = `${answering(replicas)} of ${replicas.length} nodes answer, ${needed(shown)} are needed`;
+    const count = `${answering(replicas)} of ${replicas.length} replicas reachable, ${needed(shown)} required`;
     return [
       "bad",
       record
-        ? `Can’t be read or changed now: ${count}. What is shown was read before.`
-        : `Can’t be read with certainty: ${count}.`,
+        ? `No quorum: ${count}. The value shown was read earlier and may be stale.`
+        : `No quorum: ${count}.`,
     ];
   }
-  if (problem) return ["bad", "Can’t be read now."];
+  if (problem) return ["bad", "The read failed."];
   if (record === undefined) return ["idle", ""];
   if (record === null)
     return [
       "idle",
-      expired ? `This key has no value: its time was over at ${moment(expired)}.` : "This key has no value.",
+      expired ? `This key expired at ${moment(expired)}.` : "This key does not exist.",
     ];
   if (!replicas.length) return ["idle", ""];
   const members = where?.replicas.length ?? replicas.length;
   const last =
     written?.version === record.version
-      ? `Written in ${lasting(written.milliseconds)}: on disk at ${written.acks} of ${members} when the answer came.`
+      ? `Written in ${lasting(written.milliseconds)}, acknowledged by ${written.acks} of ${members}.`
       : "";
   // What the nodes held before this version was read says nothing about it.
   if (stale) return ["ok", last];
   const held = replicas.filter(
     (replica) => replica.state === "ok" && !replica.deleted && replica.version === record.version,
   ).length;
-  if (!held) return ["idle", "It has changed since: the nodes hold another version."];
-  const all =
-    held === replicas.length
-      ? `All ${held} replicas hold this version.`
-      : `${held} of ${plural(replicas.length, "replica")} hold this version.`;
+  if (!held) return ["idle", "The key has changed since this version was read."];
+  const all = `This version is on ${held} of ${plural(replicas.length, "replica")}.`;
   return [held < replicas.length ? "warn" : "ok", `${all} ${last}`];
 }
 

@@ -8,13 +8,11 @@ const previewBytes = 120;
 /** Older releases cut no previews; their listings have neither values nor sizes, since values would come whole. */
 let hasPreviews = true;
 
-async function page(prefix, cursor, signal) {
+async function page(query, cursor, signal) {
   for (;;) {
     try {
       const preview = hasPreviews ? previewBytes : null;
-      const { body } = await call(withQuery("keys", { prefix, delimiter: "/", limit: pageSize, cursor, preview }), {
-        signal,
-      });
+      const { body } = await call(withQuery("keys", { ...query, limit: pageSize, cursor, preview }), { signal });
       return body;
     } catch (error) {
       if (error.code !== "unknown_parameter" || !hasPreviews) throw error;
@@ -23,18 +21,38 @@ async function page(prefix, cursor, signal) {
   }
 }
 
+const encoder = new TextEncoder();
+
+/** Compares by UTF-8 bytes like the store. JavaScript's own string order differs outside the BMP. */
+function inKeyOrder(left, right) {
+  const [a, b] = [encoder.encode(left.key), encoder.encode(right.key)];
+  const at = a.findIndex((byte, index) => byte !== b[index]);
+  return at < 0 || at === b.length ? a.length - b.length : a[at] - b[at];
+}
+
 /**
- * The next {folders, keys, cursor, missing}, both in the order of their bytes. `missing` are partitions that did not
- * answer. A page may be empty while there are more: then the next one is asked for at once.
+ * The next {entries, cursor, missing} for `query`, which is {prefix, delimiter}. Entries are keys and nested prefixes
+ * ({key, isPrefix}) in key order. `missing` lists the partitions that did not respond. Empty pages are skipped.
  */
-export async function nextPage(prefix, cursor, signal) {
+export async function nextPage(query, cursor, signal) {
   const missing = new Set();
   for (;;) {
-    const body = await page(prefix, cursor, signal);
+    const body = await page(query, cursor, signal);
     for (const partition of body.incomplete ?? []) missing.add(partition);
     cursor = body.next_cursor;
-    if (body.keys.length || body.prefixes.length || !cursor) {
-      return { folders: body.prefixes, keys: body.keys, cursor, missing: [...missing] };
-    }
+    const entries = [...body.keys, ...(body.prefixes ?? []).map((key) => ({ key, isPrefix: true }))];
+    if (entries.length || !cursor) return { entries: entries.sort(inKeyOrder), cursor, missing: [...missing] };
   }
+}
+
+/** Counts the keys with a prefix, 1,000 per request. Yields {count, done, complete} after each request. */
+export async function* countKeys(prefix, signal) {
+  let [count, cursor, complete] = [0, null, true];
+  do {
+    const { body } = await call(withQuery("keys", { prefix, limit: 1000, cursor }), { signal });
+    count += body.keys.length;
+    cursor = body.next_cursor;
+    complete &&= !body.incomplete?.length;
+    yield { count, done: !cursor, complete };
+  } while (cursor);
 }

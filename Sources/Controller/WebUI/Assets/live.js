@@ -1,13 +1,8 @@
 // What the page knows of the cluster: pushed by the controller over one connection, asked for while there is none.
 
 import { call, withQuery } from "./api.js";
-import { keepOpen } from "./sse.js";
 
-const pollInterval = 5_000;
 const keptEvents = 1_000;
-
-/** The controller sends something at least every 2 s; after this long without, the connection counts as dead. */
-const streamSilence = 8_000;
 
 export const cluster = {
   health: null,
@@ -15,13 +10,19 @@ export const cluster = {
   partitions: [],
   work: [],
   events: [],
-  /** connecting, live, polling or away */
+  /** connecting, live, polling, away or unauthorized */
   connection: "connecting",
   /** When the last state came. */
   heardAt: 0,
   /** Who looks, and what that token may do. */
   who: { name: "", rights: "admin", prefix: "" },
 };
+
+/** Whether `cluster` is out of date, so that no view may present it as the current state. */
+export const isDisconnected = () => ["away", "unauthorized"].includes(cluster.connection);
+
+/** Whether views may send background requests. With a rejected token, each one would open a sign-in prompt. */
+export const shouldPoll = () => !document.hidden && cluster.connection !== "unauthorized";
 
 const listeners = new Set();
 
@@ -62,7 +63,7 @@ function merge(old, changed, keyOf, order, removed = []) {
 }
 
 /** Takes a whole state or the changes to the last one. Nodes are in order of their names, however they are. */
-function take(state, whole) {
+export function take(state, whole) {
   const before = whole ? { nodes: [], partitions: [] } : cluster;
   if (state.health) cluster.health = state.health;
   if (state.work || whole) cluster.work = state.work ?? [];
@@ -90,7 +91,7 @@ let wantedEvents = 40;
 let loadingEvents = false;
 
 /** Adds what is new. The time belongs to the identity: a controller that started anew may count from 1 again. */
-function addEvents(events) {
+export function addEvents(events) {
   const known = new Set(cluster.events.map(identity));
   const fresh = events.filter((event) => typeof event?.message === "string" && !known.has(identity(event)));
   if (!fresh.length) return;
@@ -99,7 +100,7 @@ function addEvents(events) {
 }
 
 /** Asks for the newest events at first, and then for what happened since. */
-async function loadEvents() {
+export async function loadEvents() {
   if (loadingEvents) return;
   loadingEvents = true;
   try {
@@ -126,21 +127,6 @@ export function needAllEvents() {
   loadEvents();
 }
 
-async function fetchState() {
-  const paths = ["health", "nodes", "partitions"];
-  // A cluster that is not well may answer with an error status, but still with its verdict.
-  const [health, nodes, partitions] = await Promise.all(
-    paths.map((path) => call(path, { acceptAnyStatus: path === "health" })),
-  );
-  return { health: health.body, ...nodes.body, ...partitions.body };
-}
-
-function connect(state) {
-  if (cluster.connection === state) return;
-  cluster.connection = state;
-  tell();
-}
-
 /** Settles when it is known who looks; older releases don't say, and refuse what isn't allowed. */
 export const whoKnown = call("whoami", { signal: AbortSignal.timeout(2_000) }).then(
   ({ body }) => {
@@ -149,51 +135,3 @@ export const whoKnown = call("whoami", { signal: AbortSignal.timeout(2_000) }).t
   },
   () => {},
 );
-
-export function startLive() {
-  let streaming = false;
-  let timer = null;
-  // Older controllers know neither changes nor events on this stream; both are asked for instead.
-  let path = "stream?changes=true";
-
-  const poll = async () => {
-    timer = null;
-    if (streaming || document.hidden) return;
-    try {
-      const state = await fetchState();
-      if (streaming) return;
-      take(state, true);
-      cluster.connection = "polling";
-      loadEvents();
-      tell();
-    } catch {
-      if (!streaming) connect("away");
-    }
-    timer ??= setTimeout(poll, pollInterval);
-  };
-
-  keepOpen({
-    connect: () => path,
-    silence: streamSilence,
-    onRefused: (status) => {
-      if (status !== 400 || path === "stream") return false;
-      path = "stream";
-      return true;
-    },
-    onMessage: ({ event, data }) => {
-      if (event === "event") addEvents([JSON.parse(data)]);
-      else if (event === "state" || event === "changes") take(JSON.parse(data), event === "state");
-      else return;
-      if (event === "state") loadEvents();
-      cluster.connection = "live";
-      tell();
-    },
-    onState: (state) => {
-      streaming = state === "live";
-      if (!streaming && timer === null) poll();
-    },
-  });
-  document.addEventListener("visibilitychange", () => {
-    if (document.hidden) streaming = false;
-  });
-}

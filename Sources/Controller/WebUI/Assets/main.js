@@ -1,51 +1,47 @@
 // Shows the view that the address names, and keeps the header in step with the cluster.
 
 import * as overview from "./overview.js";
+import { signIn, startLive } from "./connection.js";
 import { byId, el, setAttribute, setData, setText } from "./dom.js";
 import { visible } from "./format.js";
-import { cluster, startLive, watch, whoKnown } from "./live.js";
+import { cluster, isDisconnected, watch, whoKnown } from "./live.js";
 import { parse, toFolder } from "./route.js";
 import { startSearch } from "./search.js";
 import { sentence } from "./sentence.js";
+import { confirmDiscard, hasUnsavedChanges } from "./unsaved.js";
 
 /** Each view is a module of its own, loaded when it is first shown; the overview comes with the page. */
 const views = {
   overview: async () => overview,
+  all: () => import("./keys.js"),
   keys: () => import("./keys.js"),
   key: () => import("./key.js"),
   nodes: () => import("./nodes.js"),
   node: () => import("./node.js"),
   events: () => import("./events.js"),
 };
-const titles = { overview: "Overview", keys: "Keys", nodes: "Nodes", events: "Events" };
-const connections = { connecting: "connecting", live: "live", polling: "every 5 s", away: "no connection" };
+const titles = { overview: "Overview", all: "Keys", keys: "Keys", nodes: "Nodes", events: "Events" };
+const connections = {
+  connecting: "connecting",
+  live: "live",
+  polling: "polling",
+  away: "disconnected",
+  unauthorized: "signed out",
+};
 
 /** A state is spoken when it has lasted this long, so that short ones stay silent. */
 const spokenAfter = 1_000;
 
 let leave = null;
 
-/** Resolves when the styles that all views but the overview need are there, so that nothing is drawn without. */
-const styled = () =>
-  new Promise((resolve) => {
-    const [link] = document.head.querySelectorAll("#details");
-    if (link) return link.sheet ? resolve() : link.addEventListener("load", resolve);
-    const made = el("link", { id: "details", rel: "stylesheet", href: "details.css" });
-    made.addEventListener("load", resolve);
-    made.addEventListener("error", () => {
-      made.remove();
-      resolve();
-    });
-    document.head.append(made);
-  });
-
 /** The module of a view; while the controller is away, one that was never shown may be missing. */
 async function load(view) {
   try {
-    const [module] = await Promise.all([views[view](), ...(view === "overview" ? [] : [styled(), whoKnown])]);
+    const [module] = await Promise.all([views[view](), whoKnown]);
     return module.show;
   } catch {
-    return (place) => place.append(el("h1", { tabIndex: -1, textContent: "This view can’t be loaded now." }));
+    const textContent = "Cannot load this view. Reload the page when the controller is reachable.";
+    return (place) => place.append(el("h1", { tabIndex: -1, textContent }));
   }
 }
 
@@ -58,14 +54,14 @@ async function showView(first) {
   const show = await load(view);
   if (signal.aborted) return;
   place.replaceChildren();
-  show(place, { name, signal });
-  const section = { key: "keys", node: "nodes" }[view] ?? view;
+  show(place, { view, name, signal });
+  const section = { all: "keys", key: "keys", node: "nodes" }[view] ?? view;
   for (const link of byId("views").querySelectorAll("a")) {
     if (link.dataset.view === section) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }
   renderHeader();
-  if (first === true) return;
+  if (first) return;
   window.scrollTo(0, 0);
   // Somebody who uses the keyboard or listens goes on at the new heading.
   if (!place.contains(document.activeElement)) place.querySelector("h1")?.focus({ preventScroll: true });
@@ -79,7 +75,31 @@ function renderHeader() {
   if (document.title !== title) document.title = title;
   setText(byId("connection"), connections[cluster.connection]);
   setData(document.body, "connection", cluster.connection);
+  setData(document.body, "stale", isDisconnected());
   setAttribute(byId("to-keys"), "href", toFolder(cluster.who.prefix));
+  renderHealth(view);
+}
+
+function renderHealth(view) {
+  const { tone, label, title, detail } = sentence();
+  setText(byId("health"), label);
+  setData(byId("health"), "tone", tone);
+  const signedOut = cluster.connection === "unauthorized";
+  // The overview has the same text as its headline.
+  const repeats = view === "overview";
+  byId("banner").hidden = !signedOut && (repeats || !(isDisconnected() || tone === "bad"));
+  setText(byId("banner-text"), isDisconnected() && !repeats ? `${title} ${detail}` : title);
+  byId("sign-in").hidden = !signedOut;
+}
+
+async function navigate({ oldURL, newURL }) {
+  if (hasUnsavedChanges()) {
+    // A hash change cannot be cancelled, so the editor's URL is restored until the user has decided.
+    history.pushState(null, "", oldURL);
+    if (!(await confirmDiscard())) return;
+    history.replaceState(null, "", newURL);
+  }
+  await showView(false);
 }
 
 let spoken = "";
@@ -107,7 +127,8 @@ byId("skip").addEventListener("click", (event) => {
   event.preventDefault();
   byId("view").focus();
 });
-window.addEventListener("hashchange", showView);
+byId("sign-in").addEventListener("click", signIn);
+window.addEventListener("hashchange", navigate);
 startSearch();
 showView(true);
 startLive();

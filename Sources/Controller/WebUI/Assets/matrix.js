@@ -5,10 +5,10 @@ import { el, reconcile, setAttribute, setData, setText } from "./dom.js";
 import { number, short, words } from "./format.js";
 import { cluster, watch } from "./live.js";
 import { toNode } from "./route.js";
-import { awayNames, role } from "./sentence.js";
+import { awayNames, role, stateOf } from "./sentence.js";
 
 /** The least width of a column in pixels; narrower ones are put together. */
-const leastColumn = 4;
+const leastColumn = 3;
 const leastMark = 56;
 
 /** For each node what stands in each of its columns. */
@@ -50,8 +50,9 @@ export function matrix({ only = null, signal }) {
     const text = partition ? describe(partition, awayNames()) : "";
     setAttribute(chooser, "aria-valuemax", Math.max(0, cluster.partitions.length - 1));
     setAttribute(chooser, "aria-valuenow", chosen ?? 0);
-    setAttribute(chooser, "aria-valuetext", text || "none chosen");
-    setText(said, text || "Point at a partition to see who holds it.");
+    setAttribute(chooser, "aria-valuetext", text || "none selected");
+    const merged = size > 1 ? `Each column shows the worst state of ${size} partitions, without leaders. ` : "";
+    setText(said, text || `${merged}Select a partition to see its replicas.`);
     if (!partition) return;
     const column = Math.floor(chosen / size);
     beam.style.left = `${edges[column] - 2}px`;
@@ -83,7 +84,7 @@ export function matrix({ only = null, signal }) {
       (row, node) => {
         const [, state, picture, keys] = row.children;
         setData(row, "away", away.has(node.name));
-        setText(state, node.state === "up" ? node.backend : words(node.state));
+        setText(state, stateOf(node) === "up" ? node.backend : words(stateOf(node)));
         setText(keys, `${short(node.keys)} ${node.keys === 1 ? "key" : "keys"}`);
         if (columns)
           drawRow(

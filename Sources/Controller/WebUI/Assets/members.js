@@ -6,25 +6,26 @@ import { toNode } from "./route.js";
 
 /** Tone and words for what a node holds. */
 export function holding(replica) {
-  if (replica.state === "unreachable") return ["away", "does not answer"];
-  if (replica.state === "damaged") return ["away", "is damaged, being repaired"];
-  if (replica.state === "missing") return [replica.agrees ? "none" : "behind", "has no value"];
-  if (replica.deleted) return [replica.agrees ? "none" : "behind", "has it deleted"];
-  return replica.agrees ? ["holds", "has the value"] : ["behind", "has another version"];
+  if (replica.state === "unreachable") return ["away", "unreachable"];
+  if (replica.state === "damaged") return ["away", "corrupt, repair in progress"];
+  if (replica.state === "missing") return [replica.agrees ? "none" : "behind", "key not present"];
+  if (replica.deleted) return [replica.agrees ? "none" : "behind", "key deleted"];
+  return replica.agrees ? ["holds", "up to date"] : ["behind", "different version"];
 }
 
 /** A curve from the middle of the left edge to the height of a card. */
 const curve = (width, from, to) => `M0 ${from}C${width * 0.55} ${from} ${width * 0.45} ${to} ${width} ${to}`;
 
-/** `onCompare(node)` is called when somebody wants to see the text of a node that differs. */
-export function membersPanel({ onCompare, signal }) {
-  const asked = el("strong");
-  const start = el("div", { className: "asked" }, el("span", { className: "quiet", textContent: "you asked" }), asked);
+/** `source` is the "Read from" selector. `onShow(node)` is called to display a replica's local value. */
+export function membersPanel({ source, onShow, signal }) {
+  const asked = el("span", { className: "quiet", id: "served-by" });
+  const label = el("label", { htmlFor: source.id, textContent: "Read from" });
+  const start = el("div", { className: "asked" }, label, source, asked);
   const lines = svg("svg", { class: "ways", "aria-hidden": "true" });
   const cards = el("ul", { className: "members" });
   const others = el("p", { className: "quiet members-others" });
   const web = el("div", { className: "web" }, start, lines, cards);
-  const place = panel("On each node", {}, web, others);
+  const place = panel("Replicas", {}, web, others);
 
   const draw = () => {
     const width = lines.clientWidth;
@@ -64,19 +65,19 @@ export function membersPanel({ onCompare, signal }) {
     const [tone, text] = holding(replica);
     setData(card, "tone", tone);
     const [who, what] = card.children;
-    setText(who.children[1], replica.leads ? "leads this key" : "follows");
+    setText(who.children[1], replica.state === "unreachable" ? "" : replica.leads ? "leader" : "follower");
     setText(who.children[2], text);
     const print = [replica.version, replica.size, replica.hash, tone, replica.deleted].join();
     if (what.dataset.shows === print) return;
     what.dataset.shows = print;
-    const differs = tone === "behind" && replica.state === "ok" && !replica.deleted;
+    const hasValue = replica.state === "ok" && !replica.deleted;
     what.replaceChildren(
       facts([
         ["version", replica.version, true],
         ["size", replica.deleted || replica.size === undefined ? null : bytes(replica.size), true],
         ["hash", replica.deleted ? null : replica.hash, true],
       ]),
-      ...(differs ? [button("Compare", () => onCompare(replica.node), { className: "small" })] : []),
+      ...(hasValue ? [button("Show value", () => onShow(replica.node), { className: "small" })] : []),
     );
   };
 
@@ -90,8 +91,8 @@ export function membersPanel({ onCompare, signal }) {
       create,
       update,
     );
-    setText(asked, servedBy || leader || "the cluster");
-    setText(others, outside.length ? `Not on ${list(outside)}: the key’s partition has no replica there.` : "");
+    setText(asked, servedBy ? `Served by ${servedBy}` : "");
+    setText(others, outside.length ? `This key’s partition has no replica on ${list(outside)}.` : "");
     draw();
   };
   /** Lets the way to each node light up once, as long after the other as the nodes were. */

@@ -7,20 +7,22 @@ import { bytes, keysOf, lasting, number, ranges, words } from "./format.js";
 import { history } from "./history.js";
 import { incidents } from "./incidents.js";
 import { incidentLine } from "./lines.js";
-import { cluster, may, watch } from "./live.js";
+import { cluster, isDisconnected, may, watch } from "./live.js";
 import { matrix } from "./matrix.js";
 import { showNotice, showProblem } from "./notice.js";
-import { isAway } from "./sentence.js";
+import { isAway, stateOf } from "./sentence.js";
 
 const states = {
-  up: "serves",
-  down: "is away",
+  up: "is up",
+  down: "is down",
   failed: "has failed",
-  waiting: "has not been heard of yet",
-  suspect: "is late",
-  draining: "is being emptied",
+  waiting: "has not sent a heartbeat yet",
+  suspect: "has missed heartbeats",
+  draining: "is draining",
+  drained: "is drained: safe to stop",
   joining: "is joining",
-  degraded: "has a problem",
+  degraded: "is degraded",
+  unknown: "is in an unknown state",
 };
 
 const reasonOf = (node) => (node.reasons ?? []).map((reason) => reason.replace(/\.$/, "")).join("; ");
@@ -45,37 +47,38 @@ export function show(place, { name, signal }) {
     }
   };
   const drain = button(
-    "Empty this node …",
+    "Drain…",
     () =>
       act(
         () => planned(name, "drain", () => call(`${path}/drain`, { method: "POST" })),
-        "Its replicas move to the other nodes.",
+        "Drain requested.",
       ),
     { id: "drain" },
   );
   const undrain = button(
-    "Let it hold data again",
-    () => act(() => call(`${path}/undrain`, { method: "POST" }), "It gets replicas again."),
+    "Undrain",
+    () => act(() => call(`${path}/undrain`, { method: "POST" }), "The node accepts replicas again."),
     { id: "undrain" },
   );
   const remove = button(
-    "Remove for good …",
+    "Remove…",
     () =>
       act(
         () => planned(name, "remove", () => call(path, { method: "DELETE" })),
-        "It is forgotten when its replicas are elsewhere.",
+        "The node will be removed after its replicas have moved.",
       ),
     { id: "remove" },
   );
   const actions = el("div", { className: "row" }, drain, undrain, remove);
 
-  place.append(
-    head,
-    el("section", { className: "panel", aria: { "aria-label": "Figures" } }, figures, actions, answer),
+  const panels = el(
+    "div",
+    { className: "stack" },
+    el("section", { className: "panel", aria: { "aria-label": "Statistics" } }, figures, actions, answer),
     el(
       "section",
       { className: "panel", aria: { "aria-labelledby": "held-title" } },
-      el("h2", { id: "held-title", textContent: "What it holds" }),
+      el("h2", { id: "held-title", textContent: "Replicas" }),
       matrix({ only: name, signal }),
       partitions,
     ),
@@ -86,21 +89,22 @@ export function show(place, { name, signal }) {
       el(
         "div",
         { className: "panel-head" },
-        el("h2", { id: "happened-title", textContent: "What happened to it" }),
+        el("h2", { id: "happened-title", textContent: "Recent events" }),
         link("All events", "#/events"),
       ),
       happened,
     ),
   );
+  place.append(head, panels);
 
   const render = () => {
     const node = cluster.nodes.find((each) => each.name === name);
     setText(
       title,
       node
-        ? `${name} ${states[node.state] ?? `is ${words(node.state)}`}.`
+        ? `${name} ${states[stateOf(node)] ?? `is ${words(node.state)}`}.`
         : cluster.health
-          ? `There is no node ${name}.`
+          ? `Node ${name} does not exist.`
           : name,
     );
     setText(detail, node ? reasonOf(node) || `${node.backend} at ${node.address}` : "\u00a0");
@@ -109,14 +113,15 @@ export function show(place, { name, signal }) {
       "tone",
       !node || node.state === "up" || node.state === "joining" ? "ok" : isAway(node) ? "bad" : "warn",
     );
+    panels.hidden = !node;
     if (!node) return;
     figures.replaceChildren(
       facts([
         ["Keys", keysOf(node)],
         ["On disk", bytes(node.bytes_on_disk)],
         ["Replicas", number(node.replicas)],
-        ["Leads", number(node.leading)],
-        ["Engine", node.backend],
+        ["Leaders", number(node.leading)],
+        ["Backend", node.backend],
         ["Zone", node.zone],
         ["Weight", node.weight === 100 ? null : node.weight],
         ["Last heartbeat", node.last_heartbeat_ms_ago > 2_000 ? `${lasting(node.last_heartbeat_ms_ago)} ago` : null],
@@ -124,20 +129,20 @@ export function show(place, { name, signal }) {
         ["Address", node.address, true],
       ]),
     );
-    const draining = node.state === "draining";
-    actions.hidden = !may("admin");
+    const draining = node.state === "draining" || node.drained === true;
+    actions.hidden = !may("admin") || isDisconnected();
     drain.hidden = draining;
     undrain.hidden = !draining;
     const held = cluster.partitions
       .filter((partition) => partition.members.includes(name))
       .map((partition) => partition.partition);
-    setText(partitions, held.length ? `Partitions ${ranges(held)}` : "It holds no partitions.");
+    setText(partitions, held.length ? `Partitions ${ranges(held)}` : "This node has no replicas.");
     reconcile(
       happened,
       incidents(cluster.events)
         .filter((incident) => incident.events.some((event) => event.node === name))
         .slice(0, 6),
-      (incident) => `${incident.id} ${incident.parts}`,
+      (incident) => `${incident.id} ${incident.events.length} ${incident.parts}`,
       incidentLine,
     );
   };

@@ -3,41 +3,41 @@
 import { call, withQuery } from "./api.js";
 import { el, link, reconcile, setAttribute, setData, setText, svg } from "./dom.js";
 import { bytes, keysOf, lasting, number, short, words } from "./format.js";
-import { cluster, watch } from "./live.js";
+import { cluster, shouldPoll, watch } from "./live.js";
 import { toNode } from "./route.js";
-import { isAway } from "./sentence.js";
+import { isAway, stateOf } from "./sentence.js";
 
 /** How long to wait after a round of questions, one node after the other, for their traffic. */
 const pause = 5_000;
 const spark = { width: 72, height: 18 };
 
 const last = (values) => values?.findLast((value) => value !== null);
-const rate = (values) => (last(values) === undefined ? "" : `${short(last(values))} /s`);
+const rate = (values) => (last(values) === undefined ? "" : `${short(last(values))}/s`);
 
 /** Title, text of a node and its traffic, and whether it is a number. */
 const columns = [
-  ["State", (node) => words(node.state)],
-  ["Engine", (node) => node.backend || "–"],
+  ["State", (node) => (stateOf(node) === "drained" ? "drained: safe to stop" : words(stateOf(node)))],
+  ["Backend", (node) => node.backend || "–"],
   ["Zone", (node) => node.zone],
   ["Keys", keysOf, true],
   ["Replicas", (node) => number(node.replicas), true],
-  ["Leads", (node) => number(node.leading), true],
+  ["Leaders", (node) => number(node.leading), true],
   ["Data", (node) => bytes(node.bytes_on_disk), true],
   [
     "Disk used",
-    (_, traffic) => (last(traffic.disk) === undefined ? "" : `${Math.round(last(traffic.disk) * 100)} %`),
+    (_, traffic) => (last(traffic.disk) === undefined ? "" : `${Math.round(last(traffic.disk) * 100)}%`),
     true,
   ],
   ["Reads", (_, traffic) => rate(traffic.reads), true],
   ["Writes", (_, traffic) => rate(traffic.writes), true],
   [
-    "99 % in",
+    "p99",
     (_, traffic) =>
       last(traffic.write_ms) === undefined ? "" : lasting(Math.max(last(traffic.write_ms), last(traffic.read_ms) ?? 0)),
     true,
   ],
 ];
-const nameOf = (title) => title.toLowerCase().replace(/[^a-z]+/g, "-");
+const nameOf = (title) => title.toLowerCase().replace(/[^a-z0-9]+/g, "-");
 
 /** Writes in time, all nodes on one scale, so that the busy ones stand out. */
 function sparkline(values, highest) {
@@ -107,7 +107,7 @@ export function show(place, { signal }) {
 
   async function ask() {
     while (!signal.aborted) {
-      for (const { name } of document.hidden ? [] : cluster.nodes) {
+      for (const { name } of shouldPoll() ? cluster.nodes : []) {
         try {
           const { body } = await call(withQuery("history", { range: "15m", node: name }), { signal });
           traffic.set(name, body.series);

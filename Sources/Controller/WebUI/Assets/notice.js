@@ -3,7 +3,7 @@
 import { el, facts } from "./dom.js";
 
 const outcomes = {
-  unknown: "Outcome unknown: the write may or may not have happened. Read the key before you try again.",
+  unknown: "Outcome unknown: the write may or may not have been applied. Check the result before you retry.",
   not_applied: "Nothing was changed.",
 };
 
@@ -25,7 +25,7 @@ export function showProblem(place, problem) {
   const counted = problem.required !== undefined && problem.acked !== undefined;
   const box = showNotice(place, {
     tone: problem.outcome === "unknown" ? "warn" : "bad",
-    title: problem.title ?? "This page failed",
+    title: problem.title ?? "Internal console error",
     detail: problem.detail ?? String(problem),
   });
   if (problem.outcome) {
@@ -38,7 +38,7 @@ export function showProblem(place, problem) {
       ["Acknowledged", counted ? `${problem.acked} of ${problem.required} required` : null],
       ["Status", problem.status || null],
       ["Code", problem.code, true],
-      ["Request", problem.requestId, true],
+      ["Request ID", problem.requestId, true],
     ]),
   );
   return box;

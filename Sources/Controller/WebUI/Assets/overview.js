@@ -7,6 +7,7 @@ import { incidents } from "./incidents.js";
 import { incidentLine } from "./lines.js";
 import { cluster, watch } from "./live.js";
 import { matrix } from "./matrix.js";
+import { quickActions } from "./quick.js";
 import { sentence } from "./sentence.js";
 
 const shownIncidents = 6;
@@ -19,9 +20,10 @@ export function show(place, { signal }) {
   const happened = el("ol", { className: "incidents" });
   place.append(
     head,
-    panel("Replicas: node by partition", {}, matrix({ signal })),
+    quickActions(signal),
+    panel("Partition placement", {}, matrix({ signal })),
     history({ signal }),
-    panel("What happened", { aside: link("All events", "#/events") }, happened),
+    panel("Recent events", { aside: link("All events", "#/events") }, happened),
   );
 
   let told = null;
@@ -36,7 +38,7 @@ export function show(place, { signal }) {
     if (told === cluster.events) return;
     told = cluster.events;
     const latest = incidents(cluster.events).slice(0, shownIncidents);
-    reconcile(happened, latest, (incident) => `${incident.id} ${incident.parts}`, incidentLine);
+    reconcile(happened, latest, (incident) => `${incident.id} ${incident.events.length} ${incident.parts}`, incidentLine);
   };
   signal.addEventListener("abort", watch(render));
   render();

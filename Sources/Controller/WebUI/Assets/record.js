@@ -66,19 +66,23 @@ export const placeOf = async (key, signal) => (await call(withQuery("map", { key
 /** Whom to ask about a key, the best first. */
 export const askable = (place) => [...new Set([place?.leader, ...(place?.replicas ?? [])].filter(Boolean)), null];
 
-async function readDots(key, signal) {
-  const { body } = await call("batch", { method: "POST", json: { operations: [{ op: "get", key }] }, signal });
+async function readDots(key, node, signal) {
+  const json = { operations: [{ op: "get", key }] };
+  const { body, headers } = await call(withQuery("batch", { node }), { method: "POST", json, signal });
   const [result] = body.results;
   if (result.status === 404) return null;
   if (result.status >= 400) throw new Problem(result);
-  return { ...result, servedBy: "" };
+  return { ...result, servedBy: headers.get("KV-Served-By") ?? "" };
 }
 
-/** The latest value {value, encoding, version, expires_at, servedBy}, or null when there is none. */
-export async function read(key, place, signal) {
-  if (isDots(key)) return readDots(key, signal);
+/**
+ * The latest value {value, encoding, version, expires_at, servedBy}, or null when there is none. If `node` is given,
+ * the request goes to that node only; it forwards the read unless it is the leader.
+ */
+export async function read(key, place, signal, node = "") {
+  if (isDots(key)) return readDots(key, node, signal);
   try {
-    const { body, headers } = await ask(keyPath(key), {}, askable(place), signal);
+    const { body, headers } = await ask(keyPath(key), {}, node ? [node] : askable(place), signal);
     const date = Date.parse(headers.get("Date"));
     // The header has whole seconds, so small differences say nothing.
     if (Number.isFinite(date)) clockAhead = Math.abs(date - Date.now()) > 2_000 ? date - Date.now() : 0;

@@ -13,6 +13,7 @@ const safely = (make) => {
 };
 
 export const toFolder = (prefix) => safely(() => `#/keys/${path(prefix)}`);
+export const toFlatList = (prefix) => safely(() => `#/all/${path(prefix)}`);
 export const toKey = (key) => safely(() => `#/key/${encodeURIComponent(key)}`);
 export const toNode = (name) => `#/nodes/${encodeURIComponent(name)}`;
 
@@ -27,5 +28,5 @@ export function parse(hash) {
   }
   if (view === "key" && name) return { view: "key", name };
   if (view === "nodes" && name) return { view: "node", name };
-  return { view: ["keys", "nodes", "events"].includes(view) ? view : "overview", name };
+  return { view: ["all", "keys", "nodes", "events"].includes(view) ? view : "overview", name };
 }

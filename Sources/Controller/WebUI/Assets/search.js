@@ -8,7 +8,7 @@ import { toFolder, toKey } from "./route.js";
 const pause = 120;
 
 /** A few keys and folders that start with what is typed. */
-async function suggest(prefix, signal) {
+export async function suggest(prefix, signal) {
   const { body } = await call(withQuery("keys", { prefix, delimiter: "/", limit: 8 }), { signal });
   return [...body.prefixes, ...body.keys.map((entry) => entry.key)].sort().slice(0, 8);
 }

@@ -84,13 +84,10 @@ const pause = (milliseconds, signal) =>
   });
 
 /**
- * Keeps a stream open while the page is visible; a hidden page gives its connection back, since browsers allow only
- * six per server. Reconnects after 0.5 to 3 s; after half a minute when the server does not have the stream.
- * `connect()` gives the path for each attempt; `onState` hears "live" or "lost". `onRefused(status)` may return true
- * when the next path should be tried at once.
+ * Keeps a stream open until `signal` aborts. Reconnects after 0.5 to 3 s; after half a minute when the server does not
+ * have the stream. `onLost(status)` is called when an attempt ends, with the HTTP status if it was rejected.
  */
-export function keepOpen({ connect, silence, onMessage, onState, onRefused = () => false }) {
-  let current = null;
+export async function keepOpen(path, { signal, silence, onMessage, onLost }) {
   const deliver = (message) => {
     try {
       onMessage(message);
@@ -99,40 +96,21 @@ export function keepOpen({ connect, silence, onMessage, onState, onRefused = () 
       reportError(error);
     }
   };
-  const run = async (signal) => {
-    let failures = 0;
-    while (!signal.aborted) {
-      let missing = false;
-      try {
-        const onOpen = () => {
-          failures = 0;
-          onState("live");
-        };
-        await readOnce(connect(), { signal, silence, onOpen, onMessage: deliver });
-      } catch (error) {
-        if (error?.status && !signal.aborted && onRefused(error.status)) continue;
-        missing = [404, 405, 406, 501].includes(error?.status) || error?.status === 200;
-      }
-      if (signal.aborted) return;
-      onState("lost");
-      failures += 1;
-      await pause(missing ? 30_000 : Math.min(3_000, 250 * 2 ** Math.min(failures, 5)), signal);
-    }
+  let failures = 0;
+  const onOpen = () => {
+    failures = 0;
   };
-  const update = () => {
-    if (document.hidden) {
-      current?.abort();
-      current = null;
-    } else if (!current) {
-      current = new AbortController();
-      run(current.signal);
+  while (!signal.aborted) {
+    let status;
+    try {
+      await readOnce(path, { signal, silence, onOpen, onMessage: deliver });
+    } catch (error) {
+      status = error?.status;
     }
-  };
-  document.addEventListener("visibilitychange", update);
-  window.addEventListener("pagehide", () => {
-    current?.abort();
-    current = null;
-  });
-  window.addEventListener("pageshow", update);
-  update();
+    if (signal.aborted) return;
+    onLost(status);
+    failures += 1;
+    const missing = [200, 400, 404, 405, 406, 501].includes(status);
+    await pause(missing ? 30_000 : Math.min(3_000, 250 * 2 ** Math.min(failures, 5)), signal);
+  }
 }

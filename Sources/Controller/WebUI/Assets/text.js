@@ -70,3 +70,6 @@ export function differences(left, right) {
   }
   return [a, b];
 }
+
+/** The start of a record's value as text, or as a hex dump if it is binary. */
+export const printable = (record) => (record.encoding ? hex(bytesOf(record)) : record.value.slice(0, shownBytes));

@@ -13,8 +13,8 @@ export function tracePanel({ path, acks, required }) {
   const end = roundUp(Math.max(path.chosen_ms, ...known.map((member) => member.on_disk_ms)) * 1.15);
   const share = (value) => `${((value / end) * 100).toFixed(2)}%`;
   const decided =
-    `Decided after ${milliseconds(path.chosen_ms)}: ` +
-    `on disk at ${acks ?? required} of ${plural(path.members.length, "node")}, ${required} needed.`;
+    `Committed after ${milliseconds(path.chosen_ms)}: ` +
+    `on disk on ${acks ?? required} of ${plural(path.members.length, "replica")}, ${required} required.`;
   const rows = path.members.map((member) => {
     const bar = el("span", { className: "trace-bar" });
     bar.style.width = member.on_disk_ms === null ? "100%" : share(member.on_disk_ms);
@@ -24,7 +24,7 @@ export function tracePanel({ path, acks, required }) {
       { data: { late } },
       el("span", { className: "trace-name", textContent: member.node }),
       el("span", { className: "trace-track" }, bar),
-      el("span", { className: "trace-time", textContent: late ? "not yet" : milliseconds(member.on_disk_ms) }),
+      el("span", { className: "trace-time", textContent: late ? "not awaited" : milliseconds(member.on_disk_ms) }),
     );
   });
   const chosen = el("span", { className: "trace-chosen" });
@@ -35,7 +35,7 @@ export function tracePanel({ path, acks, required }) {
     el(
       "div",
       { className: "panel-head" },
-      el("h2", { id: "trace-title", textContent: "The last write" }),
+      el("h2", { id: "trace-title", textContent: "Last write" }),
       el("p", {
         className: "quiet",
         textContent: decided,

@@ -20,10 +20,10 @@ function download(key, record) {
 
 /** Why a value can't be changed in a field, or an empty text. */
 function locked(record) {
-  if (record?.encoding) return "The value is not text, so it can’t be changed here.";
+  if (record?.encoding) return "Binary values cannot be edited in the console.";
   if (record?.value.includes("\r"))
-    return "A field would change this value’s line ends (CR LF), so it can’t be changed here.";
-  return (record?.value.length ?? 0) > 1_000_000 ? "The value is too long for a field." : "";
+    return "This value cannot be edited in the console, because the editor would change its CRLF line endings.";
+  return (record?.value.length ?? 0) > 1_000_000 ? "This value is too large to edit in the console." : "";
 }
 
 /** Reads the value in the form that fits it, or another one. */
@@ -34,7 +34,7 @@ export function valueView(record) {
   const size = bytesOf(record).length;
   const body = el("pre", { className: "value", tabIndex: 0, aria: { role: "group", "aria-label": "Value" } });
   const cut = el("p", { className: "quiet" });
-  const choice = el("div", { className: "choice", aria: { role: "group", "aria-label": "Form of the value" } });
+  const choice = el("div", { className: "choice", aria: { role: "group", "aria-label": "Display format" } });
   const choose = (index) => {
     const [name, text] = made[index];
     setText(body, text);
@@ -44,7 +44,7 @@ export function valueView(record) {
     cut.hidden = size <= shownBytes || name === "JSON";
     setText(
       cut,
-      size > shownBytes && name !== "JSON" ? "Only the first 64 KiB are shown; Download has all of it." : "",
+      size > shownBytes && name !== "JSON" ? "Only the first 64 KiB are shown. Download the value to see the rest." : "",
     );
   };
   choice.append(...made.map(([name], index) => button(name, () => choose(index))));
@@ -96,9 +96,9 @@ export function valueEditor({ record, onSave, onCancel }) {
   const expiry = el(
     "select",
     { id: "expiry" },
-    expires ? el("option", { value: "keep", textContent: `as now, in ${lasting(expires - serverNow())}` }) : null,
+    expires ? el("option", { value: "keep", textContent: `unchanged (in ${lasting(expires - serverNow())})` }) : null,
     el("option", { value: "never", textContent: "never" }),
-    el("option", { value: "after", textContent: "after …" }),
+    el("option", { value: "after", textContent: "after…" }),
   );
   const seconds = el("input", { id: "seconds", type: "number", min: 1, step: 1, value: 3600, inputMode: "numeric" });
   const after = el(
@@ -114,7 +114,7 @@ export function valueEditor({ record, onSave, onCancel }) {
     type: "submit",
     className: "primary",
     id: "save",
-    textContent: record ? "Write if unchanged" : "Create",
+    textContent: record ? "Save" : "Create",
   });
   const form = el(
     "form",
