@@ -12,10 +12,10 @@ let strict: [SwiftSetting] = [
 
 func room(
     _ name: String, _ path: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = [],
-    resources: [Resource] = [], settings: [SwiftSetting] = []
+    settings: [SwiftSetting] = []
 ) -> Target {
     .target(
-        name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude, resources: resources,
+        name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
         swiftSettings: strict + settings)
 }
 
@@ -77,7 +77,8 @@ let package = Package(
         // Contracts
         .systemLibrary(name: "CChecksum", path: "Sources/KVProtocols/CChecksum"),
         room("KVProtocols", "KVProtocols/Contracts", ["CChecksum"]),
-        room("KVConfiguration", "KVProtocols/Configuration", ["KVProtocols"], resources: [.embedInCode("Assets")]),
+        .target(name: "CAssets", path: "Sources/CAssets"),
+        room("KVConfiguration", "KVProtocols/Configuration", ["KVProtocols", "CAssets"], exclude: ["Assets"]),
         .systemLibrary(name: "CTrace", path: "Sources/KVProtocols/CTrace"),
         room("KVConformance", "KVProtocols/Conformance", ["KVProtocols", "CTrace"]),
         room("KVDocuments", "KVProtocols/Documents"),
@@ -129,9 +130,9 @@ let package = Package(
             "KVHTTP", "Server/HTTP",
             [
                 "KVProtocols", "KVDocuments", "KVSecurity", hummingbirdCore, httpTypes, lifecycle, logging, nioCore,
-                nioHTTP1,
+                nioHTTP1, "CAssets",
             ],
-            resources: [.embedInCode("Assets")]),
+            exclude: ["Assets"]),
 
         // Node
         room("KVReplication", "Node/Replication", ["KVProtocols"]),
@@ -150,7 +151,7 @@ let package = Package(
         // Controller
         room("KVPlacement", "Controller/Placement", ["KVProtocols"]),
         room("KVController", "Controller/Core", ["KVProtocols", "KVDocuments", "KVPlacement", logging]),
-        room("KVWebUI", "Controller/WebUI", resources: [.embedInCode("Assets")]),
+        room("KVWebUI", "Controller/WebUI", ["CAssets"], exclude: ["Assets"]),
         room(
             "KVControllerHTTP", "Controller/HTTP",
             [

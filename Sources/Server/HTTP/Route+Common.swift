@@ -1,3 +1,4 @@
+internal import CAssets
 internal import HTTPTypes
 package import HummingbirdCore
 internal import KVDocuments
@@ -25,9 +26,11 @@ extension Route {
 
     /// All calls of all servers, as an OpenAPI document.
     package static let description = get("/openapi.json") { _ in
-        Response(
+        let file = kv_openapi_document()
+        let bytes = UnsafeRawBufferPointer(start: file.bytes, count: file.count)
+        return Response(
             status: .ok, headers: [.contentType: HTTPField.json.value],
-            body: ResponseBody(byteBuffer: ByteBuffer(bytes: PackageResources.openapi_json)))
+            body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
     }
 
     /// A read-only path without parameters.
