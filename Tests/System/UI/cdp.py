@@ -11,7 +11,7 @@ import time
 from urllib.parse import urlsplit
 
 BROWSERS = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable", "chrome")
-CALL_TIMEOUT = 30
+CALL_TIMEOUT = 60
 
 
 class BrowserError(Exception):
@@ -77,7 +77,7 @@ class WebSocket:
 
 
 class Browser:
-    """One browser with one page. Use as a context manager; leaving it ends the process and removes its profile."""
+    """One browser. Use as a context manager; leaving it ends the process and removes its profile."""
 
     def __enter__(self):
         name = os.environ.get("CHROMIUM") or next(filter(shutil.which, BROWSERS), None)
@@ -93,6 +93,7 @@ class Browser:
             command.insert(1, "--no-sandbox")
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.faults, self.next_id, self.socket = [], 0, None
+        self.handlers, self.failed_requests = {}, []
         try:
             self._attach()
         except BaseException:
@@ -117,35 +118,48 @@ class Browser:
 
     def _attach(self):
         port_file = os.path.join(self.profile, "DevToolsActivePort")
-        lines = self.until(lambda: os.path.exists(port_file) and open(port_file).read().splitlines(), 60)
+        self.until(lambda: os.path.exists(port_file) and len(open(port_file).read().splitlines()) == 2)
+        lines = open(port_file).read().splitlines()
         self.socket = WebSocket(f"ws://127.0.0.1:{lines[0]}{lines[1]}")
         self.session = None
-        targets = self.call("Target.getTargets", session=False)["targetInfos"]
-        target = next(t["targetId"] for t in targets if t["type"] == "page")
-        answer = self.call("Target.attachToTarget", session=False, targetId=target, flatten=True)
-        self.session = answer["sessionId"]
-        for domain in ("Page", "Runtime", "Log", "Network"):
+
+    def open_window(self):
+        """Opens a window, directs further calls to it and returns its ID."""
+        target = self.call("Target.createTarget", session=False, url="about:blank", newWindow=True)["targetId"]
+        self.session = self.call("Target.attachToTarget", session=False, targetId=target, flatten=True)["sessionId"]
+        for domain in ("Page", "Runtime", "Log"):
             self.call(f"{domain}.enable")
+        self.call("Emulation.setFocusEmulationEnabled", enabled=True)
+        return target
 
     def _note(self, message):
         method, params = message.get("method"), message.get("params", {})
-        if method == "Runtime.exceptionThrown":
+        if method in self.handlers:
+            self.handlers[method](params)
+        elif method == "Runtime.exceptionThrown":
             details = params["exceptionDetails"]
             self.faults.append(details.get("exception", {}).get("description") or details.get("text", ""))
         elif method == "Log.entryAdded" and params["entry"]["level"] == "error":
             # Answers such as 404 are part of the page's work; everything else, such as a broken policy, is a fault.
             if params["entry"].get("source") != "network":
                 self.faults.append(params["entry"]["text"])
+            else:
+                self.failed_requests.append(f"{params['entry'].get('url')}: {params['entry']['text']}")
 
-    def call(self, method, session=True, **params):
+    def send(self, method, session=True, **params):
+        """Sends a command without waiting for its result, as event handlers must."""
         self.next_id += 1
         message = {"id": self.next_id, "method": method, "params": params}
         if session:
             message["sessionId"] = self.session
         self.socket.send(json.dumps(message))
+        return self.next_id
+
+    def call(self, method, session=True, **params):
+        sent = self.send(method, session, **params)
         while True:
             answer = json.loads(self.socket.receive())
-            if answer.get("id") == self.next_id:
+            if answer.get("id") == sent:
                 if "error" in answer:
                     raise BrowserError(f"{method}: {answer['error']['message']}")
                 return answer["result"]
@@ -159,7 +173,7 @@ class Browser:
             raise BrowserError(details.get("exception", {}).get("description") or details["text"])
         return answer["result"].get("value")
 
-    def until(self, condition, seconds=15):
+    def until(self, condition, seconds=CALL_TIMEOUT):
         """Waits until the condition holds and returns its value."""
         deadline = time.monotonic() + seconds
         while True:
@@ -170,7 +184,7 @@ class Browser:
                 raise BrowserError(f"not within {seconds} s")
             time.sleep(0.05)
 
-    def wait(self, expression, seconds=15):
+    def wait(self, expression, seconds=CALL_TIMEOUT):
         """Waits until a JavaScript expression on the page is true."""
         try:
             self.until(lambda: self.run(f"!!({expression})"), seconds)

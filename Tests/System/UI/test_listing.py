@@ -1,0 +1,69 @@
+"""Listing, filtering and searching for keys."""
+
+from urllib.parse import quote
+
+
+def test_folders_list_all_keys_and_filter(page):
+    folder = page.prefix + "many/"
+    page.put_all(f"{folder}{index:03}" for index in range(250))
+    page.open("#/keys/" + quote(folder))
+    page.see("#shown", "the first 200 keys")
+    page.click("#more")
+    page.see("#shown", "250 keys")
+    names = page.texts(".keys tbody a")
+    assert names == [f"{index:03}" for index in range(250)], names
+    # Somebody who types and presses Enter at once gets what starts like this, from its first key on.
+    page.fill("filter", folder + "24")
+    page.press("Enter", 13, "\r")
+    page.see("#shown", "10 keys")
+    assert page.browser.run("location.hash").endswith("/many/24")
+    page.fill("filter", "nothing")
+    page.see("#shown", "No key starts with")
+
+
+def test_all_keys_are_listed_flat_and_counted(page):
+    keys = [f"{page.prefix}user/{index:04}/profile" for index in range(3050)]
+    page.put_all(keys)
+    page.open()
+    page.click("#list-all")
+    page.see("#total", "At least")
+    page.fill("filter", page.prefix)
+    page.see(".keys tbody a", keys[0])
+    page.click("#more")
+    page.see("#shown", "the first 400 keys")
+    assert page.texts(".keys tbody a") == keys[:400]
+    page.click("#total button")
+    page.see("#total", "3,050 keys in total.")
+    page.click("#grouped")
+    page.see("#shown", "Showing 1 prefix.")
+
+
+def test_prefixes_are_sorted_in_with_the_keys(page):
+    names = ["a", "big/", *(f"k{index:03}" for index in range(200)), "user/", "\uff5e/", "\U0001f600"]
+    page.put_all(page.prefix + name.replace("/", "/key") for name in names)
+    page.open("#/keys/" + page.prefix)
+    page.click("#more")
+    page.see("#shown", "3 prefixes and 202 keys")
+    assert page.texts(".keys tbody a") == names
+
+
+def test_the_filter_keeps_focus_and_text_across_slashes(page):
+    page.put_all([page.prefix + "user/0001/profile", page.prefix + "user/0001/settings"])
+    page.open("#/keys/")
+    page.fill("filter", page.prefix)
+    for part, listed in (("user/", ["0001/"]), ("0001/", ["profile", "settings"]), ("pro", ["profile"])):
+        for character in part:
+            page.press(character, text=character)
+        page.browser.until(lambda listed=listed: page.texts(".keys tbody a") == listed)
+    focused = page.browser.run("[document.activeElement.id, document.activeElement.value]")
+    assert focused == ["filter", page.prefix + "user/0001/pro"], focused
+
+
+def test_searching_for_an_absent_key_offers_its_prefix(page):
+    page.put(page.prefix + "user/42", "x")
+    page.open()
+    page.fill("search", page.prefix + "user")
+    page.press("Enter", 13, "\r")
+    page.see(".similar a", page.prefix + "user/")
+    page.click(".similar a")
+    page.see(".keys tbody a", "42")
