@@ -53,8 +53,8 @@ import Testing
     #if os(Linux)
     @Test func `a thread that works is occupied`() throws {
         let before = try #require(ThreadOccupancy.nanoseconds())
-        let start = ThreadOccupancy.now()
-        while ThreadOccupancy.now() < start + 50_000_000 {}
+        let start = Clocks.monotonicNanoseconds()
+        while Clocks.monotonicNanoseconds() < start + 50_000_000 {}
         let after = try #require(ThreadOccupancy.nanoseconds())
         #expect(after > before)
     }
