@@ -47,8 +47,9 @@ import Testing
         os.kill(os.getpid(), 9)
         """
 
-    @Test(.enabled(if: FileManager.default.isExecutableFile(atPath: python), "needs python3"))
+    @Test
     func `a reader that was killed keeps no pages of lmdb from being used again`() throws {
+        try #require(FileManager.default.isExecutableFile(atPath: Self.python), "install python3")
         let engine = try #require(Engine.named("lmdb"))
         let folder = try TestFolder()
         let backend = try engine.open(folder)

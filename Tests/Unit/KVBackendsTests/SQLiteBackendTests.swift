@@ -12,10 +12,9 @@ import Testing
         try SQLiteBackend(BackendContext(path: folder.path, partitions: 8))
     }
 
-    @Test(
-        "the sqlite3 shell reads the table while the backend is open",
-        .enabled(if: FileManager.default.isExecutableFile(atPath: shell), "needs the sqlite3 shell"))
+    @Test("the sqlite3 shell reads the table while the backend is open")
     func readableWithShell() throws {
+        try #require(FileManager.default.isExecutableFile(atPath: Self.shell), "install the sqlite3 shell")
         let folder = try TestFolder()
         let backend = try open(folder)
         try backend.put(Key("mykey"), Array("myvalue".utf8), 42)
