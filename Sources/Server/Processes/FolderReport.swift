@@ -1,4 +1,3 @@
-import Foundation
 package import KVConfiguration
 import KVProtocols
 import KVStorage
@@ -26,19 +25,18 @@ package struct FolderReport {
     var state: String { isNew ? "new, empty" : "has data" }
 
     func log(to logger: Logger) {
-        logger.notice("the data folder is open", metadata: ["folder": "\(path)", "state": "\(state)"])
+        logger.notice("data directory opened", metadata: ["folder": "\(path)", "state": "\(state)"])
     }
 
     /// The lines that `kv up` prints about the folders of a cluster before it starts anything.
     package static func lines(of cluster: ClusterConfiguration) -> [String] {
         let places = [("controller", cluster.controller.backend)] + cluster.nodes.map { ($0.name, $0.backend) }
         let reports = places.map { ($0.0, FolderReport(path: $0.1.path)) }
-        var lines = reports.map { "  \($0): \($1.path) (\($1.state))" }
-        if reports.allSatisfy({ $1.isNew }), places.contains(where: { !$0.1.path.hasPrefix("/") }) {
-            lines.append(
-                "this is a new, empty cluster. Was there one before? Start it where its data is: relative paths begin at the "
-                    + "folder in which kv is called, now \(FileManager.default.currentDirectoryPath)")
-        }
-        return lines
+        let lines = reports.map { "  \($0): \($1.path) (\($1.state))" }
+        guard reports.allSatisfy({ $1.isNew }) else { return lines }
+        // The absolute path reveals a start from the wrong working directory.
+        let parents = Set(reports.map { parentFolder(of: $1.path) })
+        if parents.count == 1, let parent = parents.first { return ["creating a new, empty cluster in \(parent)"] }
+        return ["creating a new, empty cluster in these directories:"] + lines
     }
 }
