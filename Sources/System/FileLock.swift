@@ -15,7 +15,7 @@ package final class FileLock: StorageLock, @unchecked Sendable {
     /// Takes the lock without waiting, and creates the file (mode 0600) if it is missing.
     /// - Parameter conflict: builds the message of the `.inUse` error from the holder's process ID.
     package init(_ path: String, conflict: (String) -> String) throws(StorageError) {
-        descriptor = try Posix.open(path, O_RDWR | O_CREAT, "open the lock")
+        descriptor = try Posix.open(path, O_RDWR | O_CREAT, "open the lock file")
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             let number = errno
             guard number == EWOULDBLOCK else { throw Posix.error("lock the file", path: path, number: number) }
@@ -31,10 +31,10 @@ package final class FileLock: StorageLock, @unchecked Sendable {
         let text = Array("\(getpid())\n".utf8)
         let isWritten = pwrite(descriptor, text, text.count, 0) == text.count
         guard isWritten || [ENOSPC, EDQUOT, EIO].contains(errno) else {
-            throw Posix.error("write the lock", path: path)
+            throw Posix.error("write the lock file", path: path)
         }
         guard ftruncate(descriptor, isWritten ? off_t(text.count) : 0) == 0 else {
-            throw Posix.error("write the lock", path: path)
+            throw Posix.error("write the lock file", path: path)
         }
     }
 

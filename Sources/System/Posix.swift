@@ -14,18 +14,18 @@ package enum Posix {
         switch number {
         case ENOSPC, EDQUOT:
             code = .full
-            advice = "the disk is full; free some space, the work goes on by itself"
+            advice = "the disk is full; free some space (servers resume automatically)"
         case EFBIG:
             code = .full
-            advice = "files may not be as long as that; raise the limit (ulimit -f, LimitFSIZE)"
+            advice = "the file size limit was reached; raise the limit (ulimit -f, LimitFSIZE)"
         case EROFS, EACCES, EPERM:
             code = .readOnly
-            advice = "the folder can't be written; check its owner, its mode and the mount"
+            advice = "the directory is not writable; check its owner, mode and mount options"
         default:
             code = .io
             advice = String(cString: strerror(number))
         }
-        return StorageError(code, "could not \(doing): \(advice)", cause: name(of: number), path: path)
+        return StorageError(code, "cannot \(doing): \(advice)", cause: name(of: number), path: path)
     }
 
     /// Repeats a call for as long as a signal interrupts it.
@@ -54,9 +54,9 @@ package enum Posix {
 
     /// Makes the entries of a folder durable: new, renamed and removed names.
     static func syncFolder(_ path: String) throws(StorageError) {
-        let descriptor = try open(path, O_RDONLY | O_DIRECTORY, "open the folder")
+        let descriptor = try open(path, O_RDONLY | O_DIRECTORY, "open the directory")
         defer { _ = close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw error("sync the folder", path: path) }
+        guard fsync(descriptor) == 0 else { throw error("sync the directory", path: path) }
     }
 
     /// Makes the content of a file durable.

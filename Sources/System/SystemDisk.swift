@@ -24,20 +24,21 @@ package struct SystemDisk: StorageDisk {
             var status = stat()
             if stat(path, &status) == 0 || errno != ENOENT { return .existed }
             throw StorageError(
-                .invalid, "a link leads to a folder that isn't there; mount its disk, or make that folder", path: path)
+                .invalid, "a symbolic link points to a missing directory; mount its disk or create the directory",
+                path: path)
         case ENOENT: return .missesParent
-        default: throw Posix.error("create the folder", path: path)
+        default: throw Posix.error("create the directory", path: path)
         }
     }
 
     package func permissions(ofFolder path: String) throws(StorageError) -> UInt32? {
         var status = stat()
-        guard stat(path, &status) == 0 else { throw Posix.error("inspect the folder", path: path) }
+        guard stat(path, &status) == 0 else { throw Posix.error("inspect the directory", path: path) }
         return status.st_mode & S_IFMT == S_IFDIR ? UInt32(status.st_mode & 0o777) : nil
     }
 
     package func names(in folder: String) throws(StorageError) -> [String] {
-        guard let stream = opendir(folder) else { throw Posix.error("list the folder", path: folder) }
+        guard let stream = opendir(folder) else { throw Posix.error("list the directory", path: folder) }
         defer { closedir(stream) }
         var names: [String] = []
         errno = 0
@@ -48,7 +49,7 @@ package struct SystemDisk: StorageDisk {
             if name != "." && name != ".." { names.append(name) }
             errno = 0
         }
-        guard errno == 0 else { throw Posix.error("list the folder", path: folder) }
+        guard errno == 0 else { throw Posix.error("list the directory", path: folder) }
         return names
     }
 
@@ -93,7 +94,7 @@ package struct SystemDisk: StorageDisk {
 
     package func room(in folder: String) throws(StorageError) -> DiskRoom {
         var disk = statvfs()
-        guard statvfs(folder, &disk) == 0 else { throw Posix.error("look at the disk", path: folder) }
+        guard statvfs(folder, &disk) == 0 else { throw Posix.error("read the free disk space", path: folder) }
         let block = UInt64(disk.f_frsize)
         return DiskRoom(
             total: UInt64(disk.f_blocks) * block, bytes: UInt64(disk.f_bavail) * block,

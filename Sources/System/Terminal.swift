@@ -27,7 +27,7 @@ package enum Terminal {
     package static func write(_ bytes: [UInt8], to stream: Stream = .output) {
         guard !writeAll(bytes, to: stream.rawValue), stream == .output else { return }
         let number = errno
-        if number != EPIPE { complain("standard output can't be written: \(String(cString: strerror(number)))") }
+        if number != EPIPE { complain("cannot write standard output: \(String(cString: strerror(number)))") }
         exit(number == EPIPE ? 128 + SIGPIPE : 1)
     }
 

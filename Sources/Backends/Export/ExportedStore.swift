@@ -3,7 +3,7 @@ internal import KVProtocols
 
 /// One open store behind the host's pointer.
 final class ExportedStore: Sendable {
-    static let missing = StorageError(.invalid, "the host left out a pointer that the interface asks for")
+    static let missing = StorageError(.invalid, "the host passed NULL for a required pointer")
 
     let backend: any StorageBackend
     private let partitions: UInt32
@@ -14,7 +14,7 @@ final class ExportedStore: Sendable {
         partitions = request.partitions
         guard partitions <= ExportedBackend.maximumPartitions else {
             throw StorageError(
-                .invalid, "an engine in Swift takes \(ExportedBackend.maximumPartitions) partitions at most")
+                .invalid, "a Swift plugin supports at most \(ExportedBackend.maximumPartitions) partitions")
         }
         var options: [String: OptionValue] = [:]
         for option in UnsafeBufferPointer(start: request.options, count: Int(request.option_count)) {
@@ -23,8 +23,9 @@ final class ExportedStore: Sendable {
             else { throw ExportedStore.missing }
             guard factory.options.contains(name) else {
                 let known =
-                    factory.options.isEmpty ? "it has none" : "there are \(factory.options.joined(separator: ", "))"
-                throw StorageError(.invalid, "the engine \(factory.type) has no option \(name); \(known)")
+                    factory.options.isEmpty
+                    ? "it takes no options" : "valid options: \(factory.options.joined(separator: ", "))"
+                throw StorageError(.invalid, "the backend \(factory.type) has no option \(name); \(known)")
             }
             options[name] = ExportedStore.value(value)
         }

@@ -33,12 +33,14 @@ extension FileBackend {
         guard key.partition(of: partitions) == partition else {
             throw StorageError(
                 .invalid,
-                "a key was put into partition \(partition), but its slot is in partition "
-                    + "\(key.partition(of: partitions)); the file backend stores no other")
+                """
+                cannot write a key to partition \(partition): its slot is in partition \
+                \(key.partition(of: partitions)), and the file backend requires them to match
+                """)
         }
         // Most keys are ASCII, and need no conversion to a string.
         guard key.bytes.allSatisfy({ $0 < 0x80 }) || String(validating: key.bytes, as: UTF8.self) != nil else {
-            throw StorageError(.invalid, "a key is not UTF-8, so it can't name a file")
+            throw StorageError(.invalid, "cannot use a key as a file name because it is not valid UTF-8")
         }
     }
 

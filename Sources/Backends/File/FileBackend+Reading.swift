@@ -34,7 +34,7 @@ extension FileBackend {
                 guard place != last else {
                     throw StorageError(
                         .damaged,
-                        "the file of a key is gone: it was removed by hand, and has to come from another replica",
+                        "a key's file was deleted externally; the record must be repaired from another replica",
                         path: folders[place].path)
                 }
                 last = place

@@ -94,7 +94,9 @@ extension FileBackend {
         if error.code == .poisoned { return error }
         return StorageError(
             .poisoned,
-            "a file can't be removed, so the batch was left half done; restart the node, which finishes it "
-                + "(\(error.message))", cause: error.cause, path: error.path)
+            """
+            the batch was only partly applied because a file could not be removed (\(error.message)); restart \
+            the node to complete it
+            """, cause: error.cause, path: error.path)
     }
 }

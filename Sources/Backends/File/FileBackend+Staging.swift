@@ -83,7 +83,8 @@ extension FileBackend {
     private func sync(_ temporary: String, _ folders: FileFolders) throws(StorageError) {
         guard let file = try folders.temporary.file(temporary) else {
             throw StorageError(
-                .io, "a temporary file vanished; let nothing else write here", path: folders.temporary.path)
+                .io, "a temporary file disappeared; make sure that no other process writes to the data directory",
+                path: folders.temporary.path)
         }
         try poisoning(file.sync(), folders)
     }

@@ -49,7 +49,8 @@ public final class FileBackend: StorageBackend {
     ///   `.full`, `.io`.
     public init(_ context: BackendContext) throws(StorageError) {
         guard 1...Slot.count ~= context.partitions else {
-            throw StorageError(.invalid, "\(context.partitions) partitions; use 1 to \(Slot.count)")
+            throw StorageError(
+                .invalid, "the number of partitions must be 1 to \(Slot.count), not \(context.partitions)")
         }
         partitions = context.partitions
         path = context.path
@@ -140,7 +141,7 @@ public final class FileBackend: StorageBackend {
     private func usable(_ folders: FileFolders?) throws(StorageError) -> FileFolders {
         guard let folders else { throw StorageError(.closed, "the file backend is closed", path: path) }
         guard !isPoisoned.load(ordering: .relaxed) else {
-            throw StorageError(.poisoned, "an earlier fsync failed; restart the node to open it anew", path: path)
+            throw StorageError(.poisoned, "an earlier fsync failed; restart the node to reopen the backend", path: path)
         }
         return folders
     }

@@ -109,8 +109,10 @@ final class FileFolders: Sendable {
     static func damaged(_ path: String) -> StorageError {
         StorageError(
             .damaged,
-            "the file fails verification against its attribute \(OpenFile.headerAttribute): it was changed, "
-                + "replaced or damaged, and has to come from another replica", path: path)
+            """
+            the file fails verification against its attribute \(OpenFile.headerAttribute): it was modified, \
+            replaced or corrupted, and must be repaired from another replica
+            """, path: path)
     }
 
     // MARK: Metadata
@@ -145,8 +147,10 @@ final class FileFolders: Sendable {
         guard content == FileFolders.metadataContent(name, value) else {
             throw StorageError(
                 .damaged,
-                "the file fails verification; restore the folder, or empty it to let the node copy its data "
-                    + "from the other replicas", path: path)
+                """
+                the file fails verification; restore the data directory, or wipe it so that the node is rebuilt \
+                from the other replicas
+                """, path: path)
         }
         return value
     }

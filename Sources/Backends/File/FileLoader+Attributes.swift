@@ -27,9 +27,12 @@ extension FileLoader {
         guard missing >= least, missing > whole else { return try leaveMark() }
         throw StorageError(
             .damaged,
-            "the files of the keys have lost their extended attributes, in which their versions are: the folder was copied "
-                + "without them. Copy it again from the original, with `cp -a`, `rsync -aX` or `tar --xattrs` (which also "
-                + "unpacking needs); or move it away, and the node gets its data from the other replicas",
+            """
+            the key files have lost their extended attributes, which store their versions: the directory was \
+            copied without them. Copy the original again with `cp -a`, `rsync -aX` or `tar --xattrs` (also \
+            needed when extracting), or move the data directory away so that the node is rebuilt from the other \
+            replicas
+            """,
             path: folders.values.path)
     }
 

@@ -30,7 +30,7 @@ struct FileLoader {
     private func sync() throws(StorageError) {
         for folder in [folders.values, folders.tombstones, folders.metadata] {
             let code = folder.sync()
-            guard code == 0 else { throw .system(code, "the folder can't be synced", path: folder.path) }
+            guard code == 0 else { throw .system(code, "cannot sync the directory", path: folder.path) }
         }
     }
 
@@ -57,8 +57,10 @@ struct FileLoader {
         guard isExact else {
             throw StorageError(
                 .unsupported,
-                "this file system takes names that differ in case or accents for one, so keys would "
-                    + "overwrite one another; use a case-sensitive one, or the backend sqlite or lmdb",
+                """
+                this file system ignores case or accents in file names, so keys would overwrite each other; use \
+                a case-sensitive file system, or the sqlite or lmdb backend
+                """,
                 path: folders.values.path)
         }
     }
@@ -163,7 +165,7 @@ extension StorageError {
         let cause = StorageError.system(code, "", path: path).cause
         return StorageError(
             .poisoned,
-            "fsync failed: whether the batch is on the disk is unknown; check the disk, then restart the node",
+            "fsync failed, so the batch may or may not be on disk; check the disk, then restart the node",
             cause: cause, path: path)
     }
 }

@@ -20,17 +20,17 @@ final class Folder: Sendable {
     init(opening path: String) throws(StorageError) {
         self.path = path
         descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .system(errno, "the folder can't be opened", path: path) }
+        guard descriptor >= 0 else { throw .system(errno, "cannot open the directory", path: path) }
     }
 
     /// Opens a directory in `parent`, or creates it with mode 0700.
     init(_ name: String, in parent: Folder) throws(StorageError) {
         path = "\(parent.path)/\(name)"
         if mkdirat(parent.descriptor, name, 0o700) != 0, errno != EEXIST {
-            throw .system(errno, "a folder can't be created", path: path)
+            throw .system(errno, "cannot create a directory", path: path)
         }
         descriptor = openat(parent.descriptor, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .system(errno, "a folder can't be opened", path: path) }
+        guard descriptor >= 0 else { throw .system(errno, "cannot open a directory", path: path) }
     }
 
     deinit { close(descriptor) }
@@ -53,17 +53,17 @@ final class Folder: Sendable {
         if code == ENOENT { return nil }
         if code == ELOOP {
             throw StorageError(
-                .damaged, "a symbolic link stands in the place of a record, and is not followed; remove it",
+                .damaged, "a record's path is a symbolic link, which is not followed; remove the link",
                 path: "\(path)/\(String(cString: name))")
         }
-        throw .system(code, "a file can't be opened", path: "\(path)/\(String(cString: name))")
+        throw .system(code, "cannot open a file", path: "\(path)/\(String(cString: name))")
     }
 
     /// Creates a file with mode 0600 for writing; there must be none.
     func newFile(_ name: UnsafePointer<CChar>) throws(StorageError) -> OpenFile {
         let file = openat(descriptor, name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0o600)
         guard file >= 0 else {
-            throw .system(errno, "a file can't be created", path: "\(path)/\(String(cString: name))")
+            throw .system(errno, "cannot create a file", path: "\(path)/\(String(cString: name))")
         }
         return OpenFile(descriptor: file, path: path)
     }
@@ -109,10 +109,10 @@ final class Folder: Sendable {
         let code = errno
         if code == EISDIR || code == ENOTEMPTY || code == EEXIST {
             throw StorageError(
-                .foreign, "a folder stands where the file of a key belongs; move it away",
+                .foreign, "a key's path is a directory instead of a file; move the directory away",
                 cause: String(cString: strerror(code)), path: "\(target.path)/\(String(cString: newName))")
         }
-        throw .system(code, "a file can't be renamed", path: "\(target.path)/\(String(cString: newName))")
+        throw .system(code, "cannot rename a file", path: "\(target.path)/\(String(cString: newName))")
     }
 
     /// Removes a file.
@@ -121,13 +121,13 @@ final class Folder: Sendable {
     func remove(_ name: UnsafePointer<CChar>) throws(StorageError) -> Bool {
         if unlinkat(descriptor, name, 0) == 0 { return true }
         if errno == ENOENT { return false }
-        throw .system(errno, "a file can't be removed", path: "\(path)/\(String(cString: name))")
+        throw .system(errno, "cannot remove a file", path: "\(path)/\(String(cString: name))")
     }
 
     /// Removes an empty directory.
     func removeFolder(_ name: String) throws(StorageError) {
         if unlinkat(descriptor, name, AT_REMOVEDIR) == 0 || errno == ENOENT { return }
-        throw .system(errno, "a folder can't be removed", path: "\(path)/\(name)")
+        throw .system(errno, "cannot remove a directory", path: "\(path)/\(name)")
     }
 
     /// Makes what was created, renamed and removed in this directory durable.
@@ -181,7 +181,7 @@ final class Folder: Sendable {
     /// The free space on the disk for this user, in bytes.
     func free() throws(StorageError) -> UInt64 {
         var disk = statvfs()
-        guard fstatvfs(descriptor, &disk) == 0 else { throw .system(errno, "statistics can't be read", path: path) }
+        guard fstatvfs(descriptor, &disk) == 0 else { throw .system(errno, "cannot read statistics", path: path) }
         return UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
     }
 
@@ -191,18 +191,18 @@ final class Folder: Sendable {
         // The copy needs a descriptor of its own, because reading a directory moves the position, which descriptors
         // made by dup share.
         let own = openat(descriptor, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard own >= 0 else { throw .system(errno, "the folder can't be listed", path: path) }
+        guard own >= 0 else { throw .system(errno, "cannot list the directory", path: path) }
         guard let stream = fdopendir(own) else {
             let code = errno
             close(own)
-            throw .system(code, "the folder can't be listed", path: path)
+            throw .system(code, "cannot list the directory", path: path)
         }
         defer { closedir(stream) }
         var others = 0
         while true {
             errno = 0
             guard let entry = readdir(stream) else {
-                if errno != 0 { throw .system(errno, "the folder can't be listed", path: path) }
+                if errno != 0 { throw .system(errno, "cannot list the directory", path: path) }
                 return others
             }
             let isFile = entry.pointee.d_type == DT_REG || entry.pointee.d_type == DT_UNKNOWN

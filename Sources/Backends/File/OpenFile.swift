@@ -31,9 +31,9 @@ struct OpenFile: ~Copyable {
     /// - Throws: `.damaged` when it is no regular file.
     func length() throws(StorageError) -> Int {
         var status = stat()
-        guard fstat(descriptor, &status) == 0 else { throw .system(errno, "a file can't be read", path: path) }
+        guard fstat(descriptor, &status) == 0 else { throw .system(errno, "cannot read a file", path: path) }
         guard status.st_mode & S_IFMT == S_IFREG else {
-            throw StorageError(.damaged, "something else than a file stands in its place; remove it", path: path)
+            throw StorageError(.damaged, "the path is not a regular file; remove it", path: path)
         }
         return Int(status.st_size)
     }
@@ -54,7 +54,7 @@ struct OpenFile: ~Copyable {
                 filled = fill(UnsafeMutableRawBufferPointer(buffer), count, &code)
             }
         }
-        guard code == 0 else { throw .system(code, "a file can't be read", path: path) }
+        guard code == 0 else { throw .system(code, "cannot read a file", path: path) }
         return bytes.count == count ? bytes : nil
     }
 
@@ -90,7 +90,7 @@ struct OpenFile: ~Copyable {
         while written < bytes.count {
             let got = bytes.withUnsafeBytes { Self.write(descriptor, UnsafeRawBufferPointer(rebasing: $0[written...])) }
             if got < 0, errno == EINTR { continue }
-            guard got >= 0 else { throw .system(errno, "a file can't be written", path: path) }
+            guard got >= 0 else { throw .system(errno, "cannot write a file", path: path) }
             written += got
         }
     }
@@ -98,7 +98,7 @@ struct OpenFile: ~Copyable {
     /// Cuts off what lies behind `length` bytes.
     func end(at length: Int) throws(StorageError) {
         while ftruncate(descriptor, off_t(length)) != 0 {
-            guard errno == EINTR else { throw .system(errno, "a file can't be shortened", path: path) }
+            guard errno == EINTR else { throw .system(errno, "cannot truncate a file", path: path) }
         }
     }
 
@@ -123,7 +123,7 @@ struct OpenFile: ~Copyable {
         }
         if code == 0 { return bytes }
         if OpenFile.saysNone(code) { return nil }
-        throw .system(code, "an extended attribute can't be read", path: path)
+        throw .system(code, "cannot read an extended attribute", path: path)
     }
 
     /// The record's header; `nil` when there is none or it can't be one.
@@ -138,7 +138,7 @@ struct OpenFile: ~Copyable {
             #endif
             if got == buffer.count { return RecordHeader(UnsafeRawBufferPointer(buffer)) }
             if got >= 0 || OpenFile.saysNone(errno) { return nil }
-            throw .system(errno, "an extended attribute can't be read", path: path)
+            throw .system(errno, "cannot read an extended attribute", path: path)
         }
     }
 
@@ -161,7 +161,7 @@ struct OpenFile: ~Copyable {
             #else
             let result = fsetxattr(descriptor, OpenFile.headerAttribute, buffer.baseAddress, buffer.count, 0, 0)
             #endif
-            guard result == 0 else { throw .system(errno, "an extended attribute can't be written", path: path) }
+            guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: path) }
         }
     }
 
@@ -171,7 +171,7 @@ struct OpenFile: ~Copyable {
         #else
         let result = fsetxattr(descriptor, name, bytes, bytes.count, 0, 0)
         #endif
-        guard result == 0 else { throw .system(errno, "an extended attribute can't be written", path: path) }
+        guard result == 0 else { throw .system(errno, "cannot write an extended attribute", path: path) }
     }
 
     /// Asks the kernel to start writing, without waiting. When many files are to be synced, the first `sync` then
@@ -206,17 +206,18 @@ extension StorageError {
         switch code {
         case ENOSPC, EDQUOT:
             return StorageError(
-                .full, "\(doing): the disk is full or has no inodes left; free some and go on, nothing is lost",
+                .full, "\(doing): the disk is full or has no inodes left; free some space or inodes. No data was lost",
                 cause: cause,
                 path: path)
         case EFBIG:
             return StorageError(
-                .full, "\(doing): files may not be as long as that; raise the limit (ulimit -f, LimitFSIZE)",
+                .full, "\(doing): the file size limit was reached; raise the limit (ulimit -f, LimitFSIZE)",
                 cause: cause,
                 path: path)
         case EROFS, EACCES, EPERM:
             return StorageError(
-                .readOnly, "\(doing): no permission; check the folder's owner, its mode and the mount", cause: cause,
+                .readOnly, "\(doing): permission denied; check the directory's owner, mode and mount options",
+                cause: cause,
                 path: path)
         case EMFILE, ENFILE:
             return StorageError(
@@ -224,8 +225,10 @@ extension StorageError {
         case ENOTSUP:
             return StorageError(
                 .unsupported,
-                "\(doing): this file system has no user extended attributes; put the folder on ext4, XFS, "
-                    + "Btrfs or APFS, or choose the backend sqlite or lmdb", cause: cause, path: path)
+                """
+                \(doing): this file system does not support user extended attributes; put the directory on ext4, \
+                XFS, Btrfs or APFS, or use the sqlite or lmdb backend
+                """, cause: cause, path: path)
         default:
             return StorageError(.io, doing, cause: cause, path: path)
         }

@@ -39,12 +39,13 @@ public final class LMDBBackend: StorageBackend {
     public init(_ context: BackendContext) throws(StorageError) {
         partitions = context.partitions
         guard 1...Slot.count ~= partitions else {
-            throw StorageError(.invalid, "\(partitions) partitions; use 1 to \(Slot.count)")
+            throw StorageError(.invalid, "the number of partitions must be 1 to \(Slot.count), not \(partitions)")
         }
         var mapSize = 1 << 30
         if let option = context.options["map_bytes"] {
             guard let bytes = option.integer, bytes >= LMDBBackend.smallestMap, bytes <= 1 << 46 else {
-                throw StorageError(.invalid, "option map_bytes is a whole number from \(LMDBBackend.smallestMap) up")
+                throw StorageError(
+                    .invalid, "option map_bytes must be an integer of at least \(LMDBBackend.smallestMap)")
             }
             mapSize = Int(bytes)
         }
@@ -81,7 +82,7 @@ public final class LMDBBackend: StorageBackend {
 
     private func damaged(_ partition: PartitionID) -> StorageError {
         StorageError(
-            .damaged, "a record of partition \(partition) fails verification; it has to come from another replica",
+            .damaged, "a record of partition \(partition) fails verification; it must be repaired from another replica",
             path: environment.path)
     }
 
@@ -148,8 +149,10 @@ public final class LMDBBackend: StorageBackend {
         guard let bytes = found else {
             throw StorageError(
                 .damaged,
-                "metadata \(name) fails verification; restore the folder, or empty it to let the node copy "
-                    + "its data from the other replicas", path: environment.path)
+                """
+                metadata \(name) fails verification; restore the data directory, or wipe it so that the node is \
+                rebuilt from the other replicas
+                """, path: environment.path)
         }
         return bytes
     }
@@ -169,7 +172,7 @@ public final class LMDBBackend: StorageBackend {
         try environment.read { _ throws(LMDBError) in }
         environment.shut()
         for name in ["data.mdb", "lock.mdb"] where unlink("\(environment.path)/\(name)") != 0 && errno != ENOENT {
-            throw LMDBError(code: errno).storageError("\(name) can't be removed", path: environment.path)
+            throw LMDBError(code: errno).storageError("cannot remove \(name)", path: environment.path)
         }
     }
 }

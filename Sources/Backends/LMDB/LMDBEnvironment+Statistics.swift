@@ -59,8 +59,10 @@ extension LMDBEnvironment {
         guard bytes >= LMDBEnvironment.worthMentioning else { return (bytes, "") }
         return (
             bytes,
-            "process \(reader.process) has been reading data.mdb in one transaction for so long that \(bytes >> 20) MiB of the "
-                + "file can't be used again; let it come to its end, or end it"
+            """
+            process \(reader.process) has a long-running read transaction on data.mdb, which prevents reuse of \
+            \(bytes >> 20) MiB; wait for the process to finish, or stop it
+            """
         )
     }
 

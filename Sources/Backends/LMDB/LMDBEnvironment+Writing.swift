@@ -41,7 +41,7 @@ extension LMDBEnvironment {
             if let begun { mdb_txn_abort(begun) }
             if error.isMapFull { return false }
             if error.code == MDB_PANIC { isPoisoned.store(true, ordering: .relaxed) }
-            throw error.storageError("the batch can't be written", path: path)
+            throw error.storageError("cannot write the batch", path: path)
         }
         do throws(LMDBError) {
             try commit(begun)
@@ -49,18 +49,18 @@ extension LMDBEnvironment {
             guard !error.isUnreadable else { throw freeze() }
             if error.isMapFull { return false }
             // LMDB finds corruption while it updates the free list, before it writes the root.
-            if error.isCorruption { throw error.storageError("the batch can't be committed", path: path) }
+            if error.isCorruption { throw error.storageError("cannot commit the batch", path: path) }
             // Pages of a transaction never replace pages in use, so a transaction that ran out of space before its root
             // was written left nothing behind. If writing the root had failed, LMDB would refuse the next transaction.
             if let full = lackOfSpace(error, environment), canBegin(environment) {
-                throw full.storageError("the batch can't be committed", path: path)
+                throw full.storageError("cannot commit the batch", path: path)
             }
             throw poison("the commit failed", error)
         }
         do throws(LMDBError) {
             try coverFile(of: environment)
         } catch {
-            throw poison("the file can't be extended", error)
+            throw poison("cannot extend the file", error)
         }
         return true
     }
@@ -129,7 +129,7 @@ extension LMDBEnvironment {
     private func poison(_ what: String, _ error: LMDBError) -> StorageError {
         isPoisoned.store(true, ordering: .relaxed)
         return StorageError(
-            .poisoned, "\(what): whether the batch is on the disk is unknown; check the disk, then restart the node",
+            .poisoned, "\(what), so the batch may or may not be on disk; check the disk, then restart the node",
             cause: String(cString: mdb_strerror(error.code)), path: path)
     }
 
@@ -177,7 +177,7 @@ extension LMDBEnvironment {
                 }
                 try LMDBError.check(code)
             } catch {
-                throw error.storageError("the memory map can't grow", path: path)
+                throw error.storageError("cannot grow the memory map", path: path)
             }
         }
     }

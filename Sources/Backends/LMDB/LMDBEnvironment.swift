@@ -54,7 +54,7 @@ final class LMDBEnvironment: @unchecked Sendable {
             (handle, database) = try LMDBEnvironment.open(path, mapSize: mapSize)
         } catch {
             folder.release()
-            throw error.storageError("the LMDB environment can't be opened", path: path)
+            throw error.storageError("cannot open the LMDB environment", path: path)
         }
     }
 
@@ -155,7 +155,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         } catch {
             // After some errors LMDB takes no more calls with the transaction.
             transaction.end()
-            throw error.storageError("the database can't be read", path: path)
+            throw error.storageError("cannot read the database", path: path)
         }
     }
 
@@ -183,7 +183,7 @@ final class LMDBEnvironment: @unchecked Sendable {
             }
         } catch {
             transaction.release()
-            throw error.storageError("a read transaction can't begin", path: path)
+            throw error.storageError("cannot begin a read transaction", path: path)
         }
     }
 
@@ -213,7 +213,7 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     private var unusable: StorageError {
         if handle == nil { return StorageError(.closed, "the lmdb backend is closed", path: path) }
-        return StorageError(.poisoned, "an earlier commit failed; restart the node to open it anew", path: path)
+        return StorageError(.poisoned, "an earlier commit failed; restart the node to reopen the backend", path: path)
     }
 }
 #endif

@@ -47,28 +47,32 @@ struct LMDBError: Error {
         switch code {
         case ENOSPC, EDQUOT:
             return StorageError(
-                .full, "\(doing): the disk is full; free some space and go on, nothing is lost", cause: text, path: path
+                .full, "\(doing): the disk is full; free some space. No data was lost", cause: text, path: path
             )
         case EFBIG:
             return StorageError(
                 .full,
-                "\(doing): the file is as long as the limit allows; raise it (ulimit -f) and go on, nothing is lost",
+                "\(doing): the file size limit was reached; raise the limit (ulimit -f). No data was lost",
                 cause: text, path: path)
         case EROFS, EACCES, EPERM:
             return StorageError(
-                .readOnly, "\(doing): the folder can't be written; check its owner, its mode and the mount",
+                .readOnly, "\(doing): the directory is not writable; check its owner, mode and mount options",
                 cause: text,
                 path: path)
         case LMDBError.cutOff.code:
             return StorageError(
                 .damaged,
-                "data.mdb is shorter than its own records say: the file was cut off. Restore the folder, or "
-                    + "empty it to let the node copy its data from the other replicas", path: path)
+                """
+                data.mdb is truncated: it is shorter than its metadata specifies; restore the data directory, or \
+                wipe it so that the node is rebuilt from the other replicas
+                """, path: path)
         case LMDBError.torn.code:
             return StorageError(
                 .damaged,
-                "the pages of data.mdb don't belong together: something changed them. Restore the folder, or empty it to "
-                    + "let the node copy its data from the other replicas", path: path)
+                """
+                data.mdb is corrupt: its pages are inconsistent; restore the data directory, or wipe it so that \
+                the node is rebuilt from the other replicas
+                """, path: path)
         case kv_unreadable:
             return StorageError(
                 .damaged,
@@ -81,22 +85,26 @@ struct LMDBError: Error {
                     + "snapshot before stopping the node", path: path)
         case LMDBError.staleTable.code:
             return StorageError(
-                .inUse, "\(doing): another program has an outdated lock.mdb open; stop that program", path: path)
+                .inUse, "\(doing): another process has an outdated lock.mdb open; stop that process", path: path)
         case _ where isCorruption:
             return StorageError(
                 .damaged,
-                "\(doing): the database file is damaged; restore the folder, or empty it to let the node copy "
-                    + "its data from the other replicas", cause: text, path: path)
+                """
+                \(doing): the database file is corrupt; restore the data directory, or wipe it so that the node \
+                is rebuilt from the other replicas
+                """, cause: text, path: path)
         case MDB_INVALID, MDB_VERSION_MISMATCH:
             return StorageError(
-                .foreign, "\(doing): data.mdb was not written by this version of LMDB; use another folder", cause: text,
+                .foreign, "\(doing): data.mdb was not written by this version of LMDB; use another directory",
+                cause: text,
                 path: path)
         case MDB_PANIC:
             return StorageError(
                 .poisoned, "\(doing): an earlier commit failed; restart the node", cause: text, path: path)
         case MDB_READERS_FULL:
             return StorageError(
-                .io, "\(doing): too many processes read this environment; end the others", cause: text, path: path)
+                .io, "\(doing): the LMDB reader table is full; stop other processes that read this environment",
+                cause: text, path: path)
         case MDB_TXN_FULL:
             return StorageError(.invalid, "\(doing): the batch is too large; split it", cause: text, path: path)
         case ENOMEM:

@@ -24,7 +24,7 @@ struct LMDBFolder: Sendable {
     init(claiming path: String) throws(StorageError) {
         var status = stat()
         guard stat(path, &status) == 0, access(path, W_OK) == 0 else {
-            throw LMDBError(code: errno).storageError("the folder can't be opened", path: path)
+            throw LMDBError(code: errno).storageError("cannot open the directory", path: path)
         }
         let identity = Identity(device: UInt64(status.st_dev), inode: UInt64(status.st_ino))
         let table = LMDBFolder.table(in: path)
@@ -35,7 +35,10 @@ struct LMDBFolder: Sendable {
         guard isFree else {
             throw StorageError(
                 .inUse,
-                "this process has the folder open already; close that backend first, or give each its own folder",
+                """
+                this process already has the directory open; close that backend first, or give each backend its \
+                own directory
+                """,
                 path: path)
         }
         self.identity = identity

@@ -9,7 +9,7 @@ import Synchronization
 public final class MemoryBackend: StorageBackend {
     /// The entry for the registry: type `memory`, no options.
     public static let factory = BackendFactory(
-        type: "memory", summary: "in memory only, for tests: data is gone when the process ends"
+        type: "memory", summary: "in memory only, for tests: data is lost when the process exits"
     ) { context throws(StorageError) in
         MemoryBackend(partitions: context.partitions)
     }

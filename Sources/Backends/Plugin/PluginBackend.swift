@@ -16,7 +16,7 @@ import Darwin
 public final class PluginBackend: StorageBackend {
     /// The entry for the registry: type `plugin`; option `library` names the shared library, others are the engine's.
     public static let factory = BackendFactory(
-        type: "plugin", summary: "an engine out of a shared library: docs/plugins.md", options: [libraryOption],
+        type: "plugin", summary: "a backend loaded from a shared library: docs/plugins.md", options: [libraryOption],
         loadsLibrary: true
     ) { context throws(StorageError) in
         try PluginBackend(context)
@@ -55,7 +55,7 @@ public final class PluginBackend: StorageBackend {
     private static func library(_ context: BackendContext) throws(StorageError) -> PluginLibrary {
         guard let name = context.options[libraryOption]?.string else {
             throw StorageError(
-                .invalid, "the backend \"plugin\" needs the path of a shared library: its option library")
+                .invalid, "the backend \"plugin\" needs a shared library; set library to its path")
         }
         return try PluginLibrary(name)
     }
@@ -101,7 +101,7 @@ public final class PluginBackend: StorageBackend {
             space == KV_RECORDS ? longestRecord : MetadataScope.maximumValueLength + PluginRecord.checksumLength
         let what = space == KV_RECORDS ? "a record of partition \(partition)" : "metadata"
         var reply = PluginReply(wish, longest: longest)
-        try store.use("a look-up failed") { handle, error in
+        try store.use("a lookup failed") { handle, error in
             key.withUnsafeBytes { key in
                 withUnsafeMutablePointer(to: &reply) { reply in
                     store.library.functions.read(
@@ -109,10 +109,10 @@ public final class PluginBackend: StorageBackend {
                 }
             }
         }
-        guard reply.calls <= 1 else { throw store.breach("a read hands over more than one value") }
+        guard reply.calls <= 1 else { throw store.breach("a read returned more than one value") }
         guard !reply.isDamaged else {
             throw StorageError(
-                .damaged, "\(what) fails verification; it has to come from another replica", path: store.path)
+                .damaged, "\(what) fails verification; it must be repaired from another replica", path: store.path)
         }
         return reply
     }
@@ -126,7 +126,7 @@ public final class PluginBackend: StorageBackend {
         var page = PluginPage(request, longest: longestRecord)
         // A start key that is longer than any key gives the same result as its first bytes.
         let start = (request.after?.bytes ?? []).prefix(Key.maximumLength)
-        try store.use("a partition can't be scanned") { handle, error in
+        try store.use("cannot scan a partition") { handle, error in
             start.withUnsafeBytes { after in
                 request.prefix.withUnsafeBytes { prefix in
                     var scan = kv_scan(
@@ -153,7 +153,7 @@ public final class PluginBackend: StorageBackend {
         try writing.withLock { _ throws(StorageError) in
             var isHarmless = true
             do throws(StorageError) {
-                try store.use("a batch can't be applied") { handle, error in
+                try store.use("cannot apply a batch") { handle, error in
                     let code = converted.operations.withUnsafeBufferPointer {
                         store.library.functions.apply(handle, $0.baseAddress, $0.count, error)
                     }
@@ -178,11 +178,11 @@ public final class PluginBackend: StorageBackend {
     /// See `StorageBackend.statistics`. The engine's figures, and the free space of the file system.
     public func statistics() throws(StorageError) -> BackendStatistics {
         var found = kv_statistics()
-        try store.use("statistics can't be read") { handle, error in
+        try store.use("cannot read statistics") { handle, error in
             store.library.functions.statistics(handle, &found, error)
         }
         guard found.figure_count <= UInt32(KV_MAXIMUM_FIGURES) else {
-            throw store.breach("it has \(found.figure_count) figures")
+            throw store.breach("it reported too many statistics (\(found.figure_count))")
         }
         var details: [(name: String, value: UInt64)] = []
         withUnsafeBytes(of: found.figures) { bytes in
@@ -191,12 +191,12 @@ public final class PluginBackend: StorageBackend {
             }
         }
         for detail in details where !PluginText.isWord(detail.name) {
-            throw store.breach("a figure's name is not of a-z0-9_")
+            throw store.breach("the name of a statistic does not consist of a-z0-9_")
         }
         var disk = statvfs()
         guard statvfs(store.path, &disk) == 0 else {
             throw StorageError(
-                .io, "the file system can't be asked for its free space", cause: String(cString: strerror(errno)),
+                .io, "cannot read the free disk space", cause: String(cString: strerror(errno)),
                 path: store.path)
         }
         return BackendStatistics(
@@ -207,14 +207,14 @@ public final class PluginBackend: StorageBackend {
 
     /// Waits for running reads, then closes the engine.
     public func close() throws(StorageError) {
-        _ = try store.end("the store can't be closed", evenIfPoisoned: true) { handle, error in
+        _ = try store.end("cannot close the store", evenIfPoisoned: true) { handle, error in
             store.library.functions.close(handle, error)
         }
     }
 
     /// Waits for running reads, then makes the engine close and remove its data.
     public func destroy() throws(StorageError) {
-        let wasOpen = try store.end("the store can't be removed", evenIfPoisoned: false) { handle, error in
+        let wasOpen = try store.end("cannot remove the store", evenIfPoisoned: false) { handle, error in
             store.library.functions.destroy(handle, error)
         }
         guard wasOpen else { throw store.closed }

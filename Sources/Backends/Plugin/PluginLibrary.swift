@@ -74,7 +74,7 @@ struct PluginLibrary: Sendable {
     init(_ name: String) throws(StorageError) {
         let table = try PluginLibrary.table(PluginLibrary.symbol(PluginLibrary.load(name), name), name)
         func unusable(_ what: String) -> StorageError { PluginLibrary.unusable(name, what) }
-        guard let functions = Functions(table) else { throw unusable("its table lacks a function") }
+        guard let functions = Functions(table) else { throw unusable("its table lacks a required function") }
         guard let type = PluginText.bounded(table.type, 32), PluginText.isWord(type) else {
             throw unusable("its type is not 1 to 32 bytes of a-z0-9_")
         }
@@ -98,7 +98,7 @@ struct PluginLibrary: Sendable {
 
     private static func load(_ name: String) throws(StorageError) -> UnsafeMutableRawPointer {
         guard 1...4095 ~= name.utf8.count, !name.utf8.contains(0) else {
-            throw StorageError(.invalid, "the name of a library has 1 to 4095 bytes without NUL")
+            throw StorageError(.invalid, "a library name must be 1 to 4095 bytes without NUL")
         }
         // A missing file is reported here, because the loader's messages differ between systems.
         if name.utf8.contains(UInt8(ascii: "/")), access(name, F_OK) != 0, errno == ENOENT {
@@ -109,15 +109,17 @@ struct PluginLibrary: Sendable {
         guard let handle = dlopen(name, RTLD_NOW | RTLD_LOCAL) else {
             throw StorageError(
                 .invalid,
-                "the library can't be loaded; give the path, with a slash, of a shared library that was built for this "
-                    + "system, and install the libraries that it needs", cause: loaderMessage(), path: name)
+                """
+                cannot load the library; specify the path (containing a slash) of a shared library built for \
+                this system, and install its dependencies
+                """, cause: loaderMessage(), path: name)
         }
         return handle
     }
 
     private static func symbol(_ handle: UnsafeMutableRawPointer, _ name: String) throws(StorageError) -> Entry {
         guard let symbol = dlsym(handle, "kv_backend_plugin") else {
-            throw unusable(name, "it has no function kv_backend_plugin", cause: loaderMessage())
+            throw unusable(name, "it does not export kv_backend_plugin", cause: loaderMessage())
         }
         return unsafeBitCast(symbol, to: Entry.self)
     }
@@ -127,17 +129,17 @@ struct PluginLibrary: Sendable {
     private static func table(_ entry: Entry, _ name: String) throws(StorageError) -> kv_backend_table {
         let host = UInt32(KV_BACKEND_ABI)
         guard let pointer = entry(host) else {
-            throw unusable(name, "it does not offer version \(host) of the interface, the one of this program")
+            throw unusable(name, "it does not support ABI version \(host), which this binary requires")
         }
         // All versions start with these two numbers; a table of another version may be shorter than ours.
         let raw = UnsafeRawPointer(pointer)
         let version = raw.loadUnaligned(as: UInt32.self)
         guard version == host else {
-            throw unusable(name, "it offers version \(version) of the interface; this program has \(host)")
+            throw unusable(name, "it implements ABI version \(version), but this binary requires \(host)")
         }
         let size = Int(raw.loadUnaligned(fromByteOffset: 4, as: UInt32.self))
         guard size >= sizeOfVersion1 else {
-            throw unusable(name, "its table has \(size) bytes; version \(host) has \(sizeOfVersion1)")
+            throw unusable(name, "its table has \(size) bytes, but ABI version \(host) requires \(sizeOfVersion1)")
         }
         // Fields that were added since the library was built are zero.
         var table = kv_backend_table()
@@ -154,7 +156,7 @@ struct PluginLibrary: Sendable {
     private static func unusable(_ name: String, _ what: String, cause: String = "") -> StorageError {
         StorageError(
             .unsupported,
-            "the library is no engine for this program: \(what); build it with this version's kv_backend.h",
+            "the library is not a compatible backend plugin: \(what); build it with this version's kv_backend.h",
             cause: cause, path: name)
     }
 

@@ -6,13 +6,14 @@ enum PluginOpening {
     static func open(_ library: PluginLibrary, _ context: BackendContext) throws(StorageError) -> OpaquePointer {
         let options = context.options.filter { $0.key != PluginBackend.libraryOption }.sorted { $0.key < $1.key }
         var texts = Texts()
-        let path = try texts.append(context.path, "the path of the data folder")
+        let path = try texts.append(context.path, "the path of the data directory")
         var places: [(name: Int, value: Int)] = []
         for (name, value) in options {
             places.append((try texts.append(name, "an option's name"), try texts.append(text(value), "option \(name)")))
         }
         guard let partitions = UInt32(exactly: context.partitions), 1...Slot.count ~= context.partitions else {
-            throw StorageError(.invalid, "\(context.partitions) partitions; use 1 to \(Slot.count)")
+            throw StorageError(
+                .invalid, "the number of partitions must be 1 to \(Slot.count), not \(context.partitions)")
         }
         var error = kv_error()
         var handle: OpaquePointer?
@@ -29,11 +30,15 @@ enum PluginOpening {
         }
         guard code == Int32(KV_OK) else {
             throw StorageError(
-                pluginCode: code, error, doing: "the store can't be opened", type: library.type, path: context.path)
+                pluginCode: code, error, doing: "cannot open the store", type: library.type, path: context.path)
         }
         guard let handle else {
             throw StorageError(
-                .io, "the plugin \(library.type) opened the store and gave none; tell its author", path: context.path)
+                .io,
+                """
+                the plugin \(library.type) reported a successful open but returned no store; report this to its \
+                author
+                """, path: context.path)
         }
         return handle
     }

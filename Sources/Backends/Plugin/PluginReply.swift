@@ -85,20 +85,20 @@ struct PluginPage {
     private mutating func visit(_ key: kv_span, _ value: kv_span) -> Bool {
         guard breach == nil else { return false }
         guard !hasMore else {
-            breach = "a scan goes on after it was told to stop"
+            breach = "a scan continued after the callback stopped it"
             return false
         }
         guard let bytes = key.bytes(atMost: Key.maximumLength), !bytes.isEmpty else {
-            breach = "a scan finds a key of \(key.count) bytes"
+            breach = "a scan returned a key of \(key.count) bytes"
             return false
         }
         let key = Key(unchecked: Array(bytes))
         guard key.hasPrefix(request.prefix) else {
-            breach = "a scan finds a key without the prefix that it was asked for"
+            breach = "a scan returned a key without the requested prefix"
             return false
         }
         if let last, key <= last {
-            breach = "a scan finds keys that are not in ascending order"
+            breach = "a scan returned keys that are not in ascending order"
             return false
         }
         guard entries.count < max(request.limit, 1), self.bytes < PluginPage.pageBytes else {

@@ -92,17 +92,18 @@ final class PluginStore: @unchecked Sendable {
 
     private var poisoned: StorageError {
         StorageError(
-            .poisoned, "an earlier write failed such that its outcome is unknown; restart the process", path: path)
+            .poisoned, "an earlier write failed with an unknown outcome; restart the process", path: path)
     }
 
     /// The error for an answer that the interface does not allow.
     func breach(_ what: String) -> StorageError {
         StorageError(
-            .io, "the plugin \(library.type) breaks the rules of kv_backend.h: \(what); tell its author", path: path)
+            .io, "the plugin \(library.type) violates the contract in kv_backend.h: \(what); report this to its author",
+            path: path)
     }
 
     /// The lock's calls fail only when it is misused.
     private static func require(_ code: Int32) {
-        precondition(code == 0, "a lock of the plugin backend: error \(code)")
+        precondition(code == 0, "a lock operation of the plugin backend failed with error \(code)")
     }
 }

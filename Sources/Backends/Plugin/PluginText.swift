@@ -51,7 +51,7 @@ extension StorageError {
         let text = PluginText.field(error.message)
         let cause = PluginText.field(error.cause)
         self.init(
-            known ?? .io, "the plugin \(type): \(doing): \(text.isEmpty ? "it gives no reason" : text)",
+            known ?? .io, "the plugin \(type): \(doing): \(text.isEmpty ? "no reason given" : text)",
             cause: known == nil ? "unknown code \(code)\(cause.isEmpty ? "" : ", \(cause)")" : cause, path: path)
     }
 }

@@ -63,7 +63,9 @@ public enum BackendRegistry {
         let isAnyOptionKnown = factory.loadsLibrary
         let unknown = context.options.keys.filter { !isAnyOptionKnown && !factory.options.contains($0) }.sorted()
         guard unknown.isEmpty else {
-            let known = factory.options.isEmpty ? "it has none" : "it has: " + factory.options.joined(separator: ", ")
+            let known =
+                factory.options.isEmpty
+                ? "it takes no options" : "valid options: " + factory.options.joined(separator: ", ")
             throw StorageError(
                 .invalid, "the backend \"\(type)\" has no option \(unknown.joined(separator: ", ")); \(known)")
         }

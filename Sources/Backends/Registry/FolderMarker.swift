@@ -60,14 +60,18 @@ public enum FolderMarker {
         guard found.type == type else {
             throw StorageError(
                 .foreign,
-                "the folder holds data of the backend \"\(found.type)\", not \"\(type)\"; set the type back, use "
-                    + "another folder, or convert the data", path: folder)
+                """
+                the data directory belongs to the backend \"\(found.type)\", not \"\(type)\"; restore the \
+                previous backend type, use another directory, or run `kv backend convert`
+                """, path: folder)
         }
         guard found.partitions == partitions else {
             throw StorageError(
                 .foreign,
-                "the folder was made for \(found.partitions) partitions, and the cluster has \(partitions); the "
-                    + "number is fixed when a cluster is created", path: folder)
+                """
+                the data directory was created for \(found.partitions) partitions, but the cluster has \
+                \(partitions); the number cannot change after a cluster is created
+                """, path: folder)
         }
     }
 
@@ -76,12 +80,12 @@ public enum FolderMarker {
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
-            throw failure("the folder's marker can't be read", path)
+            throw failure("cannot read the directory's marker file", path)
         }
         defer { close(descriptor) }
         var buffer = [UInt8](repeating: 0, count: 256)
         let count = read(descriptor, &buffer, buffer.count)
-        guard count >= 0 else { throw failure("the folder's marker can't be read", path) }
+        guard count >= 0 else { throw failure("cannot read the directory's marker file", path) }
         var fields: [Substring: Substring] = [:]
         for line in String(decoding: buffer[..<count], as: UTF8.self).split(separator: "\n") {
             let parts = line.split(separator: " ", maxSplits: 1)
@@ -92,7 +96,10 @@ public enum FolderMarker {
         else {
             throw StorageError(
                 .foreign,
-                "the folder's marker was not written by this version; use the newer program, or another folder",
+                """
+                the directory's marker file has an unknown format; use the newer version of kv that wrote it, or \
+                another directory
+                """,
                 path: path)
         }
         return (String(type), partitions)
@@ -101,13 +108,13 @@ public enum FolderMarker {
     /// Whether the folder holds nothing but the marker and the node's own files.
     /// - Throws: when the folder can't be listed, as its content is unknown then.
     private static func isEmpty(_ folder: String) throws(StorageError) -> Bool {
-        guard let stream = opendir(folder) else { throw failure("the folder can't be listed", folder) }
+        guard let stream = opendir(folder) else { throw failure("cannot list the directory", folder) }
         defer { closedir(stream) }
         while true {
             // It stays 0 at the end of the folder.
             errno = 0
             guard let entry = readdir(stream) else {
-                guard errno == 0 else { throw failure("the folder can't be listed", folder) }
+                guard errno == 0 else { throw failure("cannot list the directory", folder) }
                 return true
             }
             let name = withUnsafeBytes(of: &entry.pointee.d_name) {
@@ -124,7 +131,7 @@ public enum FolderMarker {
         switch errno {
         case EROFS, EACCES, EPERM:
             return StorageError(
-                .readOnly, "\(doing); check the folder's owner, its mode and the mount", cause: cause, path: path)
+                .readOnly, "\(doing); check the directory's owner, mode and mount options", cause: cause, path: path)
         case ENOSPC, EDQUOT:
             return StorageError(.full, "\(doing): the disk is full; free some space", cause: cause, path: path)
         default:

@@ -23,7 +23,7 @@ extension SQLiteBackend {
     }
 
     private func damaged(_ what: String) -> StorageError {
-        StorageError(.damaged, "\(what) fails verification; it has to come from another replica", path: file)
+        StorageError(.damaged, "\(what) fails verification; it must be repaired from another replica", path: file)
     }
 
     private func find<Result: Sendable>(
@@ -87,7 +87,7 @@ extension SQLiteBackend {
         do throws(SQLiteError) {
             return try statement.step()
         } catch {
-            throw error.storageError("the database can't be read", path: file)
+            throw error.storageError("cannot read the database", path: file)
         }
     }
 }

@@ -25,8 +25,11 @@ extension SQLiteBackend {
     }
 
     private func notice(_ log: UInt64) -> String {
-        "another program, such as a sqlite3 shell, has been reading \(SQLiteSchema.fileName) in one transaction for so long that "
-            + "the database's log has grown to \(log >> 20) MiB; end that transaction, or the program"
+        """
+        another process, such as a sqlite3 shell, has a long-running read transaction on \
+        \(SQLiteSchema.fileName), so the write-ahead log has grown to \(log >> 20) MiB; end that transaction or \
+        stop the process
+        """
     }
 }
 #endif

@@ -53,7 +53,7 @@ public final class SQLiteBackend: StorageBackend {
         var readerCount = 4
         if let option = context.options["readers"] {
             guard let count = option.integer, 1...64 ~= count else {
-                throw StorageError(.invalid, "option readers is a whole number from 1 to 64")
+                throw StorageError(.invalid, "option readers must be an integer from 1 to 64")
             }
             readerCount = Int(count)
         }
@@ -64,7 +64,7 @@ public final class SQLiteBackend: StorageBackend {
         do throws(SQLiteError) {
             opened = try SQLiteWriter(SQLiteConnection(file, .writing))
         } catch {
-            throw error.storageError("the database can't be opened", path: file)
+            throw error.storageError("cannot open the database", path: file)
         }
         try SQLiteSchema.prepare(opened.connection, path: file)
         try opened.rewriteLog(of: file)
@@ -78,7 +78,7 @@ public final class SQLiteBackend: StorageBackend {
             do throws(SQLiteError) {
                 try reader.open(file)
             } catch {
-                throw error.storageError("the database can't be opened for reading", path: file)
+                throw error.storageError("cannot open the database for reading", path: file)
             }
         }
     }
@@ -125,7 +125,7 @@ public final class SQLiteBackend: StorageBackend {
             statement = try connection.statement(wanted)
             try bind(statement)
         } catch {
-            throw error.storageError("the database can't be read", path: file)
+            throw error.storageError("cannot read the database", path: file)
         }
         defer { statement.reset() }
         return try rows(statement)
@@ -135,7 +135,8 @@ public final class SQLiteBackend: StorageBackend {
 
     private func checkPoison() throws(StorageError) {
         guard !isPoisoned.load(ordering: .relaxed) else {
-            throw StorageError(.poisoned, "an earlier commit failed; restart the node to open it anew", path: file)
+            throw StorageError(
+                .poisoned, "an earlier commit failed; restart the node to reopen the backend", path: file)
         }
     }
 
@@ -152,7 +153,7 @@ public final class SQLiteBackend: StorageBackend {
                 try writer.apply(batch)
             } catch {
                 switch error {
-                case .rolledBack(let error): throw error.storageError("the batch can't be written", path: file)
+                case .rolledBack(let error): throw error.storageError("cannot write the batch", path: file)
                 case .unknown(let error): throw poison("the commit failed", error)
                 }
             }
@@ -189,7 +190,7 @@ public final class SQLiteBackend: StorageBackend {
         if error.isCorruption { return error.storageError(what, path: file) }
         isPoisoned.store(true, ordering: .relaxed)
         return StorageError(
-            .poisoned, "\(what): whether the batch is on the disk is unknown; check the disk, then restart the node",
+            .poisoned, "\(what), so the batch may or may not be on disk; check the disk, then restart the node",
             cause: error.cause, path: file)
     }
 

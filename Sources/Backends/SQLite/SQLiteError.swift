@@ -66,27 +66,33 @@ struct SQLiteError: Error {
         case SQLITE_FULL:
             let remedy =
                 systemNumber == EFBIG
-                ? "the file is as long as the limit allows; raise it (ulimit -f)" : "the disk is full; free some space"
-            return StorageError(.full, "\(doing): \(remedy) and go on, nothing is lost", cause: cause, path: path)
+                ? "the file size limit was reached; raise the limit (ulimit -f)" : "the disk is full; free some space"
+            return StorageError(.full, "\(doing): \(remedy). No data was lost", cause: cause, path: path)
         case SQLITE_READONLY, SQLITE_PERM, SQLITE_AUTH:
             return StorageError(
-                .readOnly, "\(doing): the database can't be written; check its owner, its mode and the mount",
+                .readOnly, "\(doing): the database is not writable; check its owner, mode and mount options",
                 cause: cause, path: path)
         case _ where isCorruption:
             return StorageError(
                 .damaged,
-                "\(doing): the database is damaged; restore the folder, or empty it to let the node copy its "
-                    + "data from the other replicas", cause: cause, path: path)
+                """
+                \(doing): the database is corrupt; restore the data directory, or wipe it so that the node is \
+                rebuilt from the other replicas
+                """, cause: cause, path: path)
         case SQLITE_NOTADB:
             return StorageError(
                 .damaged,
-                "\(doing): the file is not an SQLite database; restore the folder, or empty it to let the "
-                    + "node copy its data from the other replicas", cause: cause, path: path)
+                """
+                \(doing): the file is not an SQLite database; restore the data directory, or wipe it so that the \
+                node is rebuilt from the other replicas
+                """, cause: cause, path: path)
         case SQLITE_BUSY, SQLITE_LOCKED:
             return StorageError(
                 .inUse,
-                "\(doing): another program, such as a sqlite3 shell, is amid a transaction in the database; end it there "
-                    + "with COMMIT or ROLLBACK, or end that program", cause: cause, path: path)
+                """
+                \(doing): another process, such as a sqlite3 shell, has an open transaction on the database; run \
+                COMMIT or ROLLBACK there, or stop that process
+                """, cause: cause, path: path)
         case SQLITE_TOOBIG:
             return StorageError(.invalid, "\(doing): a value is too long for SQLite", cause: cause, path: path)
         default:

@@ -16,7 +16,7 @@ enum SQLiteFiles {
             close(descriptor)
             return
         }
-        throw failure(errno, "the database can't be created", path: file)
+        throw failure(errno, "cannot create the database", path: file)
     }
 
     /// The contract's error for a failed system call.
@@ -25,15 +25,16 @@ enum SQLiteFiles {
         switch number {
         case EROFS, EACCES, EPERM:
             return StorageError(
-                .readOnly, "\(doing): the folder can't be written; check its owner, its mode and the mount",
+                .readOnly, "\(doing): the directory is not writable; check its owner, mode and mount options",
                 cause: cause,
                 path: path)
         case ENOSPC, EDQUOT:
             return StorageError(
-                .full, "\(doing): the disk is full; free some space and start again", cause: cause, path: path)
+                .full, "\(doing): the disk is full; free some space and restart", cause: cause, path: path)
         case ELOOP:
             return StorageError(
-                .foreign, "\(doing): it is a symbolic link; put the file itself there", cause: cause, path: path)
+                .foreign, "\(doing): it is a symbolic link; replace the link with the file itself", cause: cause,
+                path: path)
         default:
             return StorageError(.io, doing, cause: cause, path: path)
         }
@@ -50,7 +51,7 @@ enum SQLiteFiles {
         let descriptor = open(path, flags | O_NOFOLLOW | O_CLOEXEC)
         defer { if descriptor >= 0 { close(descriptor) } }
         guard descriptor >= 0, fsync(descriptor) == 0 else {
-            throw failure(errno, "what is in the folder can't be synced", path: path)
+            throw failure(errno, "cannot sync the directory's contents", path: path)
         }
     }
 
@@ -58,17 +59,17 @@ enum SQLiteFiles {
     /// sure that nobody else writes meanwhile.
     static func rewrite(_ path: String) throws(StorageError) {
         let descriptor = open(path, O_RDWR | O_NOFOLLOW | O_CLOEXEC)
-        guard descriptor >= 0 else { throw failure(errno, "the log can't be opened", path: path) }
+        guard descriptor >= 0 else { throw failure(errno, "cannot open the write-ahead log", path: path) }
         defer { close(descriptor) }
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)
         defer { buffer.deallocate() }
         var offset: off_t = 0
         while true {
             let count = pread(descriptor, buffer.baseAddress, buffer.count, offset)
-            guard count >= 0 else { throw failure(errno, "the log can't be read", path: path) }
+            guard count >= 0 else { throw failure(errno, "cannot read the write-ahead log", path: path) }
             if count == 0 { return }
             let written = pwrite(descriptor, buffer.baseAddress, count, offset)
-            guard written > 0 else { throw failure(errno, "the log can't be written anew", path: path) }
+            guard written > 0 else { throw failure(errno, "cannot rewrite the write-ahead log", path: path) }
             offset += off_t(written)
         }
     }
@@ -83,7 +84,7 @@ enum SQLiteFiles {
     static func free(at folder: String) throws(StorageError) -> UInt64 {
         var disk = statvfs()
         guard statvfs(folder, &disk) == 0 else {
-            throw failure(errno, "statistics can't be read", path: folder)
+            throw failure(errno, "cannot read statistics", path: folder)
         }
         return UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
     }
@@ -91,7 +92,7 @@ enum SQLiteFiles {
     /// Removes the database and its side files, as far as there are any.
     static func remove(_ file: String) throws(StorageError) {
         for suffix in [""] + SQLiteSchema.sideFileSuffixes where unlink(file + suffix) != 0 && errno != ENOENT {
-            throw failure(errno, "the database can't be removed", path: file + suffix)
+            throw failure(errno, "cannot remove the database", path: file + suffix)
         }
     }
 }

@@ -59,22 +59,25 @@ enum SQLiteSchema {
             // The log or its index may be open for reading only, which only a write reveals.
             try connection.execute("BEGIN IMMEDIATE; COMMIT;")
         } catch {
-            throw error.storageError("the database can't be opened", path: path)
+            throw error.storageError("cannot open the database", path: path)
         }
         let found: (application: Int64, version: Int64)
         do throws(SQLiteError) {
             found = try (connection.integer("PRAGMA application_id"), connection.integer("PRAGMA user_version"))
         } catch {
-            throw error.storageError("the database can't be read", path: path)
+            throw error.storageError("cannot read the database", path: path)
         }
         guard found.application == applicationID else {
             throw StorageError(
-                .foreign, "\(fileName) belongs to another program; use another folder", path: path)
+                .foreign, "\(fileName) belongs to another application; use another directory", path: path)
         }
         guard found.version == version else {
             throw StorageError(
                 .foreign,
-                "\(fileName) has format \(found.version), this program knows \(version); use the newer program",
+                """
+                \(fileName) has format \(found.version), but this version supports format \(version); use a \
+                newer version of kv
+                """,
                 path: path)
         }
     }

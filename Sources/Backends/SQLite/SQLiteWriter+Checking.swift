@@ -14,8 +14,10 @@ extension SQLiteWriter {
         guard kv_missing_bytes(connection.handle) > 0, SQLiteFiles.size(of: "\(file)-wal") == 0 else { return }
         throw StorageError(
             .damaged,
-            "the database is shorter than its own header says: the file was cut off. Restore the folder, or empty it to let the node "
-                + "copy its data from the other replicas", path: file)
+            """
+            the database is truncated: it is shorter than its header specifies; restore the data directory, or \
+            wipe it so that the node is rebuilt from the other replicas
+            """, path: file)
     }
 
     /// Checks that the pages belong together, and that keys ascend. Pages have no checksums: a bit that flips in one
@@ -28,13 +30,15 @@ extension SQLiteWriter {
         } catch {
             // A block that can't be read is reported when it is needed.
             guard error.primaryCode != SQLITE_IOERR else { return }
-            throw error.storageError("the database can't be checked", path: file)
+            throw error.storageError("cannot check the database", path: file)
         }
         guard let found else { return }
         throw StorageError(
             .damaged,
-            "the pages of the database don't belong together: something changed them. Restore the folder, or empty it to let the "
-                + "node copy its data from the other replicas", cause: found, path: file)
+            """
+            the database is corrupt: its pages are inconsistent; restore the data directory, or wipe it so that \
+            the node is rebuilt from the other replicas
+            """, cause: found, path: file)
     }
 
     /// The quick check reports an unreadable block as a finding, not as an error. It hides nothing: reads that
@@ -60,7 +64,7 @@ extension SQLiteWriter {
         var (partition, key): (Int64, [UInt8]) = (-1, [])
         while try rows.step() {
             // A blob comes after all texts, whatever its bytes.
-            guard rows.isText(1) else { return "a key is no text" }
+            guard rows.isText(1) else { return "a key is not of type TEXT" }
             let (nextPartition, next) = (rows.integer(0), rows.borrowedBytes(1))
             guard nextPartition > partition || nextPartition == partition && key.lexicographicallyPrecedes(next) else {
                 return "keys are out of order"

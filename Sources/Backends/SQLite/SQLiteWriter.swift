@@ -184,12 +184,12 @@ final class SQLiteWriter: @unchecked Sendable {
         do throws(SQLiteError) {
             if try moveLog(SQLITE_CHECKPOINT_TRUNCATE) { return }
         } catch {
-            throw error.storageError("the log can't be moved into the database", path: file)
+            throw error.storageError("cannot checkpoint the write-ahead log", path: file)
         }
         do throws(SQLiteError) {
             try connection.execute("BEGIN IMMEDIATE")
         } catch {
-            throw error.storageError("the log can't be written anew", path: file)
+            throw error.storageError("cannot rewrite the write-ahead log", path: file)
         }
         // Ends the transaction, in which nothing was written, also after an error.
         defer { sqlite3_exec(connection.handle, "ROLLBACK", nil, nil, nil) }

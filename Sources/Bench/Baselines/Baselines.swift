@@ -13,7 +13,11 @@ package enum Baselines {
         switch type {
         case "file":
             pair(
-                type, "openat, write, fsetxattr, fsync (from 32 files on one syncfs), renameat, fsync of the folder",
+                type,
+                """
+                openat, write, fsetxattr, fsync (one syncfs for 32 or more files), renameat, fsync of the \
+                directory
+                """,
                 "openat, fgetxattr, read, close; scans are given the sorted names"
             ) {
                 folder, checks throws(StorageError) in try RawFiles(folder, checks: checks)
@@ -21,8 +25,8 @@ package enum Baselines {
         #if SQLite
         case "sqlite":
             pair(
-                type, "BEGIN IMMEDIATE, a prepared INSERT OR REPLACE each, COMMIT; WAL, synchronous=FULL",
-                "a prepared SELECT on a connection of each thread"
+                type, "BEGIN IMMEDIATE, a prepared INSERT OR REPLACE per record, COMMIT; WAL, synchronous=FULL",
+                "a prepared SELECT, with one connection per thread"
             ) {
                 folder, checks throws(StorageError) in try RawSQLite(folder, checks: checks)
             }
@@ -30,8 +34,8 @@ package enum Baselines {
         #if LMDB
         case "lmdb":
             pair(
-                type, "mdb_txn_begin, mdb_cursor_put with MDB_RESERVE each, mdb_txn_commit; default sync mode",
-                "mdb_txn_renew, mdb_get, mdb_txn_reset on a transaction of each thread"
+                type, "mdb_txn_begin, mdb_cursor_put with MDB_RESERVE per record, mdb_txn_commit; default sync mode",
+                "mdb_txn_renew, mdb_get, mdb_txn_reset, with one transaction per thread"
             ) {
                 folder, checks throws(StorageError) in try RawLMDB(folder, checks: checks)
             }
@@ -47,11 +51,11 @@ package enum Baselines {
         [
             BenchContender(
                 name: "raw-\(type)", baseline: nil,
-                summary: "write: \(writing). Read: \(reading); copies the value, verifies nothing"
+                summary: "write: \(writing). Read: \(reading); copies the value without verifying it"
             ) { folder throws(StorageError) in try open(folder, false) },
             BenchContender(
                 name: "checked-\(type)", baseline: "raw-\(type)",
-                summary: "the same calls as raw-\(type); a read makes a record of its own and verifies its checksum"
+                summary: "the same calls as raw-\(type); a read also allocates a record and verifies its checksum"
             ) { folder throws(StorageError) in try open(folder, true) },
         ]
     }
@@ -62,7 +66,7 @@ package enum Baselines {
     }
 
     static func unsupported(_ path: String) -> StorageError {
-        StorageError(.unsupported, "baselines store and forget keys, nothing else", path: path)
+        StorageError(.unsupported, "baselines support only puts and purges", path: path)
     }
 }
 

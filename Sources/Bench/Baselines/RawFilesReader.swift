@@ -43,7 +43,7 @@ final class RawFilesReader: BenchReader {
             try RawFiles.check(count, "read", folder)
             let record = header.record(value: value)
             guard count == header.valueLength, record.isIntact(for: key) else {
-                throw StorageError(.damaged, "a baseline read a damaged record", path: folder)
+                throw StorageError(.damaged, "a baseline read a corrupt record", path: folder)
             }
             return record
         }

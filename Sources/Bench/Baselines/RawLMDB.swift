@@ -157,7 +157,7 @@ private final class RawLMDBReader: BenchReader {
     private func checked(_ stored: UnsafeRawBufferPointer, of key: Key) throws(StorageError) -> Record {
         let value = UnsafeRawBufferPointer(rebasing: stored[RecordHeader.length...])
         guard let record = RecordHeader(stored)?.verifiedRecord(of: key, value: value) else {
-            throw StorageError(.damaged, "a baseline read a damaged record", path: folder)
+            throw StorageError(.damaged, "a baseline read a corrupt record", path: folder)
         }
         return record
     }

@@ -84,7 +84,7 @@ final class RawSQLiteReader: BenchReader {
                 version: version, value: isTombstone ? nil : [], expiresAt: number(3),
                 checksum: UInt32(truncatingIfNeeded: number(4))))
         guard let record = header.verifiedRecord(of: key, value: blob(statement, 5)) else {
-            throw StorageError(.damaged, "a baseline read a damaged record", path: file)
+            throw StorageError(.damaged, "a baseline read a corrupt record", path: file)
         }
         return record
     }

@@ -15,7 +15,7 @@ struct BenchFolder: Sendable {
         var template = Array("\(parent)/kv-bench-\(name)-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
             throw StorageError(
-                .io, "a folder can't be created; name an existing one that may be written with --path",
+                .io, "cannot create a benchmark directory; pass an existing, writable directory with --path",
                 cause: String(cString: strerror(errno)), path: parent)
         }
         path = template.withUnsafeBytes { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
@@ -35,12 +35,12 @@ struct BenchFolder: Sendable {
         try BenchFolder.walk(path) { entry, status in
             status.st_mode & S_IFMT == S_IFDIR ? rmdir(entry) == 0 : unlink(entry) == 0
         }
-        guard rmdir(path) == 0 else { throw BenchFolder.failure("can't be removed", path) }
+        guard rmdir(path) == 0 else { throw BenchFolder.failure("cannot be removed", path) }
     }
 
     /// Calls `body` for everything below `folder`, contents before their folder.
     private static func walk(_ folder: String, _ body: (String, stat) -> Bool) throws(StorageError) {
-        guard let stream = opendir(folder) else { throw failure("can't be listed", folder) }
+        guard let stream = opendir(folder) else { throw failure("cannot be listed", folder) }
         var names: [String] = []
         while let entry = readdir(stream) {
             let name = withUnsafeBytes(of: &entry.pointee.d_name) {
@@ -52,13 +52,13 @@ struct BenchFolder: Sendable {
         for name in names {
             let entry = "\(folder)/\(name)"
             var status = stat()
-            guard lstat(entry, &status) == 0 else { throw failure("can't be looked at", entry) }
+            guard lstat(entry, &status) == 0 else { throw failure("cannot be inspected", entry) }
             if status.st_mode & S_IFMT == S_IFDIR { try walk(entry, body) }
-            guard body(entry, status) else { throw failure("can't be removed", entry) }
+            guard body(entry, status) else { throw failure("cannot be removed", entry) }
         }
     }
 
     private static func failure(_ what: String, _ path: String) -> StorageError {
-        StorageError(.io, "a folder of the comparison \(what)", cause: String(cString: strerror(errno)), path: path)
+        StorageError(.io, "a benchmark directory \(what)", cause: String(cString: strerror(errno)), path: path)
     }
 }

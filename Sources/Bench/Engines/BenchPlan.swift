@@ -9,13 +9,16 @@ package enum BenchMix: String, Sendable, CaseIterable {
     package var summary: String {
         switch self {
         case .load: "new keys in ascending order, into an empty store"
-        case .read: "the record of a key chosen at random"
-        case .overwrite: "new values for keys chosen at random, each batch sorted"
+        case .read: "reads of random keys"
+        case .overwrite: "overwrites of random keys, in sorted batches"
         case .scan:
-            "pages of up to \(BenchPlan.pageEntries) records with values, from a key chosen at random; an operation is a page"
+            """
+            pages of up to \(BenchPlan.pageEntries) records with values, starting at a random key; one operation \
+            is one page
+            """
         case .mixed:
-            "half reads, half overwrites, in turns: the reads of a turn one by one, then its writes as one batch"
-        case .delete: "forgets keys in ascending order, each once"
+            "50% reads and 50% overwrites, alternating between single reads and one batch of writes"
+        case .delete: "deletes each key once, in ascending order"
         }
     }
 
@@ -50,16 +53,17 @@ package struct BenchPlan: Sendable {
             guard isLegal else { throw StorageError(.invalid, message) }
         }
         try check(
-            !mixes.isEmpty && !sizes.isEmpty && !writers.isEmpty, "name at least one mix, size and number of writers")
-        try check(sizes.allSatisfy { 0...(16 << 20) ~= $0 }, "sizes are 0 to \(16 << 20) bytes")
-        try check(writers.allSatisfy { 1...10_000 ~= $0 }, "writers are 1 to 10000")
-        try check(seconds > 0 && seconds <= 3600, "seconds per cell are above 0 and at most 3600")
-        try check(operations >= 1, "operations per cell are at least 1")
-        try check(1...1000 ~= rounds, "rounds are 1 to 1000")
-        try check(1...100_000_000 ~= keys, "keys are 1 to 100000000")
+            !mixes.isEmpty && !sizes.isEmpty && !writers.isEmpty, "specify at least one mix, size and number of writers"
+        )
+        try check(sizes.allSatisfy { 0...(16 << 20) ~= $0 }, "sizes must be 0 to \(16 << 20) bytes")
+        try check(writers.allSatisfy { 1...10_000 ~= $0 }, "writers must be 1 to 10000")
+        try check(seconds > 0 && seconds <= 3600, "seconds per cell must be above 0 and at most 3600")
+        try check(operations >= 1, "operations per cell must be at least 1")
+        try check(1...1000 ~= rounds, "rounds must be 1 to 1000")
+        try check(1...100_000_000 ~= keys, "keys must be 1 to 100000000")
         try check(
             Set(sizes).count == sizes.count && Set(writers).count == writers.count,
-            "name each size and number of writers once")
+            "specify each size and number of writers only once")
     }
 }
 

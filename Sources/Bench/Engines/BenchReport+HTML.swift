@@ -4,9 +4,9 @@ extension BenchReport {
     /// One page without scripts or external resources: the setup, ratios, plots and every figure.
     package var html: String {
         HTMLText.page(
-            title: "Storage engines compared", colours: BenchReport.colours, style: BenchReport.style,
+            title: "Storage backend comparison", colours: BenchReport.colours, style: BenchReport.style,
             body: """
-                \(HTMLText.facts(machine))<h2>What was measured</h2>
+                \(HTMLText.facts(machine))<h2>Method</h2>
                 \(HTMLText.facts(contenders.map { ($0.name, $0.summary) }))\
                 <ul>\(notes.map { "<li>\(HTMLText.escape($0))</li>" }.joined())</ul>
                 \(ratioTable)\(plan.sizes.map(section).joined())
@@ -29,9 +29,10 @@ extension BenchReport {
         let judged = contenders.filter { $0.baseline != nil }
         guard !judged.isEmpty else { return "" }
         var text =
-            "<h2>Cost beside the baseline</h2><p>Time of an operation divided by the baseline's, then the same of "
+            "<h2>Cost relative to the baseline</h2><p>Elapsed time per operation divided by the baseline's, "
+            + "followed by the same ratio for "
         text +=
-            "processor time; medians of ratios within one round.</p><div class=\"scroll\"><table><tr><th>bytes</th><th>mix</th><th>writers</th>"
+            "CPU time. Both are medians of per-round ratios.</p><div class=\"scroll\"><table><tr><th>bytes</th><th>mix</th><th>writers</th>"
         text += judged.map { "<th>\(HTMLText.escape($0.name))</th>" }.joined() + "</tr>\n"
         for cell in cells {
             text += "<tr><td>\(cell.size)</td><td>\(cell.mix.rawValue)</td><td>\(cell.writers)</td>"
@@ -58,7 +59,7 @@ extension BenchReport {
             guard !rows.isEmpty else { return "" }
             return """
                 <h3>\(mix.rawValue), values of \(size) bytes</h3><div class="plots">\(ratePlot(rows))\(latencyPlot(rows))</div>
-                <details><summary>All figures</summary>\(HTMLText.table(BenchReport.columns, rows.map(figures)))</details>
+                <details><summary>All results</summary>\(HTMLText.table(BenchReport.columns, rows.map(figures)))</details>
 
                 """
         }

@@ -97,18 +97,28 @@ package struct BenchReport: Sendable {
     /// The explanations that a reader needs to judge the figures.
     package var notes: [String] {
         [
-            "Calls are timed, not the making of what they store. Rounds repeat everything on fresh stores; contenders take "
-                + "turns within each cell, and the order changes from round to round. Figures are medians over "
-                + "\(plan.rounds) rounds, in brackets the lowest and highest; percentiles are over all rounds.",
-            "Writers are callers at once, grouped as a node's flusher groups them: with 64 writers a batch has up to 64 "
-                + "operations, one thread applies batches, and each operation takes as long as its batch. With 1 writer "
-                + "each batch has one operation. Every batch is durable when its call returns.",
-            "Reads and scans with n writers are done by n threads, but at most twice as many as there are processors.",
-            "Time and processor ratios: cost of an operation divided by the baseline's in the same round; below 1 is "
-                + "cheaper than the baseline. Processor time counts what this thread's program and system calls used.",
-            "Written per byte: what the kernel says that this process wrote to disks, divided by keys and values stored; "
-                + "the file system's own journal is not in it. n/a where it can't be measured.",
-            "Memory: growth of resident memory during the cell; mapped is memory that belongs to files and can be dropped.",
+            """
+            Only backend calls are timed, not data generation. Each round repeats all measurements on fresh \
+            stores. Backends alternate within each cell, in an order that changes every round. Results are \
+            medians over \(plan.rounds) rounds, with the minimum and maximum in brackets; percentiles cover all \
+            rounds.
+            """,
+            """
+            Writers are concurrent callers, batched as a node batches them: with 64 writers, a batch has up to \
+            64 operations. One thread applies the batches, and an operation's latency is that of its batch. With \
+            1 writer, each batch has one operation. Every batch is durable when its call returns.
+            """,
+            "With n writers, reads and scans use n threads, up to twice the number of CPUs.",
+            """
+            Time and CPU ratios: the cost of an operation divided by the baseline's in the same round; below 1 \
+            is cheaper than the baseline. CPU time is the calling thread's user and system time.
+            """,
+            """
+            Written per byte (write amplification): the bytes that this process wrote to disk, as reported by \
+            the kernel, divided by the bytes of keys and values stored. It excludes the file system's journal, \
+            and is n/a where it cannot be measured.
+            """,
+            "Memory: growth of resident memory during the cell; mapped memory is file-backed and reclaimable.",
         ] + plan.mixes.map { "\($0.rawValue): \($0.summary)." }
     }
 }

@@ -22,7 +22,7 @@ package struct BenchRunner: Sendable {
     package init(_ plan: BenchPlan, _ contenders: [BenchContender], folder: String) throws(StorageError) {
         try plan.validate()
         guard !contenders.isEmpty, Set(contenders.map(\.name)).count == contenders.count else {
-            throw StorageError(.invalid, "name at least one engine, and each once")
+            throw StorageError(.invalid, "specify at least one backend, without duplicates")
         }
         self.plan = plan
         self.contenders = contenders

@@ -183,6 +183,6 @@ struct ReadLoop: Sendable {
     }
 
     private static func lost(_ key: Key) -> StorageError {
-        StorageError(.damaged, "a store lost records while it was measured: at key \(key)")
+        StorageError(.damaged, "a store lost records during the benchmark, at key \(key)")
     }
 }

@@ -91,8 +91,10 @@ final class BenchStore {
             guard found == workload.expected(index) else {
                 throw StorageError(
                     .damaged,
-                    "\(contender.name) does not hold what it was told: key \(workload.keys.keys[index]) "
-                        + "after \(cell.mix.rawValue) with \(cell.writers) writers, values of \(cell.size) bytes",
+                    """
+                    \(contender.name) returned wrong data for key \(workload.keys.keys[index]) after \
+                    \(cell.mix.rawValue) with \(cell.writers) writers and values of \(cell.size) bytes
+                    """,
                     path: folder.path)
             }
         }

@@ -58,7 +58,7 @@ package struct BenchContender: Sendable {
     /// An engine as a node uses it: through `any StorageBackend`.
     package init(engine factory: BackendFactory, baseline: String?) {
         self.init(
-            name: factory.type, baseline: baseline, summary: "the engine, \(factory.summary); verifies what it reads",
+            name: factory.type, baseline: baseline, summary: "the backend (\(factory.summary)); verifies every read",
             isEngine: true
         ) { folder throws(StorageError) in
             try EngineTarget(factory.open(BackendContext(path: folder, partitions: BenchKeys.partitions)))

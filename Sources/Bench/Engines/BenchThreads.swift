@@ -14,7 +14,7 @@ enum BenchThreads {
             results = try Threads.results(count, body)
         } catch {
             throw StorageError(
-                .io, "a thread for reading can't be started; use fewer writers",
+                .io, "cannot start a reader thread; use fewer writers",
                 cause: error.cause)
         }
         var values: [Value] = []

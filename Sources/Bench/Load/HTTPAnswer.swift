@@ -61,13 +61,13 @@ struct HTTPAnswer {
                 break
             }
             guard count <= LoadLimits.longestBody - body.readableBytes else {
-                throw LoadProtocolError("an answer in chunks is too long")
+                throw LoadProtocolError("a chunked response is too long")
             }
             // Skips the chunk and its line end.
             let next = data + count + 2
             guard next <= bytes.endIndex else { return nil }
             guard bytes[next - 2] == UInt8(ascii: "\r"), bytes[next - 1] == UInt8(ascii: "\n") else {
-                throw LoadProtocolError("a chunk is longer than it says")
+                throw LoadProtocolError("a chunk exceeds its declared length")
             }
             body.writeBytes(bytes[data..<(next - 2)])
             place = next
@@ -95,7 +95,7 @@ struct HTTPAnswer {
         let window = bytes[place...].prefix(LoadLimits.longestLine)
         guard let end = window.firstIndex(of: UInt8(ascii: "\n")) else {
             guard window.count < LoadLimits.longestLine else {
-                throw LoadProtocolError("a line between chunks has no end")
+                throw LoadProtocolError("a chunk header is not terminated")
             }
             return nil
         }
@@ -129,14 +129,16 @@ struct HTTPAnswer {
                 line = end + 1
                 if line == bytes.endIndex { break }
             }
-            guard bytes.count < LoadLimits.longestHead else { throw LoadProtocolError("an answer's head has no end") }
+            guard bytes.count < LoadLimits.longestHead else {
+                throw LoadProtocolError("the response headers are not terminated")
+            }
             return nil
         }
 
         private static func status(_ line: ByteBufferView) throws(LoadProtocolError) -> Int {
             guard line.starts(with: "HTTP/1.".utf8), line.count >= 12,
                 let status = Int(String(decoding: line.dropFirst(9).prefix(3), as: UTF8.self))
-            else { throw LoadProtocolError("an answer does not begin as HTTP/1.1 does") }
+            else { throw LoadProtocolError("a response does not start with an HTTP/1.1 status line") }
             return status
         }
 
@@ -145,7 +147,7 @@ struct HTTPAnswer {
             case UInt8(ascii: "c"):
                 guard let value = Head.value(of: "content-length", in: line) else { return }
                 guard let length = Int(String(decoding: value, as: UTF8.self)), 0...LoadLimits.longestBody ~= length
-                else { throw LoadProtocolError("an answer's Content-Length is no length, or too long") }
+                else { throw LoadProtocolError("a response's Content-Length is invalid or too large") }
                 bodyLength = length
             case UInt8(ascii: "t"):
                 if let value = Head.value(of: "transfer-encoding", in: line) {

@@ -111,7 +111,7 @@ struct KVDialect: LoadDialect {
         switch question.operation {
         case .scan:
             guard answer.contains(#""keys":[{"#) else { return "a listing without keys" }
-            return answer.contains(#""incomplete":[]"#) ? nil : "a listing without some partitions"
+            return answer.contains(#""incomplete":[]"#) ? nil : "a listing with missing partitions"
         case .update, .insert: return answer.contains(#""acks":"#) ? nil : "a write without acknowledgements"
         case .transact, .count:
             return answer.contains(#"{"committed":true"#) && answer.contains(#""acks":"#) ? nil : "no transaction"

@@ -43,7 +43,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
     /// Fails an operation that takes too long. The connection can't be used any more, as the answer may still arrive.
     func expire(before time: UInt64) {
         guard let pending, pending.sent < time else { return }
-        abandon(.failed("no answer in time"))
+        abandon(.failed("request timed out"))
     }
 
     /// Fails the current operation and closes the connection; nothing more is sent over it.
@@ -92,16 +92,16 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
         do throws(LoadProtocolError) {
             guard buffer.readableBytes > 0 else { return }
             guard let question = pending?.question else {
-                throw LoadProtocolError("something arrived that nobody asked for")
+                throw LoadProtocolError("unsolicited response")
             }
             guard let answer = try dialect.answer(from: &buffer, to: question) else {
                 guard buffer.readableBytes <= LoadLimits.longestAnswer else {
-                    throw LoadProtocolError("an answer has no end")
+                    throw LoadProtocolError("response too long")
                 }
                 return
             }
             // The buffer must be empty before the next request: remaining bytes would be mistaken for its answer.
-            guard buffer.readableBytes == 0 else { throw LoadProtocolError("more than one answer to a question") }
+            guard buffer.readableBytes == 0 else { throw LoadProtocolError("multiple responses to one request") }
             goOn(answer)
         } catch {
             buffer.clear()

@@ -26,26 +26,26 @@ package struct LoadPlan: Sendable {
     package var problems: [String] {
         var problems: [String] = []
         func demand(_ holds: Bool, _ problem: String) { if !holds { problems.append(problem) } }
-        demand(!endpoints.isEmpty, "no server is named")
-        demand(1...16_384 ~= connections, "connections: 1 to 16384")
-        demand(1...64 ~= threads, "threads: 1 to 64")
+        demand(!endpoints.isEmpty, "specify at least one server")
+        demand(1...16_384 ~= connections, "connections must be 1 to 16384")
+        demand(1...64 ~= threads, "threads must be 1 to 64")
         demand(
             // Divided instead of multiplied, because numbers from the command line could overflow.
             connections / max(1, threads) >= endpoints.count,
-            "connections: at least one from every thread to every server, or some would get no load")
-        demand(1...100_000_000 ~= records, "records: 1 to 100000000")
-        demand(1...(4 << 20) ~= valueBytes, "value bytes: 1 to 4194304")
-        demand(rate.map { 1...10_000_000 ~= $0 } ?? true, "rate: 1 to 10000000 operations per second")
-        demand(0...3_600 ~= warmUpSeconds, "warm-up: 0 to 3600 seconds")
-        demand(1...86_400 ~= seconds, "seconds: 1 to 86400")
-        demand(1...600 ~= timeoutSeconds, "timeout: 1 to 600 seconds")
-        demand(mix.shares.values.reduce(0, +) == 100, "the shares of a mix make 100 together")
+            "connections must be at least threads times servers, so that every server gets load")
+        demand(1...100_000_000 ~= records, "records must be 1 to 100000000")
+        demand(1...(4 << 20) ~= valueBytes, "value bytes must be 1 to 4194304")
+        demand(rate.map { 1...10_000_000 ~= $0 } ?? true, "rate must be 1 to 10000000 operations per second")
+        demand(0...3_600 ~= warmUpSeconds, "warm-up must be 0 to 3600 seconds")
+        demand(1...86_400 ~= seconds, "seconds must be 1 to 86400")
+        demand(1...600 ~= timeoutSeconds, "timeout must be 1 to 600 seconds")
+        demand(mix.shares.values.reduce(0, +) == 100, "the percentages of a mix must add up to 100")
         demand(
             !prefix.isEmpty && prefix.utf8.count <= 64
                 && prefix.utf8.allSatisfy { 0x61...0x7A ~= $0 || 0x30...0x39 ~= $0 || [0x2D, 0x2F, 0x2E].contains($0) },
-            "the prefix of keys: 1 to 64 of a-z, 0-9, '-', '.', '/'")
+            "the key prefix must be 1 to 64 characters of a-z, 0-9, '-', '.', '/'")
         for operation in LoadOperation.allCases where mix.shares[operation, default: 0] > 0 {
-            demand(target.operations.contains(operation), "\(target.rawValue) has no \(operation.rawValue)")
+            demand(target.operations.contains(operation), "\(target.rawValue) does not support \(operation.rawValue)")
         }
         return problems
     }
@@ -73,9 +73,9 @@ package enum LoadTarget: String, CaseIterable, Sendable {
     /// The guarantee of an acknowledged write with a server's default settings.
     package var promise: String {
         switch self {
-        case .kv: "a write is answered when a quorum has it synced to disk; reads are linearizable"
-        case .etcd: "a write is answered when a quorum has it synced to disk; reads are linearizable"
-        case .redis: "a write is answered before another node or the disk has it; reads ask one node only"
+        case .kv: "a write is acknowledged after a quorum has synced it to disk; reads are linearizable"
+        case .etcd: "a write is acknowledged after a quorum has synced it to disk; reads are linearizable"
+        case .redis: "a write is acknowledged before it is replicated or synced to disk; reads query only one node"
         }
     }
 }

@@ -5,7 +5,7 @@ extension LoadReport {
     package var html: String {
         let doubts = doubts.map { "<li>\(HTMLText.escape($0))</li>" }
         return HTMLText.page(
-            title: "A cluster under load", colours: LoadReport.colours, style: LoadReport.style,
+            title: "Cluster load test", colours: LoadReport.colours, style: LoadReport.style,
             body: """
                 \(HTMLText.facts(facts))\(HTMLText.table(LoadReport.columns, rows))\
                 <ul class="doubts">\(doubts.joined())</ul>
@@ -24,7 +24,7 @@ extension LoadReport {
     private var ratePlot: String {
         let points = result.tally.seconds.enumerated().map { (Double($0.offset + 1), Double($0.element)) }
         return CurvePlot(
-            caption: "Operations in each second", across: "seconds",
+            caption: "Operations per second", across: "seconds",
             curves: [CurvePlot.Curve(name: "all", points: points)], ticks: nil, isLogarithmic: false,
             format: BenchFormat.figure
         ).svg
@@ -46,7 +46,7 @@ extension LoadReport {
         }
         let ticks = [(0.3, "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9"), (4.0, "p99.99")]
         return CurvePlot(
-            caption: "Latency in milliseconds", across: "share of operations that took no longer", curves: curves,
+            caption: "Latency in milliseconds", across: "percentile", curves: curves,
             ticks: ticks, isLogarithmic: true, format: BenchFormat.figure
         ).svg
     }

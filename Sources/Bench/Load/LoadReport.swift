@@ -13,27 +13,27 @@ package struct LoadReport {
     /// Names and values that describe the measurement.
     var facts: [(String, String)] {
         let mix = LoadOperation.allCases.compactMap { operation in
-            plan.mix.shares[operation].map { "\($0) % \(operation.rawValue)" }
+            plan.mix.shares[operation].map { "\($0)% \(operation.rawValue)" }
         }
         var facts = [
             ("target", "\(plan.target.rawValue): \(plan.endpoints.map(\.description).joined(separator: " "))"),
-            ("durability", plan.target.promise + ", unless it is configured otherwise"),
+            ("durability", plan.target.promise + ", unless configured otherwise"),
             ("mix", "\(plan.mix.name): \(mix.joined(separator: ", ")), \(plan.mix.distribution.rawValue)"),
             ("records", "\(plan.records), values of \(plan.valueBytes) bytes"),
             ("connections", "\(plan.connections), from \(plan.threads) thread(s)"),
             (
                 "load",
-                plan.rate.map { "open: \($0) a second at fixed times; latency counts from when each was due" }
-                    ?? "closed: each connection sends when it has its answer"
+                plan.rate.map { "open loop: \($0)/s on a fixed schedule; latency is measured from the scheduled time" }
+                    ?? "closed loop: each connection sends its next request after the previous response"
             ),
-            ("measured", "\(plan.seconds) s after \(plan.warmUpSeconds) s of warming up"),
+            ("measured", "\(plan.seconds) s after a warm-up of \(plan.warmUpSeconds) s"),
         ]
         if let loading = result.loading {
             let rate = Double(loading.done) / max(result.loadingSeconds, 1e-9)
-            facts.append(("loaded", "\(loading.done) records, \(BenchFormat.figure(rate)) a second"))
+            facts.append(("loaded", "\(loading.done) records, \(BenchFormat.figure(rate))/s"))
         }
         facts.append(
-            ("generator", "\(BenchFormat.figure(result.generatorMicroseconds)) µs of processor time an operation"))
+            ("generator", "\(BenchFormat.figure(result.generatorMicroseconds)) µs of CPU time per operation"))
         return facts
     }
 
@@ -42,14 +42,16 @@ package struct LoadReport {
         var doubts = tally.failures.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { name, count in
             "\(count) operations failed: \(name)"
         }
-        if tally.conflicts > 0 { doubts.append("\(tally.conflicts) conditional writes met a newer version") }
-        if tally.missing > 0 { doubts.append("\(tally.missing) operations met no record") }
+        if tally.conflicts > 0 {
+            doubts.append("\(tally.conflicts) conditional writes conflicted with a newer version")
+        }
+        if tally.missing > 0 { doubts.append("\(tally.missing) operations found no record") }
         if tally.neverSent > 0 {
-            doubts.append("\(tally.neverSent) operations were due and not sent until the end: no connection was free")
+            doubts.append("\(tally.neverSent) scheduled operations were never sent because no connection was free")
         }
         let ends = (tally.sent.min() ?? 0, tally.sent.max() ?? 0)
         if ends.0 * 2 < ends.1 {
-            doubts.append("servers got between \(ends.0) and \(ends.1) operations")
+            doubts.append("uneven load: servers received between \(ends.0) and \(ends.1) operations")
         }
         return doubts
     }

@@ -18,8 +18,8 @@ package struct LoadResult: Sendable {
 
     /// Why the figures are useless; `nil` if they aren't.
     package var fault: String? {
-        if tally.done == 0 { return "no operation was done" }
-        return tally.wrong > 0 ? "\(tally.wrong) answers were wrong" : nil
+        if tally.done == 0 { return "no operation completed" }
+        return tally.wrong > 0 ? "\(tally.wrong) responses were wrong" : nil
     }
 
     /// The latency that at least this share of operations did not exceed, in nanoseconds. Operations that were due and

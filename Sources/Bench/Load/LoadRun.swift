@@ -50,7 +50,7 @@ package enum LoadRun {
         let holdings = plan.endpoints.indices.map { LoadHoldings(slots: slots?[$0], names: names) }
         for (endpoint, holding) in zip(plan.endpoints, holdings)
         where !(0..<plan.records).contains(where: holding.contains) {
-            throw LoadError("\(endpoint) holds none of the \(plan.records) record(s): it takes more of them")
+            throw LoadError("\(endpoint) holds none of the \(plan.records) record(s); use more records")
         }
         let stop = LoadStop()
         let ranks = LoadChooser.ranks(plan.mix.distribution, records: plan.records)
@@ -79,7 +79,7 @@ package enum LoadRun {
             }
         } catch {
             let servers = plan.endpoints.map(\.description).joined(separator: ", ")
-            throw LoadError("not all of \(servers) can be reached with \(plan.connections) connections: \(error)")
+            throw LoadError("cannot open \(plan.connections) connections to \(servers): \(error)")
         }
     }
 
@@ -157,8 +157,10 @@ package enum LoadRun {
         let serious = tally.failures.filter { !names.contains($0.key) }
         if let (name, count) = serious.max(by: { ($0.value, $1.key) < ($1.value, $0.key) }) {
             throw LoadError(
-                "\(stage): \(count) of \(tally.failed + tally.latency.countAsInt) operations failed with: \(name); "
-                    + "what follows would measure errors")
+                """
+                \(stage): \(count) of \(tally.failed + tally.latency.countAsInt) operations failed with: \
+                \(name); aborting, because the benchmark would measure errors
+                """)
         }
     }
 }

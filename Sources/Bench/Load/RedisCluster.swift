@@ -23,7 +23,7 @@ struct RedisCluster: Equatable {
     private static func look(_ endpoint: LoadEndpoint) async throws(LoadError) -> [RedisCluster] {
         let cluster = parse(try await ask(endpoint))
         guard !cluster.isEmpty else {
-            throw LoadError("\(endpoint) says of no server that it holds slots: is it part of a Redis cluster?")
+            throw LoadError("\(endpoint) reports no slot assignments; check that it is part of a Redis cluster")
         }
         let covered = cluster.flatMap(\.slots).reduce(0) { $0 + $1.count }
         guard covered == Slot.count else {
@@ -47,7 +47,7 @@ struct RedisCluster: Equatable {
             channel = try await bootstrap.connect(host: endpoint.host, port: endpoint.port).get()
         } catch {
             text.fail(error)
-            throw LoadError("\(endpoint) can't be reached: \(error)")
+            throw LoadError("cannot connect to \(endpoint): \(error)")
         }
         let timer = channel.eventLoop.scheduleTask(in: .seconds(5)) { channel.close(promise: nil) }
         defer { timer.cancel() }
@@ -56,7 +56,7 @@ struct RedisCluster: Equatable {
         } catch let error as LoadError {
             throw LoadError("\(endpoint): \(error.description)")
         } catch {
-            throw LoadError("\(endpoint) does not answer: \(error)")
+            throw LoadError("\(endpoint) is not responding: \(error)")
         }
     }
 
@@ -103,11 +103,11 @@ private final class RedisQuestion: ChannelInboundHandler {
         arrived.writeBuffer(&buffer)
         do throws(LoadProtocolError) {
             guard arrived.readableBytes <= RedisQuestion.longestAnswer else {
-                throw LoadProtocolError("the answer to CLUSTER NODES is too long")
+                throw LoadProtocolError("the response to CLUSTER NODES is too long")
             }
             guard let (reply, length) = try RedisReply.read(arrived.readableBytesView) else { return }
             guard case .bulk(let count) = reply else {
-                throw LoadProtocolError("CLUSTER NODES was answered with \(reply)")
+                throw LoadProtocolError("CLUSTER NODES returned \(reply)")
             }
             answer.succeed(arrived.getString(at: arrived.readerIndex + length - count - 2, length: count) ?? "")
         } catch {
@@ -117,7 +117,7 @@ private final class RedisQuestion: ChannelInboundHandler {
     }
 
     func channelInactive(context: ChannelHandlerContext) {
-        answer.fail(LoadError("the Redis server closed the connection, or did not answer in 5 s"))
+        answer.fail(LoadError("the Redis server closed the connection or did not respond within 5 s"))
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

@@ -73,7 +73,7 @@ enum RedisReply: Equatable {
         guard let first = bytes.first else { return nil }
         guard let end = bytes.firstIndex(of: UInt8(ascii: "\r")), bytes.index(after: end) < bytes.endIndex else {
             guard bytes.count < LoadLimits.longestLine else {
-                throw LoadProtocolError("a line of a Redis reply has no end")
+                throw LoadProtocolError("a line of a Redis reply is not terminated")
             }
             return nil
         }
@@ -84,11 +84,11 @@ enum RedisReply: Equatable {
         case UInt8(ascii: "-"): return (.error(text), line)
         case UInt8(ascii: "$"):
             guard let count = Int(text), -1...LoadLimits.longestBody ~= count else {
-                throw LoadProtocolError("a Redis reply has the length \"\(text.prefix(20))\"")
+                throw LoadProtocolError("a Redis reply has the invalid length \"\(text.prefix(20))\"")
             }
             if count < 0 { return (.none, line) }
             return bytes.count >= line + count + 2 ? (.bulk(count), line + count + 2) : nil
-        default: throw LoadProtocolError("a Redis reply begins with the byte \(first)")
+        default: throw LoadProtocolError("a Redis reply starts with the unexpected byte \(first)")
         }
     }
 }

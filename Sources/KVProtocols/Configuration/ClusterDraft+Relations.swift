@@ -21,9 +21,11 @@ extension ClusterDraft {
         for listener in listeners where !listener.address.value.isLoopback {
             problems.report(
                 listener.address,
-                "other machines could reach \(listener.address.value), and nothing is encrypted or authenticated; "
-                    + "run kv security init and set $.cluster.security_folder, listen on 127.0.0.1, or, on a network where "
-                    + "you trust every machine, set $.cluster.allow_insecure_network to true")
+                """
+                \(listener.address.value) is reachable from other machines without TLS or authentication; run \
+                `kv security init` and set $.cluster.security_folder, listen on 127.0.0.1, or set \
+                $.cluster.allow_insecure_network to true if you trust every machine on the network
+                """)
         }
     }
 
@@ -31,7 +33,7 @@ extension ClusterDraft {
         var seen: [String: String] = [:]
         for name in nodes.compactMap(\.name) {
             if let first = seen[name.value] {
-                problems.report(name, "\(quoted(name.value)) is already the name at \(first)")
+                problems.report(name, "the name \(quoted(name.value)) is already used at \(first)")
             } else {
                 seen[name.value] = name.path
             }
@@ -44,7 +46,7 @@ extension ClusterDraft {
         var seen: [Located<NetworkAddress>] = []
         for address in advertised {
             if let first = seen.first(where: { $0.value.collides(with: address.value) }) {
-                problems.report(address, "\(address.value) is already the address at \(first.path)")
+                problems.report(address, "the address \(address.value) is already used at \(first.path)")
             } else {
                 seen.append(address)
             }
@@ -76,12 +78,15 @@ extension ClusterDraft {
             let parts = ClusterDraft.parts(of: path.value)
             for other in seen where other.machine == machine {
                 if parts == other.parts {
-                    problems.report(path, "\(quoted(path.value)) is already the data folder at \(other.path.path)")
+                    problems.report(
+                        path, "the data directory \(quoted(path.value)) is already used at \(other.path.path)")
                 } else if parts.starts(with: other.parts) || other.parts.starts(with: parts) {
                     problems.report(
                         path,
-                        "\(quoted(path.value)) and \(quoted(other.path.value)) at \(other.path.path) "
-                            + "lie one inside the other; give each process a data folder of its own")
+                        """
+                        \(quoted(path.value)) and \(quoted(other.path.value)) at \(other.path.path) are nested; \
+                        give each process a separate data directory
+                        """)
                 }
             }
             seen.append((path, parts, machine))

@@ -74,11 +74,11 @@ struct ClusterDraft {
     private static func nodeList(_ root: Fields, _ problems: inout ProblemLog) -> [JSONNode]? {
         guard let node = root.required("nodes", &problems) else { return nil }
         guard case .array(let list) = node.value else {
-            problems.report("$.nodes", "expected a list, found \(node.kind)", at: node.origin)
+            problems.report("$.nodes", "expected an array, found \(node.kind)", at: node.origin)
             return nil
         }
         guard 1...maximumNodes ~= list.count else {
-            problems.report("$.nodes", "\(list.count) nodes; use 1 to \(maximumNodes)", at: node.origin)
+            problems.report("$.nodes", "expected 1 to \(maximumNodes) nodes, found \(list.count)", at: node.origin)
             return nil
         }
         return list
@@ -99,7 +99,7 @@ struct ClusterDraft {
         replaceAfter = fields.integer("replace_after_ms", in: 0...86_400_000, default: 5000, &problems)
         bootstrapWait = fields.integer("bootstrap_wait_ms", in: 0...600_000, default: 10_000, &problems)
         allowInsecureNetwork = fields.boolean("allow_insecure_network", default: false, &problems)
-        securityFolder = fields.parsed("security_folder", expected: "the path of a folder", &problems) { text in
+        securityFolder = fields.parsed("security_folder", expected: "a directory path", &problems) { text in
             text.isEmpty || text.utf8.contains(0) ? nil : text
         }
         allowVolatileStorage = fields.boolean("allow_volatile_storage", default: false, &problems)
@@ -137,11 +137,11 @@ struct ClusterDraft {
         guard let node = fields.node("hosts") else { return [] }
         let path = fields.path(of: "hosts")
         guard case .array(let list) = node.value else {
-            problems.report(path, "expected a list, found \(node.kind)", at: node.origin)
+            problems.report(path, "expected an array, found \(node.kind)", at: node.origin)
             return nil
         }
         guard list.count <= maximumHosts else {
-            problems.report(path, "\(list.count) names; use at most \(maximumHosts)", at: node.origin)
+            problems.report(path, "expected at most \(maximumHosts) names, found \(list.count)", at: node.origin)
             return nil
         }
         var hosts: [String] = []

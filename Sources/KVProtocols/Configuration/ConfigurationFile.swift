@@ -31,7 +31,7 @@ extension ClusterConfiguration {
     /// One byte more than the reader accepts, so that it is the reader that refuses longer files.
     private static func readText(_ path: String) throws(FileFault) -> String {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw FileFault(message: "can't be opened: \(systemMessage(errno))") }
+        guard descriptor >= 0 else { throw FileFault(message: "cannot open the file: \(systemMessage(errno))") }
         defer { _ = close(descriptor) }
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
@@ -40,7 +40,7 @@ extension ClusterConfiguration {
             if count == 0 { break }
             if count < 0 {
                 if errno == EINTR { continue }
-                throw FileFault(message: "can't be read: \(systemMessage(errno))")
+                throw FileFault(message: "cannot read the file: \(systemMessage(errno))")
             }
             bytes += chunk[..<count]
         }

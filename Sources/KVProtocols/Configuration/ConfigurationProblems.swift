@@ -42,7 +42,7 @@ public struct ConfigurationProblems: Error, Hashable, Sendable, CustomStringConv
             parts.append(problem.message)
             return parts.joined(separator: ": ")
         }
-        if problems.count > lines.count { lines.append("and \(problems.count - lines.count) more problems") }
+        if problems.count > lines.count { lines.append("and \(problems.count - lines.count) more") }
         return lines.joined(separator: "\n")
     }
 }

@@ -29,7 +29,7 @@ struct Fields {
         }
         for member in list {
             if members[member.name] != nil {
-                log.report(self.path(of: member.name), "is given twice", at: member.origin)
+                log.report(self.path(of: member.name), "duplicate key", at: member.origin)
             } else {
                 members[member.name] = member.node
                 guard !known.contains(member.name) else { continue }
@@ -72,7 +72,7 @@ struct Fields {
     func string(_ name: String, _ log: inout ProblemLog) -> Located<String>? {
         guard let node = members[name] else { return nil }
         guard case .string(let text) = node.value else {
-            log.report(path(of: name), "expected a text, found \(node.kind)", at: node.origin)
+            log.report(path(of: name), "expected a string, found \(node.kind)", at: node.origin)
             return nil
         }
         return Located(value: text, path: path(of: name), origin: node.origin)
@@ -97,12 +97,13 @@ struct Fields {
     ) -> Located<Int>? {
         guard let node = members[name] else { return filled(name, fallback) }
         guard case .integer(let number) = node.value else {
-            log.report(path(of: name), "expected a whole number, found \(node.kind)", at: node.origin)
+            log.report(path(of: name), "expected an integer, found \(node.kind)", at: node.origin)
             return nil
         }
         guard let value = Int(exactly: number), range.contains(value) else {
             log.report(
-                path(of: name), "\(number) is not in \(range.lowerBound) to \(range.upperBound)", at: node.origin)
+                path(of: name), "\(number) is out of range; use \(range.lowerBound) to \(range.upperBound)",
+                at: node.origin)
             return nil
         }
         return Located(value: value, path: path(of: name), origin: node.origin)
@@ -126,7 +127,7 @@ struct Fields {
         guard let text = string(name, &log) else { return nil }
         guard let word = Word(rawValue: text.value) else {
             let words = Word.allCases.map(\.rawValue)
-            log.report(text, "\(quoted(text.value)) is none of \(words.joined(separator: ", "))")
+            log.report(text, "\(quoted(text.value)) is not one of \(words.joined(separator: ", "))")
             return nil
         }
         return Located(value: word, path: text.path, origin: text.origin)

@@ -32,11 +32,11 @@ struct JSONNode: Hashable, Sendable {
     var kind: String {
         switch value {
         case .null: "null"
-        case .boolean: "true or false"
-        case .integer: "a whole number"
+        case .boolean: "a boolean"
+        case .integer: "an integer"
         case .number: "a number"
-        case .string: "a text"
-        case .array: "a list"
+        case .string: "a string"
+        case .array: "an array"
         case .object: "an object"
         }
     }

@@ -19,12 +19,12 @@ struct JSONReader {
     static func read(_ text: String) throws(JSONFault) -> JSONNode {
         var reader = JSONReader(bytes: Array(text.utf8))
         guard reader.bytes.count <= maximumLength else {
-            throw reader.fault("the text is longer than \(maximumLength >> 20) MiB")
+            throw reader.fault("the input is larger than \(maximumLength >> 20) MiB")
         }
         reader.skipSpace()
         let node = try reader.readValue(depth: 0)
         reader.skipSpace()
-        guard reader.peek == nil else { throw reader.fault("expected the end of the text, found \(reader.found)") }
+        guard reader.peek == nil else { throw reader.fault("expected the end of the input, found \(reader.found)") }
         return node
     }
 
@@ -64,8 +64,8 @@ struct JSONReader {
 
     /// The text at this position, for a message.
     private var found: String {
-        guard let byte = peek else { return "the end of the text" }
-        if byte == UInt8(ascii: "/") || byte == UInt8(ascii: "#") { return "what looks like a comment; JSON has none" }
+        guard let byte = peek else { return "the end of the input" }
+        if byte == UInt8(ascii: "/") || byte == UInt8(ascii: "#") { return "a comment, which JSON does not allow" }
         guard let character = String(decoding: bytes[offset..<min(offset + 4, bytes.count)], as: UTF8.self).first else {
             return "nothing"
         }
@@ -76,10 +76,10 @@ struct JSONReader {
 
     private mutating func readValue(depth: Int) throws(JSONFault) -> JSONNode {
         guard depth < JSONReader.maximumDepth else {
-            throw fault("more than \(JSONReader.maximumDepth) levels of objects and lists")
+            throw fault("objects and arrays are nested more than \(JSONReader.maximumDepth) levels deep")
         }
         let start = origin
-        guard let byte = peek else { throw fault("expected a value, found the end of the text") }
+        guard let byte = peek else { throw fault("expected a value, found the end of the input") }
         let value: JSONNode.Value
         switch byte {
         case UInt8(ascii: "{"): value = .object(try readMembers(depth: depth))
@@ -101,11 +101,12 @@ struct JSONReader {
             let start = origin
             guard peek == UInt8(ascii: "\"") else {
                 throw fault(
-                    peek == UInt8(ascii: "}") ? "a comma before '}'" : "expected a name in \"\", found \(found)")
+                    peek == UInt8(ascii: "}")
+                        ? "trailing comma before '}'" : "expected a key in double quotes, found \(found)")
             }
             let name = try readString()
             skipSpace()
-            guard take(":") else { throw fault("expected ':' after the name \(quoted(name)), found \(found)") }
+            guard take(":") else { throw fault("expected ':' after the key \(quoted(name)), found \(found)") }
             skipSpace()
             members.append(JSONNode.Member(name: name, origin: start, node: try readValue(depth: depth + 1)))
             skipSpace()
@@ -121,7 +122,7 @@ struct JSONReader {
         var elements: [JSONNode] = []
         if take("]") { return elements }
         while true {
-            guard peek != UInt8(ascii: "]") else { throw fault("a comma before ']'") }
+            guard peek != UInt8(ascii: "]") else { throw fault("trailing comma before ']'") }
             elements.append(try readValue(depth: depth + 1))
             skipSpace()
             if take("]") { return elements }
@@ -138,7 +139,7 @@ struct JSONReader {
         let word = String(decoding: bytes[offset..<end], as: UTF8.self)
         let values: [String: JSONNode.Value] = ["true": .boolean(true), "false": .boolean(false), "null": .null]
         guard let value = values[word] else {
-            throw fault("expected a value, found \(quoted(word)); texts stand in \"\"")
+            throw fault("expected a value, found \(quoted(word)); strings need double quotes")
         }
         while offset < end { advance() }
         return value
@@ -160,7 +161,7 @@ struct JSONReader {
             try readDigits()
         }
         if let byte = peek, UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte {
-            throw fault("a number with a leading zero")
+            throw fault("a number must not have a leading zero")
         }
         let text = String(decoding: bytes[first..<offset], as: UTF8.self)
         if isWhole, let integer = Int64(text) { return .integer(integer) }
@@ -190,19 +191,21 @@ struct JSONReader {
             case UInt8(ascii: "\\"):
                 content.append(contentsOf: try readEscape())
             case 0..<0x20:
-                throw fault(byte == 0x0A ? "a text ends on the line where it starts" : "a control character in a text")
+                throw fault(
+                    byte == 0x0A
+                        ? "a string must end on the line where it starts" : "unescaped control character in a string")
             default:
                 content.append(byte)
                 advance()
             }
         }
-        throw JSONFault(origin: start, message: "the text that starts here has no closing '\"'")
+        throw JSONFault(origin: start, message: "the string that starts here has no closing '\"'")
     }
 
     private mutating func readEscape() throws(JSONFault) -> [UInt8] {
         let start = origin
         advance()
-        guard let byte = peek else { throw fault("expected an escape after '\\', found the end of the text") }
+        guard let byte = peek else { throw fault("expected an escape after '\\', found the end of the input") }
         let plain: [UInt8: UInt8] = [
             UInt8(ascii: "\""): 0x22, UInt8(ascii: "\\"): 0x5C, UInt8(ascii: "/"): 0x2F, UInt8(ascii: "b"): 0x08,
             UInt8(ascii: "f"): 0x0C, UInt8(ascii: "n"): 0x0A, UInt8(ascii: "r"): 0x0D, UInt8(ascii: "t"): 0x09,
@@ -211,16 +214,16 @@ struct JSONReader {
             advance()
             return [character]
         }
-        guard take("u") else { throw fault("no escape starts with '\\' and \(found)") }
+        guard take("u") else { throw fault("invalid escape sequence: '\\' followed by \(found)") }
         var number = try readHex()
         if 0xD800..<0xDC00 ~= number {
             guard take("\\"), take("u"), case let low = try readHex(), 0xDC00..<0xE000 ~= low else {
-                throw JSONFault(origin: start, message: "half a surrogate pair")
+                throw JSONFault(origin: start, message: "unpaired surrogate in a Unicode escape")
             }
             number = 0x10000 + (number - 0xD800) << 10 + (low - 0xDC00)
         }
         guard let scalar = Unicode.Scalar(number) else {
-            throw JSONFault(origin: start, message: "half a surrogate pair")
+            throw JSONFault(origin: start, message: "unpaired surrogate in a Unicode escape")
         }
         return Array(String(Character(scalar)).utf8)
     }

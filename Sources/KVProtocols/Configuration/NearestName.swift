@@ -15,7 +15,7 @@ func nearestName(to name: String, among known: [String]) -> String? {
 /// The end of a message about an unknown name: the nearest known one, or all of them.
 func suggestion(for name: String, among known: [String]) -> String {
     if let nearest = nearestName(to: name, among: known) { return "did you mean \(quoted(nearest))?" }
-    return known.isEmpty ? "none is known here" : "known are: \(known.joined(separator: ", "))"
+    return known.isEmpty ? "none is allowed here" : "expected one of: \(known.joined(separator: ", "))"
 }
 
 /// Optimal string alignment, three rows at a time.

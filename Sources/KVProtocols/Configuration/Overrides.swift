@@ -112,7 +112,7 @@ extension Overrides {
         if nodes.count == 1 { return 0 }
         for setting in Setting.allCases {
             guard case .node = setting.place, let origin = values[setting]?.origin else { continue }
-            problems.report("", "is for one node; say which one with --name or KV_NODE_NAME", at: origin)
+            problems.report("", "applies to a single node; select the node with --name or KV_NODE_NAME", at: origin)
         }
         return nil
     }

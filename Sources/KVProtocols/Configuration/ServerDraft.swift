@@ -46,14 +46,21 @@ struct ServerDraft {
             guard listen.value.isWildcard else { return listen }
             problems.report(
                 fields.path(of: name),
-                "is missing; \(listenName) is \(listen.value), which others can't connect to: "
-                    + "give the HOST:PORT at which they reach this process",
+                """
+                is required because \(listenName) is the wildcard address \(listen.value); specify the HOST:PORT \
+                at which other machines reach this process
+                """,
                 at: fields.origin)
             return nil
         }
         guard let address = address(name, fields, &problems) else { return nil }
         guard !address.value.isWildcard else {
-            problems.report(address, "others can't connect to \(address.value); give the HOST:PORT that they shall use")
+            problems.report(
+                address,
+                """
+                cannot advertise the wildcard address \(address.value); specify the HOST:PORT at which other \
+                machines reach this process
+                """)
             return nil
         }
         return address
@@ -114,7 +121,7 @@ struct BackendDraft {
         guard fields.required("type", &problems) != nil, let type = fields.string("type", &problems) else { return nil }
         let known = factories.map(\.type)
         guard known.contains(type.value) else {
-            var message = "\(quoted(type.value)) is not among the backends of this program: "
+            var message = "unknown backend \(quoted(type.value)); available backends: "
             message += known.joined(separator: ", ")
             if let nearest = nearestName(to: type.value, among: known) {
                 message += "; did you mean \(quoted(nearest))?"
@@ -128,7 +135,7 @@ struct BackendDraft {
     private static func path(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
         guard fields.required("path", &problems) != nil, let path = fields.string("path", &problems) else { return nil }
         guard 1...maximumPathBytes ~= path.value.utf8.count, !path.value.utf8.contains(0) else {
-            problems.report(path, "expected the path of a folder, 1 to \(maximumPathBytes) bytes without NUL")
+            problems.report(path, "expected a directory path of 1 to \(maximumPathBytes) bytes without NUL")
             return nil
         }
         return path
@@ -145,7 +152,7 @@ struct BackendDraft {
             if let node = fields.node(name) {
                 problems.report(
                     fields.path(of: name),
-                    "a backend of type \(quoted(factory.type)) comes out of no library; remove it",
+                    "the backend \(quoted(factory.type)) does not load a library; remove this setting",
                     at: node.origin)
             }
             return nil
@@ -173,7 +180,9 @@ struct BackendDraft {
         for name in fields.names {
             guard let node = fields.node(name) else { continue }
             guard !loadsLibrary || name != BackendFactory.libraryOption else {
-                problems.report(fields.path(of: name), "the library stands beside options, not in it", at: node.origin)
+                problems.report(
+                    fields.path(of: name), "library is a setting of the backend, not an option; move it out of options",
+                    at: node.origin)
                 continue
             }
             switch node.value {
@@ -183,7 +192,7 @@ struct BackendDraft {
             case .boolean(let value): options[name] = .boolean(value)
             case .null, .array, .object:
                 problems.report(
-                    fields.path(of: name), "expected a text, a number, true or false, found \(node.kind)",
+                    fields.path(of: name), "expected a string, number or boolean, found \(node.kind)",
                     at: node.origin)
             }
         }

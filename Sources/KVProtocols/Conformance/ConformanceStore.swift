@@ -27,7 +27,7 @@ public final class ConformanceStore {
         seed = suite.seed
         var template = Array("\(suite.temporaryFolder)/kv-conformance-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
-            throw ConformanceFailure("no folder can be created in \(suite.temporaryFolder): errno \(errno)")
+            throw ConformanceFailure("cannot create a directory in \(suite.temporaryFolder): errno \(errno)")
         }
         folder = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         backend = try suite.factory.open(ConformanceStore.context(suite, folder))
@@ -51,7 +51,7 @@ public final class ConformanceStore {
 
     /// Closes the engine, damages the record of a live key, opens the engine again.
     public func damage(_ key: Key) throws {
-        guard let value = try read(key)?.value else { throw ConformanceFailure("only a live key can be damaged") }
+        guard let value = try read(key)?.value else { throw ConformanceFailure("only a live key can be corrupted") }
         try backend.close()
         try suite.damage(folder, key, value)
         figures.damages += 1
@@ -90,7 +90,8 @@ public final class ConformanceStore {
         while true {
             let page = try backend.scan(request)
             try expect(
-                page.entries.count <= request.limit, "a page of limit \(request.limit) has \(page.entries.count)")
+                page.entries.count <= request.limit,
+                "a page with limit \(request.limit) has \(page.entries.count) entries")
             entries += page.entries
             if page.isLast { return entries }
             // A store that starts again from the beginning would lead to an endless loop.
@@ -98,7 +99,7 @@ public final class ConformanceStore {
                 try expect(after < first.key, "a page after \(after) starts with \(first.key)")
             }
             guard let last = page.entries.last else {
-                throw ConformanceFailure("a page without entries says that more follow, so nobody can go on")
+                throw ConformanceFailure("an empty page is not marked as the last, so the scan cannot continue")
             }
             request.after = last.key
         }
@@ -130,7 +131,7 @@ public final class ConformanceStore {
         let tolerance = wanted / 2 + 100
         try expect(
             found + tolerance >= wanted && found <= wanted + tolerance,
-            "\(what): statistics count \(found) records, there are \(wanted)")
+            "\(what): statistics report \(found) records, expected \(wanted)")
     }
 
     /// Fails the case unless `body` throws a storage error with this code and a message.

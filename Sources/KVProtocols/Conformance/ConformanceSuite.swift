@@ -98,9 +98,9 @@ public struct ConformanceSuite: Sendable {
         let isDurable = store.backend.capabilities.durable
         return switch need {
         case .durability where !isDurable, .damage where !isDurable, .worker where !isDurable, .time where !isDurable:
-            "the engine is not durable"
-        case .worker where worker == nil: "no worker was given to run the engine in a process of its own"
-        case .time where !isLong: "it takes minutes, and time was not given"
+            "the backend is not durable"
+        case .worker where worker == nil: "no worker is configured to run the backend in a separate process"
+        case .time where !isLong: "it takes minutes, and long-running cases are not enabled"
         default: nil
         }
     }

@@ -83,7 +83,7 @@ extension ConformanceFigures {
     public var text: String {
         let parts = [
             (crashStates, "crash states"), (faults, "injected faults"), (operations, "random operations"),
-            (damages, "damaged files"),
+            (damages, "corrupted files"),
         ]
         return parts.filter { $0.0 > 0 }.map { "\($0.0) \($0.1)" }.joined(separator: ", ")
     }

@@ -129,8 +129,10 @@ struct ConversionCopy {
     private static func different(_ what: String) -> StorageError {
         StorageError(
             .damaged,
-            "what was written \(what) is not what is read back; nothing was given up: remove the new folder, and look "
-                + "after its disk")
+            """
+            verification failed: the data written \(what) differs when read back. The source is intact; delete \
+            the target directory and check its disk
+            """)
     }
 
     private func digest(
@@ -157,7 +159,7 @@ struct ConversionCopy {
     private func noted() throws(StorageError) -> (partition: Int, after: Key?) {
         guard let bytes = try new.metadata(.node, progressName) else { return (0, nil) }
         guard bytes.count >= 4 else {
-            throw StorageError(.damaged, "the note of the conversion's progress can't be read")
+            throw StorageError(.damaged, "the conversion's progress record is unreadable")
         }
         let partition = bytes.withUnsafeBytes { UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self)) }
         return (Int(partition), bytes.count > 4 ? Key(unchecked: Array(bytes[4...])) : nil)
@@ -200,7 +202,9 @@ struct RecordPages {
     private static func damaged(_ partition: PartitionID) -> StorageError {
         StorageError(
             .damaged,
-            "a record of partition \(partition) fails verification; start the node and let it be repaired from the other replicas "
-                + "(`kv events` tells of it), then convert again")
+            """
+            a record of partition \(partition) fails verification; start the node, wait until `kv events` \
+            reports the repair from the other replicas, then convert again
+            """)
     }
 }

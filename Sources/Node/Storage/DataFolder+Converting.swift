@@ -13,7 +13,7 @@ extension DataFolder {
         guard let successor = try successor(of: path, disk) else { return }
         throw StorageError(
             .foreign,
-            "the data of this folder was converted and lives on in \(successor); use that one, and remove this",
+            "this data directory was converted to \(successor); use that directory and delete this one",
             path: path)
     }
 
@@ -39,7 +39,10 @@ extension DataFolder {
         guard notes.contains(convertingName), !notes.contains(markerName) else { return }
         throw StorageError(
             .foreign,
-            "a conversion into this folder was not finished; call `kv backend convert` again as before, which finishes it",
+            """
+            a conversion into this directory was interrupted; repeat the same `kv backend convert` command to \
+            finish it
+            """,
             path: path)
     }
 
@@ -55,7 +58,7 @@ extension DataFolder {
         let names = try disk.names(in: path)
         if let first = names.filter(isContent).sorted().first, !names.contains(".kv") {
             throw StorageError(
-                .foreign, "the folder to convert into already holds '\(first)'; choose an empty one", path: path)
+                .foreign, "the target directory already contains '\(first)'; choose an empty directory", path: path)
         }
         try makeDurable(hidden, disk)
         let lock = try disk.lock("\(hidden)/lock")
@@ -65,23 +68,29 @@ extension DataFolder {
             isResumed = notes.contains(convertingName)
             guard !notes.contains(asideName) else {
                 throw StorageError(
-                    .foreign, "what the folder to convert into held is still being set aside; choose another",
+                    .foreign,
+                    "the target directory's previous data is still being moved aside; choose another directory",
                     path: path)
             }
             try makeDurable("\(hidden)/journal", disk)
             guard !notes.contains(markerName) else {
-                throw StorageError(.foreign, "the folder to convert into holds a node's data already", path: path)
+                throw StorageError(
+                    .foreign, "the target directory already contains a node's data; choose an empty directory",
+                    path: path)
             }
             if isResumed {
                 guard try readText("\(hidden)/\(convertingName)", disk) == note.text else {
                     throw StorageError(
                         .foreign,
-                        "an interrupted conversion of other data, or of an earlier state of this data, is in the folder; "
-                            + "remove the folder and begin again", path: path)
+                        """
+                        the target directory contains an interrupted conversion of other data, or of an earlier \
+                        state of this data; delete the target directory and convert again
+                        """, path: path)
                 }
             } else {
                 guard !names.contains(where: isContent) else {
-                    throw StorageError(.foreign, "the folder to convert into is not empty; choose another", path: path)
+                    throw StorageError(
+                        .foreign, "the target directory is not empty; choose another directory", path: path)
                 }
                 try writeText(note.text, hidden, convertingName, disk)
             }
@@ -106,7 +115,7 @@ extension DataFolder {
         guard try notes(in: path, disk).contains(convertingName) else { return nil }
         guard let note = ConversionNote(try readText("\(hidden)/\(convertingName)", disk)) else {
             throw StorageError(
-                .damaged, "the note of the conversion can't be read", path: "\(hidden)/\(convertingName)")
+                .damaged, "the conversion's marker file is unreadable", path: "\(hidden)/\(convertingName)")
         }
         return note
     }

@@ -21,11 +21,11 @@ struct FolderMark: Hashable {
         let lines = text.split(separator: "\n")
         guard lines.count == 3, lines[0].hasPrefix(FolderMark.prefix), lines[1].hasPrefix("backend "),
             lines[2].hasPrefix("id "), let identity = UInt64(lines[2].dropFirst(3), radix: 16)
-        else { throw StorageError(.damaged, "the marker of the data folder can't be read", path: path) }
+        else { throw StorageError(.damaged, "the data directory's marker file is unreadable", path: path) }
         let format = Int(lines[0].dropFirst(FolderMark.prefix.count)) ?? 0
         guard format == 1 || ClusterLevel.oldest + 1...ClusterLevel.newest ~= format else {
             throw StorageError(
-                .foreign, "the data folder is of a newer format (\(lines[0])); use the program that wrote it",
+                .foreign, "the data directory has a newer format (\(lines[0])); use the version of kv that wrote it",
                 path: path)
         }
         self.init(

@@ -84,8 +84,10 @@ extension DataFolder {
         let old = try asidePath(path, disk)
         throw StorageError(
             .foreign,
-            "setting the folder's data aside was interrupted; start the node under its new backend once, so that it moves the "
-                + "rest, then use \(old)", path: path)
+            """
+            moving this directory's data aside was interrupted; start the node once with its new backend to \
+            finish the move, then use \(old)
+            """, path: path)
     }
 
     static func setAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> String {
@@ -97,7 +99,7 @@ extension DataFolder {
         try refuseConverted(path, disk)
         if try !disk.names(in: hidden).contains(asideName) {
             guard let type = try occupant(of: path, disk) else {
-                throw StorageError(.foreign, "the folder holds no data of a node", path: path)
+                throw StorageError(.foreign, "the directory contains no node data", path: path)
             }
             try writeText(try freeName(path, type: type, disk), hidden, asideName, disk)
         }
@@ -111,7 +113,7 @@ extension DataFolder {
         let note = "\(path)/.kv/\(asideName)"
         let name = try readText(note, disk)
         guard name.hasPrefix(oldPrefix), !name.contains("/") else {
-            throw StorageError(.damaged, "the note of what is set aside can't be read", path: note)
+            throw StorageError(.damaged, "the marker file for the data being moved aside is unreadable", path: note)
         }
         return "\(path)/\(name)"
     }
@@ -175,7 +177,10 @@ extension DataFolder {
             let name = number == 1 ? first : "\(first)-\(number)"
             if !names.contains(name) { return name }
         }
-        throw StorageError(.invalid, "too much was set aside in this folder; remove what is not needed", path: path)
+        throw StorageError(
+            .invalid,
+            "the data directory contains too many .kv-old directories; delete those that are no longer needed",
+            path: path)
     }
 }
 

@@ -66,7 +66,7 @@ public final class DataFolder: Sendable {
             } else {
                 try DataFolder.requireNoJournal("\(hidden)/journal", disk)
                 guard let newIdentity else {
-                    throw StorageError(.foreign, "the folder holds no data of a node", path: path)
+                    throw StorageError(.foreign, "the directory contains no node data", path: path)
                 }
                 (identity, level, isNew) = (newIdentity, ClusterLevel.oldest, true)
                 try DataFolder.write(FolderMark(type: backendType, identity: identity), into: hidden, disk)
@@ -100,7 +100,7 @@ public final class DataFolder: Sendable {
                 // durability of the name.
             }
         case .missesParent:
-            guard above != path else { throw StorageError(.io, "could not create the folder", path: path) }
+            guard above != path else { throw StorageError(.io, "cannot create the directory", path: path) }
             try makeDurable(above, disk)
             try makeDurable(path, disk)
         }
@@ -108,10 +108,11 @@ public final class DataFolder: Sendable {
 
     static func checkPermissions(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         guard let bits = try disk.permissions(ofFolder: path) else {
-            throw StorageError(.invalid, "the data folder is not a folder", path: path)
+            throw StorageError(.invalid, "the data path is not a directory", path: path)
         }
         guard bits & 0o077 == 0 else {
-            throw StorageError(.invalid, "other users may enter the data folder; run: chmod 700 \(path)", path: path)
+            throw StorageError(
+                .invalid, "the data directory is accessible to other users; run: chmod 700 \(path)", path: path)
         }
     }
 
@@ -124,7 +125,9 @@ public final class DataFolder: Sendable {
         }
         guard let first = names.filter({ isContent($0) }).sorted().first else { return }
         throw StorageError(
-            .foreign, "the folder is not a data folder, it already holds '\(first)'; choose an empty one", path: path)
+            .foreign,
+            "the directory is not a data directory and already contains '\(first)'; choose an empty directory",
+            path: path)
     }
 
     /// Refuses a journal without a marker. The marker is durable before the journal begins, so such segments are the
@@ -133,8 +136,10 @@ public final class DataFolder: Sendable {
         guard try disk.names(in: path).contains(where: { SegmentHeader.number(of: $0) != nil }) else { return }
         throw StorageError(
             .damaged,
-            "the marker of the data folder is gone, but it holds a journal; move the data folder away, so that the node "
-                + "joins again as an empty one and gets its data from the other replicas", path: path)
+            """
+            the data directory has a journal, but its marker file is missing; move the data directory away so \
+            that the node is rebuilt from the other replicas
+            """, path: path)
     }
 
     static func write(_ mark: FolderMark, into hidden: String, _ disk: any StorageDisk) throws(StorageError) {
@@ -155,8 +160,10 @@ public final class DataFolder: Sendable {
         guard marker.type == type else {
             throw StorageError(
                 .foreign,
-                "the folder holds data of the backend '\(marker.type)', but '\(type)' is configured; set the backend's "
-                    + "type to '\(marker.type)', convert the data, or choose an empty folder", path: path)
+                """
+                the data directory belongs to the backend '\(marker.type)', but '\(type)' is configured; set the \
+                backend type to '\(marker.type)', run `kv backend convert`, or choose an empty directory
+                """, path: path)
         }
         return marker
     }

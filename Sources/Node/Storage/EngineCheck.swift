@@ -78,6 +78,8 @@ struct EngineCheck {
 
     private static let damaged = StorageError(
         .damaged,
-        "the storage engine has records that it can't find: its files were changed; restore the folder, or empty it to let the "
-            + "node copy its data from the other replicas")
+        """
+        the backend cannot find some of its own records because its files were modified; restore the data \
+        directory, or wipe it so that the node is rebuilt from the other replicas
+        """)
 }

@@ -58,6 +58,6 @@ enum EngineRegister {
     }
 
     static func damaged(_ partition: PartitionID) -> StorageError {
-        StorageError(.damaged, "the register of transactions of partition \(partition) can't be read")
+        StorageError(.damaged, "the transaction record of partition \(partition) is unreadable")
     }
 }

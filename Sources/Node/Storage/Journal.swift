@@ -159,8 +159,10 @@ final class Journal {
     static func damaged(_ what: String, path: String = "") -> StorageError {
         StorageError(
             .damaged,
-            "the journal is damaged (\(what)), acknowledged writes may be missing; move the data folder away, "
-                + "so that the node joins again as an empty one and gets its data from the other replicas", path: path)
+            """
+            the journal is corrupt (\(what)) and acknowledged writes may be missing; move the data directory \
+            away so that the node is rebuilt from the other replicas
+            """, path: path)
     }
 
     static func spareName(_ number: UInt64) -> String { "spare-\(hexadecimal(number))" }
@@ -176,8 +178,10 @@ final class Journal {
         } catch {
             throw StorageError(
                 .poisoned,
-                "a sync of the journal failed: what the disk holds is unknown, nothing is acknowledged any "
-                    + "more; check the disk, then restart the node", cause: error.cause, path: error.path)
+                """
+                journal fsync failed: the state on disk is unknown, so writes are no longer acknowledged; check \
+                the disk, then restart the node
+                """, cause: error.cause, path: error.path)
         }
     }
 
@@ -240,7 +244,7 @@ final class Journal {
             try files.sync()
         } catch {
             throw StorageError(
-                .poisoned, "a sync of the journal's folder failed; check the disk, then restart the node",
+                .poisoned, "fsync of the journal directory failed; check the disk, then restart the node",
                 cause: error.cause, path: error.path)
         }
         segments.append(

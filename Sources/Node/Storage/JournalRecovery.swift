@@ -34,7 +34,7 @@ struct JournalRecovery {
             return
         }
         guard lastNumber <= SegmentHeader.highest else {
-            throw Journal.damaged("a segment has a name that none can have", path: "segment-\(hexadecimal(lastNumber))")
+            throw Journal.damaged("a segment has an invalid name", path: "segment-\(hexadecimal(lastNumber))")
         }
         nextNumber = lastNumber + 1
         var next: UInt64?
@@ -44,7 +44,7 @@ struct JournalRecovery {
                 entry: entry)
         }
         lastPosition = (next ?? 1) - 1
-        guard lastPosition >= applied ?? 0 else { throw Journal.damaged("it ends before what the backend has") }
+        guard lastPosition >= applied ?? 0 else { throw Journal.damaged("it ends before the backend's checkpoint") }
     }
 
     /// Adopts reusable files, deletes others, and returns the numbers of the segments in ascending order.
@@ -69,10 +69,12 @@ struct JournalRecovery {
         let file = try files.open(name)
         let header = try Self.header(file, name)
         guard header.folder == folder else {
-            throw StorageError(.foreign, "the journal belongs to another data folder", path: name)
+            throw StorageError(.foreign, "the journal belongs to another data directory", path: name)
         }
-        guard header.number == number else { throw Journal.damaged("a segment has another's name", path: name) }
-        guard file.length >= header.length else { throw Journal.damaged("a segment was cut off", path: name) }
+        guard header.number == number else {
+            throw Journal.damaged("a segment's name does not match its header", path: name)
+        }
+        guard file.length >= header.length else { throw Journal.damaged("a segment is truncated", path: name) }
         // A gap is harmless only if the backend has all of its entries.
         let expected = next ?? (isDurable ? min(header.firstPosition, applied + 1) : header.firstPosition)
         guard header.firstPosition >= expected else { throw Journal.damaged("segments overlap", path: name) }
@@ -135,11 +137,11 @@ struct JournalRecovery {
         var reader = ByteReader(frame.payload)
         for position in frame.firstPosition...frame.lastPosition {
             guard let decoded = JournalEntry(&reader) else {
-                throw Journal.damaged("entry \(position) can't be read", path: path)
+                throw Journal.damaged("entry \(position) is unreadable", path: path)
             }
             if position > applied { try entry(position, decoded) }
         }
-        guard reader.isAtEnd else { throw Journal.damaged("a frame holds more than its entries", path: path) }
+        guard reader.isAtEnd else { throw Journal.damaged("a frame has extra bytes after its entries", path: path) }
     }
 
     /// Checks that the end is only torn. A later frame that was written when `position` was already durable proves that

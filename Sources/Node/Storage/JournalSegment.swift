@@ -55,8 +55,10 @@ struct SegmentHeader: Hashable {
         guard format == SegmentHeader.format else {
             throw StorageError(
                 .foreign,
-                "the journal has format \(format), this program knows \(SegmentHeader.format); use the "
-                    + "program that wrote it", path: path)
+                """
+                the journal has format \(format), but this version supports format \(SegmentHeader.format); use \
+                the version of kv that wrote it
+                """, path: path)
         }
         guard let checksum = reader.integer(UInt32.self), let body = reader.bytes(40),
             checksum == CRC32C.checksum(Array(body))

@@ -226,8 +226,10 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             ? error
             : StorageError(
                 .poisoned,
-                "the journal failed, nothing is acknowledged any more; check the disk, then restart the "
-                    + "node: \(error.message)", cause: error.cause, path: error.path)
+                """
+                writes are no longer acknowledged because the journal failed (\(error.message)); check the disk, \
+                then restart the node
+                """, cause: error.cause, path: error.path)
         monitor.update { state in
             state.error = final
             state.queue.removeAll()

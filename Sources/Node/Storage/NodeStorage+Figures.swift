@@ -71,8 +71,10 @@ extension NodeStorage {
         if bytes < reserve {
             lowDegradation = StorageError(
                 .full,
-                "the disk is nearly full: \(bytes >> 20) MiB are free, and \(reserve >> 20) MiB are kept for deletes and repairs; "
-                    + "free some space, delete keys, or lower limits.disk_reserve_bytes", path: folder.path)
+                """
+                the disk is nearly full: \(bytes >> 20) MiB are free, and \(reserve >> 20) MiB are reserved for \
+                deletes and repairs; free some space, delete keys, or lower limits.disk_reserve_bytes
+                """, path: folder.path)
         } else if bytes >= reserve + reserve / 4 {
             lowDegradation = nil
         }

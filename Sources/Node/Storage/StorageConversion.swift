@@ -98,7 +98,7 @@ public struct StorageConversion {
         _ nodeNames: (any StorageBackend) throws(StorageError) -> [String], _ report: @escaping (Progress) -> Void
     ) throws(StorageError) -> (Summary, any StorageLock) {
         guard let checkpoint = try StorageOpening.checkpoint(of: old) else {
-            throw StorageError(.foreign, "the folder was never used by a node, there is nothing to convert")
+            throw StorageError(.foreign, "there is nothing to convert: no node has used this directory")
         }
         let note = ConversionNote(
             identity: folder.identity, position: checkpoint.position, sourceType: source.type, targetType: target.type,
@@ -140,8 +140,10 @@ public struct StorageConversion {
             try DataFolder.abandonConversion(into: target.path, disk)
             throw StorageError(
                 .unsupported,
-                "the backend '\(target.type)' keeps nothing on the disk, so the data can't be given up for it; convert into "
-                    + "another one", path: target.path)
+                """
+                cannot convert to the backend '\(target.type)' because it does not store data on disk; choose a \
+                durable backend
+                """, path: target.path)
         }
         return new
     }
@@ -151,7 +153,7 @@ public struct StorageConversion {
     private func isHandedOver() throws(StorageError) -> Bool {
         guard let successor = try DataFolder.successor(of: source.path, disk) else { return false }
         let converted = StorageError(
-            .foreign, "the data of this folder was converted already and lives on in \(successor)", path: source.path)
+            .foreign, "this data directory was already converted to \(successor)", path: source.path)
         // An older program recorded the path as it was given, including links.
         guard [successor, DataFolder.place(of: successor)].contains(target.path),
             try DataFolder.conversionNote(in: target.path, disk) != nil
@@ -168,8 +170,10 @@ public struct StorageConversion {
         guard note == mine else {
             throw StorageError(
                 .foreign,
-                "the interrupted conversion was one from the backend '\(note.sourceType)' into '\(note.targetType)'; finish it "
-                    + "with --to \(note.targetType):\(target.path)", path: target.path)
+                """
+                a conversion from the backend '\(note.sourceType)' to '\(note.targetType)' was interrupted; \
+                finish it with --to \(note.targetType):\(target.path)
+                """, path: target.path)
         }
         try handOver(identity)
         return true
@@ -191,7 +195,7 @@ extension StorageConversion.Place {
         let occupant = try DataFolder.occupant(of: path, disk)
         guard isHalfSetAside || occupant == type else {
             throw StorageError(
-                .foreign, "there is no data of a node with the backend '\(type)' in the folder",
+                .foreign, "the directory contains no node data for the backend '\(type)'",
                 path: path)
         }
         let folder = try DataFolder(path: path, backendType: type, disk: disk, newIdentity: nil)
@@ -200,7 +204,7 @@ extension StorageConversion.Place {
         do throws(StorageError) {
             guard backend.capabilities.durable else {
                 throw StorageError(
-                    .unsupported, "the backend '\(type)' keeps nothing on the disk: there is nothing to read",
+                    .unsupported, "there is nothing to read: the backend '\(type)' does not store data on disk",
                     path: path)
             }
             let seed = try StorageOpening.checkpoint(of: backend)?.seed ?? 0

@@ -26,7 +26,7 @@ struct StorageOpening {
     init(
         backend: any StorageBackend, partitions: Int, seed: UInt64, folder: UInt64
     ) throws(StorageError) {
-        precondition(partitions > 0 && partitions <= Slot.count, "1 to \(Slot.count) partitions")
+        precondition(partitions > 0 && partitions <= Slot.count, "the number of partitions must be 1 to \(Slot.count)")
         view = StorageView(backend: backend, partitions: partitions, seed: seed)
         self.folder = folder
         self.partitions = partitions
@@ -34,13 +34,15 @@ struct StorageOpening {
         let checkpoint = try StorageOpening.checkpoint(of: backend)
         if let checkpoint {
             guard checkpoint.folder == folder else {
-                throw StorageError(.foreign, "the backend's content comes from another data folder")
+                throw StorageError(.foreign, "the backend's files belong to another data directory")
             }
             guard checkpoint.partitions == partitions else {
                 throw StorageError(
                     .foreign,
-                    "the data was written with \(checkpoint.partitions) partitions, the cluster has "
-                        + "\(partitions); use the number with which the cluster was created")
+                    """
+                    the data was written with \(checkpoint.partitions) partitions, but the cluster has \
+                    \(partitions); configure the number that the cluster was created with
+                    """)
             }
         }
         applied = backend.capabilities.durable ? checkpoint?.position ?? 0 : nil
@@ -120,7 +122,7 @@ struct StorageOpening {
     static func checkpoint(of backend: any StorageBackend) throws(StorageError) -> StorageCheckpoint? {
         guard let bytes = try backend.metadata(.node, StorageCheckpoint.name) else { return nil }
         guard let checkpoint = bytes.withUnsafeBytes({ StorageCheckpoint($0) }) else {
-            throw StorageError(.damaged, "the checkpoint in the backend's metadata can't be read")
+            throw StorageError(.damaged, "the checkpoint in the backend's metadata is unreadable")
         }
         return checkpoint
     }
@@ -130,7 +132,7 @@ struct StorageOpening {
         if let bytes = try view.backend.metadata(scope, StorageCheckpoint.stateName) {
             // A promise must never be forgotten, so the storage can't open without the state.
             guard let state = bytes.withUnsafeBytes({ PartitionStateCodec.decode($0) }) else {
-                throw StorageError(.damaged, "the state of partition \(partition) can't be read")
+                throw StorageError(.damaged, "the state of partition \(partition) is unreadable")
             }
             view.states[partition] = state
         }
@@ -166,7 +168,7 @@ struct StorageOpening {
     /// Returns the partition whose records changed.
     private mutating func apply(_ entry: JournalEntry) throws(StorageError) -> Int? {
         if let partition = entry.partition, Int(partition.rawValue) >= partitions {
-            throw Journal.damaged("an entry names partition \(partition) of \(partitions)")
+            throw Journal.damaged("an entry refers to partition \(partition), but the partition count is \(partitions)")
         }
         switch entry {
         case .put(let partition, let key, let record):

@@ -36,7 +36,7 @@ public enum PeerCodec {
             let before = sizer
             sizer.put(messages[end])
             guard 1 + sizer.count <= maximumFrameLength else {
-                precondition(end > position, "a message of \(sizer.count) bytes fits no frame")
+                precondition(end > position, "a message of \(sizer.count) bytes exceeds the frame size limit")
                 sizer = before
                 break
             }

@@ -23,15 +23,17 @@ public enum PeerCodecError: Error, Hashable, Sendable, CustomStringConvertible {
 
     public var description: String {
         switch self {
-        case .truncated: "a part of the frame is longer than what is left of the frame"
-        case .frameLength(let length): "a frame can't be \(length) bytes long here"
+        case .truncated: "a field extends past the end of the frame"
+        case .frameLength(let length): "invalid frame length \(length)"
         case .unknownTag(let field, let tag): "unknown \(field.rawValue) kind \(tag)"
         case .malformed(let field): "malformed \(field.rawValue)"
         case .key(let error): "invalid key: \(error)"
-        case .trailingBytes(let count): "\(count) bytes too many at the end of the frame"
+        case .trailingBytes(let count): "\(count) extra bytes at the end of the frame"
         case .protocolVersion(let version):
-            "level \(version), and this program knows \(ClusterLevel.oldest) to \(ClusterLevel.newest); start it with a release "
-                + "that knows the cluster's level (kv upgrade names it)"
+            """
+            cluster level \(version) is not supported by this version (levels \(ClusterLevel.oldest) to \
+            \(ClusterLevel.newest)); run a release that supports the cluster level, which `kv upgrade` shows
+            """
         }
     }
 }

@@ -13,8 +13,8 @@ extension PeerHub {
         guard phase == .idle else {
             return loop.makeFailedFuture(
                 phase == .closed
-                    ? PeerNetworkError(.closed, "the peer links were shut down")
-                    : PeerNetworkError(.started, "the peer links were started before"))
+                    ? PeerNetworkError(.closed, "the peer network was shut down")
+                    : PeerNetworkError(.started, "the peer network was already started"))
         }
         phase = .starting
         let binding = ServerBootstrap(group: loop)
@@ -27,7 +27,7 @@ extension PeerHub {
             .flatMap { channel -> EventLoopFuture<Int> in
                 guard self.phase == .starting else {
                     return channel.close().flatMapThrowing { () -> Int in
-                        throw PeerNetworkError(.closed, "the peer links were shut down while they started")
+                        throw PeerNetworkError(.closed, "the peer network was shut down during startup")
                     }
                 }
                 self.phase = .running
@@ -69,7 +69,8 @@ extension PeerHub {
         var lost = dropped
         if link.outgoing === connection {
             link.outgoing = nil
-            link.failure = link.failure ?? (connection.isEstablished ? "the connection ended" : "it answers nothing")
+            link.failure =
+                link.failure ?? (connection.isEstablished ? "the connection was closed" : "the peer is not responding")
             lost += link.outbox.close()
             report(link)
             redialLater(link)
@@ -108,8 +109,8 @@ extension PeerHub {
             let since = connection.isEstablished || wasHeldUp ? connection.heardAt : connection.openedAt
             if now - since >= TimeAmount(settings.silence) {
                 logger.debug(
-                    "connection closed: silent",
-                    metadata: ["kv.peer": "\(connection.node.map(\.description) ?? "unknown")"])
+                    "peer connection timed out",
+                    metadata: ["kv.peer_id": "\(connection.node.map(\.description) ?? "unknown")"])
                 connection.close()
             } else if connection.isEstablished, now - connection.saidAt >= TimeAmount(settings.ping * 3 / 4) {
                 connection.say(PeerNotice.ping(allocator: connection.channel.allocator))

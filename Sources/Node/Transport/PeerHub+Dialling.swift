@@ -115,9 +115,9 @@ extension PeerHub {
         (link.dialling, link.awaitsName) = (nil, false)
         link.failure = cause
         logger.debug(
-            "peer can't be reached",
+            "failed to connect to peer",
             metadata: [
-                "kv.peer": "\(link.address.node)", "kv.address": "\(link.address.place)", "kv.error": "\(cause)",
+                "kv.peer_id": "\(link.address.node)", "kv.address": "\(link.address.place)", "kv.error": "\(cause)",
             ])
         redialLater(link)
     }

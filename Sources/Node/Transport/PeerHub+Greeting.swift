@@ -55,7 +55,7 @@ extension PeerHub {
             return connection.close()
         }
         // The peer that refused has logged how serious the reason is.
-        reject(connection, link, "this node was refused: \(reason)", level: .info)
+        reject(connection, link, "the peer rejected this node: \(reason)", level: .info)
     }
 
     private func reject(
@@ -78,20 +78,20 @@ extension PeerHub {
     private func objection(to hello: PeerHello, on connection: PeerConnection) -> String? {
         let other = hello.identity
         let who = "node \(other.node) (\(other.name))"
-        guard hasIdentity else { return "\(who) came before this node has joined a cluster" }
+        guard hasIdentity else { return "\(who) connected before this node joined a cluster" }
         guard other.cluster == identity.cluster else { return "\(who) belongs to another cluster" }
         guard hello.meant == identity.node else {
-            return "\(who) looks for node \(hello.meant), this is node \(identity.node)"
+            return "\(who) expected node \(hello.meant), but this is node \(identity.node)"
         }
         guard let link = links[other.node] else { return "\(who) is not in this node's cluster map" }
         guard certificates == nil || connection.channel.certifiedNames().contains(link.address.name) else {
-            return "\(who) shows a certificate that is not of \(link.address.name)"
+            return "\(who) presented a certificate that was not issued to \(link.address.name)"
         }
         guard other.incarnation == link.address.incarnation else {
-            return "\(who) shows another data folder than the one in the cluster map"
+            return "\(who) has a different data directory than the one in the cluster map"
         }
         guard other.boot >= link.boot else {
-            return "\(who) shows boot \(other.boot) after boot \(link.boot): its data folder was rolled back"
+            return "\(who) reported boot \(other.boot) after boot \(link.boot): its data directory was rolled back"
         }
         return nil
     }
@@ -101,6 +101,6 @@ extension PeerHub {
         guard let incoming = links[hello.identity.node]?.incoming, incoming.boot == hello.identity.boot,
             hello.generation <= incoming.generation
         else { return nil }
-        return "node \(hello.identity.node) (\(hello.identity.name)) has dialled again since this connection"
+        return "node \(hello.identity.node) (\(hello.identity.name)) has opened a newer connection"
     }
 }

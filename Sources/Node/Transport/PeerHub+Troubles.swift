@@ -24,7 +24,7 @@ extension PeerHub {
             // A link that fails repeatedly is reported once.
             if link.isLogged, now - since >= TimeAmount(settings.linkTimeout) {
                 link.isLogged = false
-                logger.notice("the link to a peer stands again", metadata: metadata(link))
+                logger.notice("peer reconnected", metadata: metadata(link))
             }
             return
         }
@@ -39,8 +39,8 @@ extension PeerHub {
         metadata["kv.error"] = "\(trouble.cause)"
         logger.warning(
             trouble.kind == .unheard
-                ? "a peer doesn't reach this node: it must be let through to the peer address of this node"
-                : "a peer can't be reached: nodes must be let through to each other's peer addresses",
+                ? "no inbound connection from peer: allow it to connect to this node's peer address"
+                : "peer unreachable: allow nodes to connect to each other's peer addresses",
             metadata: metadata)
     }
 
@@ -51,18 +51,21 @@ extension PeerHub {
     private func trouble(of link: PeerLink, isLasting: Bool) -> PeerTrouble {
         if link.outgoing?.isEstablished == true {
             return PeerTrouble(
-                peer: link.address, kind: .unheard, cause: "it has not connected to this node", isLasting: isLasting)
+                peer: link.address, kind: .unheard, cause: "the peer has not connected to this node",
+                isLasting: isLasting)
         }
         if let cause = link.nameFailure {
             return PeerTrouble(
-                peer: link.address, kind: .nameless, cause: "its name can't be found: \(cause)", isLasting: isLasting)
+                peer: link.address, kind: .nameless, cause: "cannot resolve the peer's host name: \(cause)",
+                isLasting: isLasting)
         }
         if link.awaitsName, link.failure == nil {
             return PeerTrouble(
-                peer: link.address, kind: .nameless, cause: "its name is still being looked up", isLasting: isLasting)
+                peer: link.address, kind: .nameless, cause: "the peer's host name is still being resolved",
+                isLasting: isLasting)
         }
         return PeerTrouble(
-            peer: link.address, kind: .unreachable, cause: link.failure ?? "nothing has answered yet",
+            peer: link.address, kind: .unreachable, cause: link.failure ?? "no response yet",
             isLasting: isLasting)
     }
 
@@ -70,15 +73,15 @@ extension PeerHub {
     func words(for error: any Error) -> String {
         switch error {
         case let error as NIOConnectionError:
-            error.connectionErrors.last.map { words(for: $0.error) } ?? "it has no address"
+            error.connectionErrors.last.map { words(for: $0.error) } ?? "the peer has no address"
         case let error as IOError:
             String(cString: strerror(error.errnoCode)).lowercased()
         case ChannelError.connectTimeout:
-            "no connection in time"
+            "the connection timed out"
         default:
             certificates == nil
-                ? "the connection broke"
-                : "the connection broke: one of the two does not believe the other's certificate, or does not encrypt"
+                ? "the connection failed"
+                : "the connection failed: one side does not trust the other's certificate, or does not use TLS"
         }
     }
 }

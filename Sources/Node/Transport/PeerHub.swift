@@ -141,7 +141,7 @@ final class PeerHub: @unchecked Sendable {
         link.isReported = link.isUp
         let node = link.address.node
         directory.setConnected(link.isReported, node)
-        logger.debug("\(link.isReported ? "connected to peer" : "peer lost")", metadata: ["kv.peer": "\(node)"])
+        logger.debug("\(link.isReported ? "peer connected" : "peer disconnected")", metadata: ["kv.peer_id": "\(node)"])
         watch(link, now: .now())
         onEvent(link.isReported ? .connected(node) : .disconnected(node))
     }
@@ -154,7 +154,7 @@ final class PeerHub: @unchecked Sendable {
         guard !reasons.contains(where: { $0.text == reason }) else { return }
         if reasons.count >= 32 { reasons.removeFirst() }
         reasons.append((reason, now + TimeAmount(settings.repeatReason)))
-        logger.log(level: level, "peer turned away", metadata: ["kv.reason": "\(reason)"])
+        logger.log(level: level, "peer rejected", metadata: ["kv.reason": "\(reason)"])
         onEvent(.turnedAway(reason))
     }
 
@@ -201,11 +201,11 @@ final class PeerHub: @unchecked Sendable {
     func malformed(_ connection: PeerConnection, _ error: PeerCodecError) {
         directory.count { $0.malformed += 1 }
         logger.warning(
-            "connection closed: what came over it can't be read",
+            "peer connection closed: malformed message",
             metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])
         // A peer with another version is told so, because only a person can correct that.
         if case .protocolVersion = error {
-            let reason = "node \(identity.name) expected another protocol: \(error)"
+            let reason = "node \(identity.name) expected a different protocol: \(error)"
             reportTurnedAway(reason)
             connection.close(saying: connection.role == .accepted ? reason : nil)
         } else {
@@ -218,7 +218,7 @@ final class PeerHub: @unchecked Sendable {
             link.failure = words(for: error)
         }
         logger.debug(
-            "connection failed", metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])
+            "peer connection failed", metadata: ["kv.peer": "\(name(of: connection))", "kv.error": "\(error)"])
     }
 
     private func name(of connection: PeerConnection) -> String {

@@ -67,7 +67,7 @@ final class PeerNames: @unchecked Sendable {
                     }
                 }
             } catch {
-                loop.execute { self.take(.failed("the system has no thread to look it up"), of: host) }
+                loop.execute { self.take(.failed("cannot start a resolver thread"), of: host) }
             }
         }
     }
@@ -119,7 +119,7 @@ final class PeerNames: @unchecked Sendable {
             }
             next = entry.ai_next
         }
-        return found.isEmpty ? .failed("it has no address") : .found(found)
+        return found.isEmpty ? .failed("the peer has no address") : .found(found)
     }
 }
 

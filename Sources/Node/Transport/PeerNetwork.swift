@@ -64,7 +64,10 @@ public final class PeerNetwork: PeerLinks, Sendable {
         } catch {
             throw PeerNetworkError(
                 .cannotListen,
-                "can't listen for peers on \(host):\(port); configure an address of this machine and a port that is allowed",
+                """
+                cannot listen for peers on \(host):\(port); configure an address of this machine and a port that \
+                this user may bind
+                """,
                 cause: "\(error)")
         }
     }

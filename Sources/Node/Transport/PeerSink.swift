@@ -141,7 +141,7 @@ struct PeerWriter: PeerSink {
     @inline(__always)
     private mutating func take(_ length: Int) -> UnsafeMutableRawPointer {
         guard let base = bytes.baseAddress, bytes.count - count >= length else {
-            preconditionFailure("a peer message is longer than it was measured")
+            preconditionFailure("a peer message exceeds its computed size")
         }
         defer { count += length }
         return base + count

@@ -33,7 +33,10 @@ struct BackendReplacement {
         let isInterrupted = try DataFolder.isBeingSetAside(path)
         guard isInterrupted || (old != nil && old != type) else { return }
         logger.notice(
-            "the data folder holds data of another backend than the one configured, or half of it is set aside",
+            """
+            backend change detected: the data directory belongs to another backend, or moving its data aside was \
+            interrupted
+            """,
             metadata: [
                 "kv.node": "\(configuration.name)", "found": "\(old ?? "none")", "configured": "\(type)",
                 "half": "\(isInterrupted)",
@@ -45,7 +48,10 @@ struct BackendReplacement {
         try await awaitOthers()
         let aside = try DataFolder.setAside(path)
         logger.notice(
-            "the old data is set aside, the node relearns it from the others; remove it when the cluster is healthy",
+            """
+            old data moved aside, resyncing from the other replicas; delete the old data when the cluster is \
+            healthy
+            """,
             metadata: ["kv.node": "\(configuration.name)", "folder": "\(aside)", "backend": "\(type)"])
     }
 
@@ -85,7 +91,7 @@ struct BackendReplacement {
         let deadline = ContinuousClock.now + clearance + timeout
         do {
             try await awaitOthers { reason in
-                logger.warning("the node waits for the other replicas", metadata: ["reason": "\(reason)"])
+                logger.warning("waiting for the other replicas", metadata: ["reason": "\(reason)"])
             } pause: {
                 guard ContinuousClock.now < deadline else { throw TimedOut() }
                 try await Task.sleep(for: BackendReplacement.interval)
@@ -123,8 +129,8 @@ struct BackendReplacement {
     private func tell(_ reason: String) {
         logger.warning(
             """
-            the node waits: it may give its old data up only while the other replicas are complete. Or set the type back, or \
-            convert the data: kv backend convert
+            waiting for the other replicas: the old data can be replaced only while they are complete. \
+            Alternatively, restore the previous backend type or run `kv backend convert`
             """,
             metadata: ["kv.node": "\(configuration.name)", "reason": "\(reason)"])
     }
@@ -136,7 +142,7 @@ struct BackendReplacement {
             return BackendReplacement.obstacle(
                 in: try await transport.send(.get, target, to: address, within: .seconds(2)))
         } catch {
-            return "the controller can't be asked (\(error.reason))"
+            return "the controller is unreachable (\(error.reason))"
         }
     }
 
@@ -144,13 +150,13 @@ struct BackendReplacement {
         guard answer.status == 200 else {
             let problem = ProblemDocument(answer.body)
             if problem?.code == "unknown_path" { return "the controller runs an older release: upgrade it first" }
-            return "the controller can't tell (\(problem?.summary ?? "status \(answer.status)"))"
+            return "the controller returned an error (\(problem?.summary ?? "status \(answer.status)"))"
         }
         do {
             let document = try JSONDecoder().decode(DispensableDocument.self, from: Data(answer.body))
-            return document.dispensable ? nil : document.reason ?? "the controller gives no reason"
+            return document.dispensable ? nil : document.reason ?? "the controller gave no reason"
         } catch {
-            return "what answers there is no controller of this release"
+            return "the server at the controller's address is not a controller of this release"
         }
     }
 }

@@ -31,8 +31,10 @@ package struct ControllerProcess {
             // The engine's own advice is meant for nodes. The nodes know everything that the folder contained.
             throw StorageError(
                 .damaged,
-                "the controller's data folder is damaged. Move it away, start the controller again, and let it learn the cluster "
-                    + "from the nodes: kv recover", cause: error.description, path: cluster.controller.backend.path)
+                """
+                the controller's data directory is corrupt. Move it away, restart the controller, and run `kv \
+                recover` to rebuild the cluster map from the nodes
+                """, cause: error.description, path: cluster.controller.backend.path)
         }
     }
 
@@ -63,7 +65,7 @@ package struct ControllerProcess {
         }
         try backend.close()
         folder.release()
-        logger.notice("the controller stopped, its state is stored")
+        logger.notice("controller stopped, state saved")
     }
 
     /// Runs until cancelled.
@@ -88,7 +90,7 @@ package struct ControllerProcess {
             maximumStreams: cluster.nodes.map(\.limits.maxStreams).reduce(0, +), eventLoopGroup: loops, logger: logger,
             onBound: { [logger, configuration = cluster.controller] _ in
                 logger.notice(
-                    "the controller listens",
+                    "controller started",
                     metadata: ["address": "\(configuration.listen)", "url": "\(configuration.publicURL)"])
             })
     }

@@ -17,12 +17,13 @@ enum EngineOpening {
         while true {
             switch attempt(configuration, of: engines, in: folder, partitions: partitions) {
             case .success(let backend):
-                if isWaiting { logger.notice("the storage engine is free: the start goes on") }
+                if isWaiting { logger.notice("backend lock released, resuming startup") }
                 return backend
             case .failure(let error):
                 guard error.code == .inUse else { throw error }
                 if !isWaiting {
-                    logger.warning("the start waits for the storage engine", metadata: ["error": "\(error)"])
+                    logger.warning(
+                        "startup paused: the backend is locked by another process", metadata: ["error": "\(error)"])
                 }
                 isWaiting = true
             }

@@ -15,7 +15,7 @@ enum EngineTrial {
     ) throws(StorageError) {
         let trial = "\(folder)/.kv/\(name)"
         try remove(trial)
-        try files("could not make the folder to try the new backend in", trial) {
+        try files("cannot create a temporary directory to test the new backend", trial) {
             try FileManager.default.createDirectory(
                 atPath: trial, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
         }
@@ -33,7 +33,7 @@ enum EngineTrial {
 
     private static func remove(_ path: String) throws(StorageError) {
         guard FileManager.default.fileExists(atPath: path) else { return }
-        try files("could not remove the folder in which a backend was tried", path) {
+        try files("cannot remove the temporary directory used to test the new backend", path) {
             try FileManager.default.removeItem(atPath: path)
         }
     }

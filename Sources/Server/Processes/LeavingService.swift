@@ -33,7 +33,7 @@ enum SecondSignal {
                 continue
             }
             guard ContinuousClock.now - first >= sameStop else { continue }
-            logger.warning("stopped at once by a second signal", metadata: ["signal": "\(signal)"])
+            logger.warning("second signal received, exiting immediately", metadata: ["signal": "\(signal)"])
             _exit(128 + signal.rawValue)
         }
     }

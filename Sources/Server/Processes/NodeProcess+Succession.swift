@@ -16,7 +16,7 @@ extension NodeProcess {
                 let aside = try DataFolder.setAside(configuration.backend.path)
                 logger.warning(
                     """
-                    the node begins anew and gets its data from the others; what it held is kept: remove the folder when the \
+                    rejoining as a new node and resyncing from the other replicas; delete the old data when the \
                     cluster is healthy
                     """,
                     metadata: ["kv.node": "\(configuration.name)", "reason": "\(end.reason)", "folder": "\(aside)"])

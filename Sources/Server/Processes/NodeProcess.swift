@@ -88,7 +88,10 @@ package struct NodeProcess {
             }
             if folder.ballast.isShort {
                 logger.warning(
-                    "the disk is full: the node starts in the room kept for this, and takes deletes only until there is more",
+                    """
+                    disk full: starting with reserved space; writes other than deletes are rejected until space \
+                    is freed
+                    """,
                     metadata: ["folder": "\(folder.path)"])
             }
             let http = makeServer(node, security, httpLoops)
@@ -133,7 +136,7 @@ package struct NodeProcess {
             eventLoopGroup: loops, logger: logger,
             onBound: { [logger, configuration] _ in
                 logger.notice(
-                    "the node listens",
+                    "node started; it listens for clients and peers",
                     metadata: [
                         "kv.node": "\(configuration.name)", "address": "\(configuration.listen)",
                         "peers": "\(configuration.peerListen)", "backend": "\(configuration.backend.type)",

@@ -27,7 +27,10 @@ package enum ProcessLimits {
         }
         let connections = max(Int(limit) / 2, Int(limit) - filesOfItsOwn)
         logger.warning(
-            "this process may open few files: more clients at once have to wait; raise the limit (ulimit -n, LimitNOFILE)",
+            """
+            low open file limit: clients beyond the connection limit must wait; raise the limit (ulimit -n, \
+            LimitNOFILE)
+            """,
             metadata: ["files": "\(limit)", "connections": "\(connections)"])
         return connections
     }

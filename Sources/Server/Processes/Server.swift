@@ -28,7 +28,7 @@ public struct Server: Sendable {
         self.engines = BackendRegistry.standard + engines.map { FolderMarker.guarding($0) }
         let types = self.engines.map(\.type)
         if let twice = types.first(where: { type in types.count { $0 == type } > 1 }) {
-            throw Failure(description: "two storage engines have the type \"\(twice)\"")
+            throw Failure(description: "two backends are registered with the type \"\(twice)\"")
         }
         do throws(ConfigurationProblems) {
             cluster = try ClusterConfiguration.load(path: path, knownBackends: self.engines)
@@ -43,7 +43,7 @@ public struct Server: Sendable {
     public func runNode(_ name: String) async throws {
         guard let node = cluster.node(named: name) else {
             let names = cluster.nodes.map(\.name).joined(separator: ", ")
-            throw Failure(description: "the configuration has no node '\(name)'; it has: \(names)")
+            throw Failure(description: "the configuration has no node '\(name)'; configured nodes: \(names)")
         }
         ProcessLimits.prepare()
         try await NodeProcess(

@@ -98,8 +98,10 @@ enum ServerProcess {
         guard !backend.capabilities.durable, !configuration.allowVolatileStorage else { return }
         throw StorageError(
             .unsupported,
-            "the backend \"\(type)\" forgets everything when the process ends; choose another, or set "
-                + "cluster.allow_volatile_storage for a test")
+            """
+            the backend \"\(type)\" loses all data when the process exits; choose a durable backend, or set \
+            cluster.allow_volatile_storage for testing
+            """)
     }
 }
 

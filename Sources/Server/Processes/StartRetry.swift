@@ -11,11 +11,11 @@ enum StartRetry {
         while true {
             do {
                 let result = try await step()
-                if isWaiting { logger.notice("the disk has room: the start goes on") }
+                if isWaiting { logger.notice("disk space available, resuming startup") }
                 return result
             } catch let error as StorageError where error.code == .full {
                 if !isWaiting {
-                    logger.warning("the start waits for room on the disk", metadata: ["error": "\(error)"])
+                    logger.warning("disk full: startup paused until space is freed", metadata: ["error": "\(error)"])
                 }
                 isWaiting = true
             }

@@ -22,7 +22,9 @@ enum SecretFile {
 
     /// Removes all permissions except the owner's.
     static func restrict(_ path: String) throws(SecurityError) {
-        guard chmod(path, 0o600) == 0 else { throw SecurityError(path: path, "is not this user's") }
+        guard chmod(path, 0o600) == 0 else {
+            throw SecurityError(path: path, "cannot set its mode to 0600; run the command as the file's owner")
+        }
     }
 
     /// Checks the permissions of a private key. They vary with containers: Compose keeps the owner and mode of the
@@ -34,10 +36,10 @@ enum SecretFile {
         let file = try inspect(path)
         let isOwn = file.st_uid == user && user != 0
         guard !isOwn || file.st_mode & 0o077 == 0 else {
-            throw SecurityError(path: path, "may be read by others than its owner; run chmod 600 on it")
+            throw SecurityError(path: path, "is accessible to users other than its owner; run chmod 600 on it")
         }
         guard file.st_mode & 0o007 != 0 else { return nil }
-        return "\(path) may be read by every user of this machine; run chmod 640 on it, or less"
+        return "\(path) is accessible to every user of this machine; restrict it with chmod 640 or a stricter mode"
     }
 
     /// The file behind `path`, whatever links lead there.
@@ -46,7 +48,10 @@ enum SecretFile {
     static func inspect(_ path: String) throws(SecurityError) -> stat {
         var file = stat()
         guard stat(path, &file) == 0 else {
-            let why = errno == ENOENT ? "is missing; `kv security init` makes it" : String(cString: strerror(errno))
+            let why =
+                errno == ENOENT
+                ? "is missing; check the path, or run `kv security init` if the cluster has no certificates yet"
+                : String(cString: strerror(errno))
             throw SecurityError(path: path, why)
         }
         guard access(path, R_OK) == 0 else {
@@ -55,8 +60,11 @@ enum SecretFile {
             let owner = file.st_uid == 0 ? "root" : "user \(file.st_uid)"
             throw SecurityError(
                 path: path,
-                "can't be read by this process (user \(geteuid()), group \(getegid())): its owner is \(owner), its group \(file.st_gid), "
-                    + "its mode \(mode). Give it to this user, or to its group with chmod 640")
+                """
+                is not readable by this process (user \(geteuid()), group \(getegid())): its owner is \(owner), \
+                its group \(file.st_gid), its mode \(mode). Change the owner to this user, or change the group \
+                and run chmod 640
+                """)
         }
         return file
     }

@@ -32,7 +32,7 @@ import Testing
     func sound(test: ConformanceCase) throws {
         let outcome = try suite(.none).run(test)
         if test.name.hasPrefix("a file that can't be removed") {
-            #expect(outcome == .skipped("the engine makes no call that this fault could strike"))
+            #expect(outcome == .skipped("the backend makes no call that this fault applies to"))
         } else if test.need != .time {
             #expect(outcome == .passed)
         }
@@ -63,7 +63,7 @@ import Testing
     @Test("a case that could judge nothing says so instead of passing")
     func nothingToJudge() throws {
         let outcome = try suite(.neverSyncs).run(first("what a killed process left"))
-        #expect(outcome == .skipped("no sync of the engine could be interrupted"))
+        #expect(outcome == .skipped("the backend made no sync call that could be interrupted"))
     }
 
     @Test("a worker that never begins is ended, and what it lacks is said")

@@ -58,7 +58,7 @@ final class GuideBackend: StorageBackend {
         try withOpen { (state) throws(StorageError) in
             guard let record = state.records[partition]?[key] else { return nil }
             guard record.isIntact(for: key) else {
-                throw StorageError(.damaged, "a record fails verification; it has to come from another replica")
+                throw StorageError(.damaged, "a record fails verification; it must be repaired from another replica")
             }
             return record
         }
@@ -136,7 +136,7 @@ final class GuideBackend: StorageBackend {
             // It is unknown which files are left. Opening the folder again finds out.
             state.withLock { $0.isPoisoned = true }
             throw StorageError(
-                .poisoned, "old files can't be removed; restart the process", cause: "\(error)", path: folder.path)
+                .poisoned, "cannot remove old files; restart the process", cause: "\(error)", path: folder.path)
         }
     }
 
@@ -285,7 +285,7 @@ enum GuideChange {
     }
 
     private static let damaged = StorageError(
-        .damaged, "a file fails verification; move the folder away, the node gets its data from the others")
+        .damaged, "a file fails verification; move the data directory away to resync from the other replicas")
 }
 
 extension MetadataScope {
@@ -303,14 +303,14 @@ struct GuideFolder: Sendable {
     /// Uses `readdir`, because Foundation takes a failed listing for a complete one, and an engine must not lose files
     /// by that.
     func numbers() throws(StorageError) -> [Int] {
-        guard let stream = opendir(path) else { throw failure("the folder can't be read", path) }
+        guard let stream = opendir(path) else { throw failure("cannot list the directory", path) }
         defer { closedir(stream) }
         var numbers: [Int] = []
         while true {
             // It stays 0 at the end of the folder.
             errno = 0
             guard let entry = readdir(stream) else {
-                guard errno == 0 else { throw failure("the folder can't be read", path) }
+                guard errno == 0 else { throw failure("cannot list the directory", path) }
                 return numbers.sorted()
             }
             let name = withUnsafeBytes(of: &entry.pointee.d_name) {
@@ -318,7 +318,7 @@ struct GuideFolder: Sendable {
             }
             if name.hasPrefix("batch-"), let number = Int(name.dropFirst(6)) { numbers.append(number) }
             // What a crash left half written never counted.
-            if name == "new", unlink("\(path)/new") != 0 { throw failure("a file can't be removed", "\(path)/new") }
+            if name == "new", unlink("\(path)/new") != 0 { throw failure("cannot remove a file", "\(path)/new") }
         }
     }
 
@@ -326,14 +326,14 @@ struct GuideFolder: Sendable {
         do {
             return Array(try Data(contentsOf: URL(fileURLWithPath: name(number))))
         } catch {
-            throw StorageError(.io, "a file can't be read", cause: "\(error)", path: name(number))
+            throw StorageError(.io, "cannot read a file", cause: "\(error)", path: name(number))
         }
     }
 
     func write(_ number: Int, _ bytes: [UInt8]) throws(StorageError) {
         let new = "\(path)/new"
         let file = open(new, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else { throw failure("a file can't be made", new) }
+        guard file >= 0 else { throw failure("cannot create a file", new) }
         var isWritten = true
         var rest = bytes[...]
         while !rest.isEmpty, isWritten {
@@ -343,19 +343,19 @@ struct GuideFolder: Sendable {
         }
         // The file has no valid name yet, so nothing has changed. After a failed sync, however, the disk can't be
         // trusted.
-        var error: StorageError? = isWritten ? nil : failure("a file can't be written", new)
+        var error: StorageError? = isWritten ? nil : failure("cannot write a file", new)
         if isWritten, fsync(file) != 0 { error = GuideFolder.unsynced(new) }
         Foundation.close(file)
         if let error {
             unlink(new)
             throw error
         }
-        guard rename(new, name(number)) == 0 else { throw failure("a file can't be renamed", new) }
+        guard rename(new, name(number)) == 0 else { throw failure("cannot rename a file", new) }
         try sync()
     }
 
     func remove(_ numbers: [Int]) throws(StorageError) {
-        for number in numbers where unlink(name(number)) != 0 { throw failure("a file can't be removed", name(number)) }
+        for number in numbers where unlink(name(number)) != 0 { throw failure("cannot remove a file", name(number)) }
         try sync()
     }
 
@@ -366,14 +366,14 @@ struct GuideFolder: Sendable {
     }
 
     private static func unsynced(_ path: String) -> StorageError {
-        StorageError(.poisoned, "the disk can't be synced", cause: String(cString: strerror(errno)), path: path)
+        StorageError(.poisoned, "fsync failed", cause: String(cString: strerror(errno)), path: path)
     }
 
     func bytes(of numbers: [Int]) throws(StorageError) -> UInt64 {
         var sum: UInt64 = 0
         for number in numbers {
             var status = stat()
-            guard stat(name(number), &status) == 0 else { throw failure("a file is gone", name(number)) }
+            guard stat(name(number), &status) == 0 else { throw failure("a file is missing", name(number)) }
             sum += UInt64(status.st_size)
         }
         return sum
@@ -381,7 +381,7 @@ struct GuideFolder: Sendable {
 
     func bytesFree() throws(StorageError) -> UInt64 {
         var disk = statvfs()
-        guard statvfs(path, &disk) == 0 else { throw failure("the disk can't be asked for its free space", path) }
+        guard statvfs(path, &disk) == 0 else { throw failure("cannot read the free disk space", path) }
         return UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
     }
 

@@ -37,7 +37,7 @@ import Testing
     }
 
     private func isBreach(_ error: StorageError?) -> Bool {
-        error?.code == .io && error?.message.contains("breaks the rules of kv_backend.h") == true
+        error?.code == .io && error?.message.contains("violates the contract in kv_backend.h") == true
     }
 
     @Test("without a fault it works")

@@ -121,14 +121,14 @@ import Testing
     @Test(
         "a library that is no engine for this program is refused with the reason",
         arguments: [
-            ("-DABI=2", "it offers version 2 of the interface; this program has 1"),
-            ("-DABI=0", "it offers version 0"),
-            ("-DNO_TABLE", "it does not offer version 1"),
+            ("-DABI=2", "it implements ABI version 2, but this binary requires 1"),
+            ("-DABI=0", "it implements ABI version 0"),
+            ("-DNO_TABLE", "it does not support ABI version 1"),
             ("-DSIZE=8", "its table has 8 bytes"),
             // What version 1 of the interface has, however long the table of this program is.
-            ("-DSIZE=95", "its table has 95 bytes; version 1 has 96"),
-            ("-DREAD=NULL", "its table lacks a function"),
-            ("-DDESTROY=NULL", "its table lacks a function"),
+            ("-DSIZE=95", "its table has 95 bytes, but ABI version 1 requires 96"),
+            ("-DREAD=NULL", "its table lacks a required function"),
+            ("-DDESTROY=NULL", "its table lacks a required function"),
             ("-DTYPE=NULL", "its type is not"),
             ("-DTYPE=\"\"", "its type is not"),
             ("-DTYPE=\"Rocks\"", "its type is not"),
@@ -136,7 +136,7 @@ import Testing
             ("-DTYPE=\"a/../b\"", "its type is not"),
             ("-DTYPE=\"abcdefghijklmnopqrstuvwxyz0123456\"", "its type is not"),
             ("-DLONGEST=1000", "it stores values of at most 1000 bytes"),
-            ("-Dkv_backend_plugin=another_name", "it has no function kv_backend_plugin"),
+            ("-Dkv_backend_plugin=another_name", "it does not export kv_backend_plugin"),
         ])
     func refused(flag: String, reason: String) throws {
         let folder = try TestFolder()
@@ -160,7 +160,7 @@ import Testing
         for path in [text, folder.path, "libkv_that_nobody_has.so"] {
             let error = failure(path, folder)
             #expect(error?.code == .invalid && error?.path == path, "\(path)")
-            #expect(error?.message.contains("can't be loaded") == true, "\(path)")
+            #expect(error?.message.contains("cannot load the library") == true, "\(path)")
             #expect(error?.cause.isEmpty == false, "\(path): the system's own word is missing")
         }
         for path in ["", "a\u{0}b", String(repeating: "x", count: 4096)] {

@@ -118,7 +118,7 @@ import Testing
             ])
         let lines = ConfigurationProblems(source: "test.json", problems: problems).description.split(separator: "\n")
         #expect(lines.count == problems.count)
-        #expect(lines[0] == "test.json:8:3: $.nodes: is given twice")
+        #expect(lines[0] == "test.json:8:3: $.nodes: duplicate key")
         #expect(
             lines[1] == #"test.json:2:49: $.cluster.hartbeat_ms: unknown key; did you mean "heartbeat_ms"?"#)
         #expect(
@@ -128,16 +128,16 @@ import Testing
 
     @Test(arguments: [
         ("cluster", nil, "$.cluster", "is missing"), ("controller", nil, "$.controller", "is missing"),
-        ("nodes", nil, "$.nodes", "is missing"), ("nodes", "[]", "$.nodes", "use 1 to 256"),
-        ("nodes", "{}", "$.nodes", "expected a list, found an object"),
+        ("nodes", nil, "$.nodes", "is missing"), ("nodes", "[]", "$.nodes", "expected 1 to 256"),
+        ("nodes", "{}", "$.nodes", "expected an array, found an object"),
         ("nodes.0", "null", "$.nodes[0]", "expected an object, found null"),
         ("cluster.name", nil, "$.cluster.name", "is missing"), ("cluster.name", "\"-a\"", "$.cluster.name", "1 to 63"),
         ("cluster.name", "\"a_b\"", "$.cluster.name", "1 to 63"), ("cluster.name", "\"\"", "$.cluster.name", "1 to 63"),
-        ("cluster.partitions", "0", "$.cluster.partitions", "not in 1 to 16384"),
+        ("cluster.partitions", "0", "$.cluster.partitions", "use 1 to 16384"),
         ("cluster.partitions", "63", "$.cluster.partitions", "power of two"),
-        ("cluster.partitions", "64.5", "$.cluster.partitions", "whole number"),
-        ("cluster.partitions", "32768", "$.cluster.partitions", "not in"),
-        ("cluster.heartbeat_ms", "\"500\"", "$.cluster.heartbeat_ms", "expected a whole number, found a text"),
+        ("cluster.partitions", "64.5", "$.cluster.partitions", "an integer"),
+        ("cluster.partitions", "32768", "$.cluster.partitions", "out of range"),
+        ("cluster.heartbeat_ms", "\"500\"", "$.cluster.heartbeat_ms", "expected an integer, found a string"),
         ("cluster.fail_after_ms", "1000", "$.cluster.fail_after_ms", "more than twice"),
         ("cluster.allow_insecure_network", "1", "$.cluster.allow_insecure_network", "true or false"),
         ("cluster.replication", "[]", "$.cluster.replication", "expected an object"),
@@ -155,33 +155,36 @@ import Testing
         ("controller.public_url", "\"http://kv.example/ui\"", "$.controller.public_url", "http://HOST"),
         ("nodes.0.zone", "\"\"", "$.nodes[0].zone", "1 to 63"),
         ("nodes.0.weight", "0", "$.nodes[0].weight", "1 to 10000"),
-        ("nodes.0.log", #"{"level": "loud"}"#, "$.nodes[0].log.level", "none of trace, debug, info"),
-        ("nodes.0.backend.path", "\"\"", "$.nodes[0].backend.path", "path of a folder"),
+        ("nodes.0.log", #"{"level": "loud"}"#, "$.nodes[0].log.level", "not one of trace, debug, info"),
+        ("nodes.0.backend.path", "\"\"", "$.nodes[0].backend.path", "directory path"),
         ("nodes.0.backend.options", #"{"tunin": 1}"#, "$.nodes[0].backend.options.tunin", "did you mean \"tuning\"?"),
-        ("nodes.0.backend.options", #"{"tuning": []}"#, "$.nodes[0].backend.options.tuning", "found a list"),
-        ("nodes.0.backend.library", #""x.so""#, "$.nodes[0].backend.library", "comes out of no library"),
+        ("nodes.0.backend.options", #"{"tuning": []}"#, "$.nodes[0].backend.options.tuning", "found an array"),
+        ("nodes.0.backend.library", #""x.so""#, "$.nodes[0].backend.library", "does not load a library"),
         ("nodes.0.backend.type", #""plugin""#, "$.nodes[0].backend.library", "is missing"),
-        ("nodes.0.backend", #"{"type": "plugin", "path": "x", "library": 7}"#, "$.nodes[0].backend.library", "a text"),
+        (
+            "nodes.0.backend", #"{"type": "plugin", "path": "x", "library": 7}"#, "$.nodes[0].backend.library",
+            "a string"
+        ),
         (
             "nodes.0.backend", #"{"type": "plugin", "path": "x", "library": ""}"#, "$.nodes[0].backend.library",
             "1 to 4095"
         ),
         (
             "nodes.0.backend", #"{"type": "plugin", "path": "x", "library": "x", "options": {"library": "y"}}"#,
-            "$.nodes[0].backend.options.library", "beside options"
+            "$.nodes[0].backend.options.library", "out of options"
         ),
         (
             "nodes.0.backend", #"{"type": "plugin", "path": "x", "library": "x", "options": {"y": null}}"#,
             "$.nodes[0].backend.options.y", "found null"
         ),
-        ("nodes.0.limits", #"{"max_value_bytes": 67108865}"#, "$.nodes[0].limits.max_value_bytes", "not in"),
+        ("nodes.0.limits", #"{"max_value_bytes": 67108865}"#, "$.nodes[0].limits.max_value_bytes", "out of range"),
         ("nodes.0.limits", #"{"max_body_bytes": 1048576}"#, "$.nodes[0].limits.max_body_bytes", "too small"),
         ("nodes.0.limits", #"{"overlay_bytes": 1048576}"#, "$.nodes[0].limits.overlay_bytes", "too small"),
         (
             "nodes.0.limits", #"{"journal_segment_bytes": 1048576}"#, "$.nodes[0].limits.journal_segment_bytes",
             "too small"
         ),
-        ("nodes.0.we ird", "1", #"$.nodes[0]["we ird"]"#, "unknown key; known are: name, peer_listen"),
+        ("nodes.0.we ird", "1", #"$.nodes[0]["we ird"]"#, "unknown key; expected one of: name, peer_listen"),
     ])
     func `one wrong value is one problem at its path`(
         member: String, json: String?, path: String, part: String

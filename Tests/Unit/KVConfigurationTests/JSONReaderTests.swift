@@ -42,14 +42,15 @@ import Testing
     }
 
     @Test(arguments: [
-        ("", 1, 1, "end of the text"), ("{\"a\": 1,}", 1, 9, "a comma before '}'"),
-        ("[1,\n]", 2, 1, "a comma before ']'"),
-        ("{\"a\" 1}", 1, 6, "expected ':'"), ("{a: 1}", 1, 2, "expected a name"), ("{\"a\": yes}", 1, 7, "yes"),
-        ("{} {}", 1, 4, "end of the text"), ("// no\n{}", 1, 1, "comment"), ("[01]", 1, 3, "leading zero"),
+        ("", 1, 1, "end of the input"), ("{\"a\": 1,}", 1, 9, "trailing comma before '}'"),
+        ("[1,\n]", 2, 1, "trailing comma before ']'"),
+        ("{\"a\" 1}", 1, 6, "expected ':'"), ("{a: 1}", 1, 2, "expected a key"), ("{\"a\": yes}", 1, 7, "yes"),
+        ("{} {}", 1, 4, "end of the input"), ("// no\n{}", 1, 1, "comment"), ("[01]", 1, 3, "leading zero"),
         ("[1.]", 1, 4, "digit"), ("-", 1, 2, "digit"), ("1e999", 1, 1, "too large"), ("\"abc", 1, 1, "closing"),
-        ("\"a\nb\"", 1, 3, "ends on the line"), ("\"a\u{1}b\"", 1, 3, "control character"), ("\"\\x\"", 1, 3, "escape"),
+        ("\"a\nb\"", 1, 3, "must end on the line"), ("\"a\u{1}b\"", 1, 3, "control character"),
+        ("\"\\x\"", 1, 3, "escape"),
         ("\"\\ud800x\"", 1, 2, "surrogate"), ("\"\\udc00\"", 1, 2, "surrogate"), ("\"\\u12\"", 1, 6, "hexadecimal"),
-        ("\"ééé\" x", 1, 7, "end of the text"), ("'a'", 1, 1, "expected a value"), ("[1 2]", 1, 4, "','"),
+        ("\"ééé\" x", 1, 7, "end of the input"), ("'a'", 1, 1, "expected a value"), ("[1 2]", 1, 4, "','"),
     ])
     func `a fault names its place`(text: String, line: Int, column: Int, part: String) throws {
         let fault = try #require(refusal(text))

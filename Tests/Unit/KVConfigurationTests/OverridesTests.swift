@@ -83,6 +83,6 @@ import Testing
         let consent = Overrides(environment: ["KV_ALLOW_INSECURE_NETWORK": "maybe"])
         #expect(Fixture.problems(Fixture.minimal, consent).map(\.path) == ["$.cluster.allow_insecure_network"])
         let printed = ConfigurationProblems(source: "f.json", problems: problems).description
-        #expect(printed.hasPrefix("KV_LOG_LEVEL: $.controller.log.level: \"loud\" is none of"))
+        #expect(printed.hasPrefix("KV_LOG_LEVEL: $.controller.log.level: \"loud\" is not one of"))
     }
 }

@@ -85,7 +85,7 @@ import Testing
         var plan = LoadPlan()
         plan.endpoints = [LoadEndpoint(host: "a", port: 1), LoadEndpoint(host: "b", port: 1)]
         plan.threads = .max
-        #expect(plan.problems.contains { $0.contains("threads: 1 to 64") })
+        #expect(plan.problems.contains { $0.contains("threads must be 1 to 64") })
     }
 
     @Test func `a plan that can't be measured says why`() {
@@ -94,7 +94,7 @@ import Testing
         plan.mix = LoadMix.presets.first { $0.name == "e" } ?? plan.mix
         (plan.prefix, plan.connections) = ("Ä", 0)
         let problems = plan.problems.joined(separator: "\n")
-        for word in ["no server", "connections", "prefix", "redis has no scan"] {
+        for word in ["at least one server", "connections", "prefix", "redis does not support scan"] {
             #expect(problems.contains(word), "\(problems)")
         }
     }

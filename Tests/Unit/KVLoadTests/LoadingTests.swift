@@ -54,7 +54,7 @@ import Testing
         let error = await #expect(throws: LoadError.self) {
             try await RedisCluster.look([LoadEndpoint(host: "127.0.0.1", port: 1)])
         }
-        #expect(error?.description.contains("127.0.0.1:1 can't be reached") == true)
+        #expect(error?.description.contains("to 127.0.0.1:1:") == true)
     }
 
     /// Each thread needs a connection to each master: four don't do for three masters from two threads.

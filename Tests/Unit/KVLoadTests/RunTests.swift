@@ -64,11 +64,11 @@ import FoundationXML
         #expect(result.tally.failures["MOVED"] == 1)
         #expect(result.tally.failures["wrong: a value of 4 bytes"] == 1)
         #expect(result.tally.failures["connection closed"] == 1)
-        #expect(result.tally.failures.keys.contains { $0.contains("reply begins with the byte") })
+        #expect(result.tally.failures.keys.contains { $0.contains("reply starts with the unexpected byte") })
         #expect(result.tally.missing == 1 && result.tally.failed == 4)
         #expect(result.tally.done > 20)
         #expect(LoadReport(result).doubts.count >= 5)
-        #expect(result.fault == "\(result.tally.wrong) answers were wrong" && result.tally.wrong == 2)
+        #expect(result.fault == "\(result.tally.wrong) responses were wrong" && result.tally.wrong == 2)
     }
 
     @Test func `wrong answers while warming up end the run`() async throws {
@@ -92,7 +92,7 @@ import FoundationXML
             plan.loads = false
             return try await LoadRun.perform(plan) { _ in }
         }
-        #expect(result.tally.wrong == 1 && result.fault == "1 answers were wrong")
+        #expect(result.tally.wrong == 1 && result.fault == "1 responses were wrong")
     }
 
     @Test func `an outage until the end is seen as one`() async throws {
@@ -113,7 +113,7 @@ import FoundationXML
             plan.loads = false
             return try await LoadRun.perform(plan) { _ in }
         }
-        #expect(result.fault == "no operation was done")
+        #expect(result.fault == "no operation completed")
         #expect(LoadReport(result).text.contains("all"))
     }
 

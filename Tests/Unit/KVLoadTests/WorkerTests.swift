@@ -115,6 +115,6 @@ import Testing
         let tally = try await server.whileListening { endpoint in
             try await LoadRun.perform(try plan(endpoint)) { _ in }.tally
         }
-        #expect(tally.failures == ["wrong: more than one answer to a question": 1])
+        #expect(tally.failures == ["wrong: multiple responses to one request": 1])
     }
 }

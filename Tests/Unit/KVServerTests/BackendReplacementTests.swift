@@ -19,9 +19,11 @@ import Testing
     @Test func `whoever can't tell keeps the data where it is`() {
         let unknown = #"{"title":"Not Found","code":"unknown_path"}"#
         #expect(obstacle(404, unknown)?.contains("older release") == true)
-        #expect(obstacle(503, #"{"title":"Service Unavailable","code":"not_ready"}"#)?.contains("can't tell") == true)
-        #expect(obstacle(502, "<html>") == "the controller can't tell (status 502)")
-        #expect(obstacle(200, "<html>")?.contains("no controller") == true)
+        #expect(
+            obstacle(503, #"{"title":"Service Unavailable","code":"not_ready"}"#)?.contains("returned an error") == true
+        )
+        #expect(obstacle(502, "<html>") == "the controller returned an error (status 502)")
+        #expect(obstacle(200, "<html>")?.contains("not a controller") == true)
     }
 
     // MARK: Waiting

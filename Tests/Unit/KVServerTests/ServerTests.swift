@@ -69,7 +69,7 @@ import Testing
             let twice = #expect(throws: Server.Failure.self) {
                 try Server(configuration: path, engines: [Self.engine, Self.engine])
             }
-            #expect(twice?.description == "two storage engines have the type \"own\"")
+            #expect(twice?.description == "two backends are registered with the type \"own\"")
         }
     }
 }

@@ -72,7 +72,7 @@ import Testing
         }
         var image = fixture.image
         image.damage(last) { $0 = Array($0.prefix(SegmentHeader.length)) }
-        #expect { try fixture.open(image, from: 0) } throws: { "\($0)".contains("cut off") }
+        #expect { try fixture.open(image, from: 0) } throws: { "\($0)".contains("truncated") }
         image.damage(last) { $0 = [] }
         #expect { try fixture.open(image, from: 0) } throws: { ($0 as? StorageError)?.code == .damaged }
     }

@@ -63,7 +63,7 @@ import Testing
         #expect {
             try world.convert()
         } throws: {
-            ($0 as? StorageError)?.code == .foreign && "\($0)".contains("lives on in \(world.new.path)")
+            ($0 as? StorageError)?.code == .foreign && "\($0)".contains("converted to \(world.new.path)")
         }
         try FileManager.default.removeItem(atPath: world.old.path)
         #expect(code { try world.convert() } == .foreign, "there is nothing to convert")

@@ -51,7 +51,7 @@ import Testing
                 let other = TestNode(2, certificates: certificates["node3"], group: group)
                 _ = try await other.network.start()
                 other.network.update(peers: [node.address(port: port)])
-                await node.log.turnedAway("shows a certificate that is not of node2")
+                await node.log.turnedAway("presented a certificate that was not issued to node2")
                 await other.network.shutdown()
             default:
                 let other = TestNode(2, certificates: strangers["node2"], group: group)

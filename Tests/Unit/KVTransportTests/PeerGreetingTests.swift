@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test func `another incarnation is turned away`() async throws {
-        try await answer(to: hello(from: 1, to: 2, incarnation: 2, boot: 5), turnedAway: "another data folder")
+        try await answer(to: hello(from: 1, to: 2, incarnation: 2, boot: 5), turnedAway: "a different data directory")
     }
 
     @Test func `a lower boot than in the list is turned away`() async throws {
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func `someone who looks for another node is turned away`() async throws {
-        try await answer(to: hello(from: 1, to: 3, boot: 5), turnedAway: "looks for node 3")
+        try await answer(to: hello(from: 1, to: 3, boot: 5), turnedAway: "expected node 3")
     }
 
     @Test(arguments: [4, ClusterLevel.newest + 1]) func `a level that this program doesn't know is turned away`(
@@ -46,7 +46,7 @@ import Testing
     ) async throws {
         try await answer(
             to: hello(from: 1, to: 2, boot: 5, version: UInt16(level)),
-            turnedAway: "level \(level), and this program knows")
+            turnedAway: "level \(level) is not supported")
     }
 
     @Test func `a lower boot than an earlier connection showed is turned away`() async throws {
@@ -93,7 +93,7 @@ import Testing
             let port = try await other.network.start()
             first.network.update(peers: [TestNode(2, group: group).address(port: port)])
             _ = try await first.network.start()
-            await first.log.turnedAway("looks for node 2")
+            await first.log.turnedAway("expected node 2")
             #expect(first.network.connected.isEmpty)
             await first.network.shutdown()
             await other.network.shutdown()

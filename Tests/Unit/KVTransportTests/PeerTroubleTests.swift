@@ -29,8 +29,8 @@ import Testing
             first.network.update(peers: [second.address(port: secondPort)])
             await first.log.connections(to: 2)
             #expect(first.network.troubles.isEmpty)
-            try await eventually { logs.lines.contains { $0.hasPrefix("notice the link to a peer stands again") } }
-            #expect(logs.lines.count { $0.hasPrefix("warning a peer can't be reached") } == 1)
+            try await eventually { logs.lines.contains { $0.hasPrefix("notice peer reconnected") } }
+            #expect(logs.lines.count { $0.hasPrefix("warning peer unreachable") } == 1)
             await first.network.shutdown()
             await second.network.shutdown()
         }

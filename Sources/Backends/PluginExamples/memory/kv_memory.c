@@ -28,8 +28,8 @@ static void drop(kv_store *store, entry **link) {
     store->keys -= !(one->place & 1), *link = one->next, free(one);
 }
 static int32_t memory_open(const kv_open *request, kv_store **store, kv_error *error) {
-    if (request->option_count) return strcpy(error->message, "this engine has no options"), KV_INVALID;
-    if (!(*store = calloc(1, sizeof **store))) return strcpy(error->message, "there is no memory left"), KV_IO;
+    if (request->option_count) return strcpy(error->message, "this backend has no options"), KV_INVALID;
+    if (!(*store = calloc(1, sizeof **store))) return strcpy(error->message, "out of memory"), KV_IO;
     return pthread_rwlock_init(&(*store)->lock, NULL), KV_OK;
 }
 static int32_t memory_read(kv_store *store, uint32_t space, uint32_t partition, kv_span key, size_t most,
@@ -62,7 +62,7 @@ static int32_t memory_apply(kv_store *store, const kv_operation *operations, siz
             memcpy(new->bytes, one->key.bytes, one->key.count);
             if (one->value.count) memcpy(new->bytes + one->key.count, one->value.bytes, one->value.count);
             store->keys += !one->space, *link = new;
-        } else code = KV_FULL, strcpy(error->message, "there is no memory left");
+        } else code = KV_FULL, strcpy(error->message, "out of memory");
     }
     return pthread_rwlock_unlock(&store->lock), code;
 }

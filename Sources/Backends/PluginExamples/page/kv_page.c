@@ -197,11 +197,11 @@ static int32_t apply(kv_store *store, const kv_operation *operations, size_t cou
     if (frame == NULL) return fail(error, KV_UNSUPPORTED, "there is not enough memory for the batch");
     uint64_t place = store->end + size - sizeof(uint64_t), mark = store->salt ^ place;
     if (write_all(store->file, frame, size, store->end) != 0) {
-        code = fail_of_system(error, "the log can't be written");
+        code = fail_of_system(error, "cannot write the log");
         /* What was there before is whole, unless the disk fails. */
         if (code == KV_IO || ftruncate(store->file, (off_t)store->end) != 0) code = KV_POISONED;
     } else if (fdatasync(store->file) != 0 || write_all(store->file, &mark, sizeof mark, place) != 0) {
-        code = fail(error, KV_POISONED, "the log can't be synced; restart the process");
+        code = fail(error, KV_POISONED, "cannot sync the log; restart the process");
     } else {
         pthread_mutex_lock(&store->mutex);
         if (follow(store, frame + sizeof header, header.list_length, place - header.values_length) != 0) {
@@ -244,7 +244,7 @@ static int32_t read_value(
     if (copy.size == 0) return KV_OK;
     size_t length = shorter(copy.length, max_bytes);
     void *value = load(store, copy.place, length);
-    if (value == NULL) return fail(error, KV_DAMAGED, "a value can't be read from the log");
+    if (value == NULL) return fail(error, KV_DAMAGED, "cannot read a value from the log");
     sink(context, (kv_span){value, length});
     free(value);
     return KV_OK;
@@ -277,7 +277,7 @@ static int32_t scan(kv_store *store, const kv_scan *request, kv_visit visit, voi
 
 static int32_t statistics(kv_store *store, kv_statistics *statistics, kv_error *error) {
     struct stat status;
-    if (fstat(store->file, &status) != 0) return fail_of_system(error, "the log can't be looked at");
+    if (fstat(store->file, &status) != 0) return fail_of_system(error, "cannot inspect the log");
     statistics->bytes_on_disk = (uint64_t)status.st_blocks * 512;
     pthread_mutex_lock(&store->mutex);
     statistics->keys = store->records;
@@ -306,7 +306,7 @@ static int32_t close_store(kv_store *store, kv_error *error) {
 
 static int32_t destroy(kv_store *store, kv_error *error) {
     int is_gone = unlinkat(store->folder, "page.log", 0) == 0 && fsync(store->folder) == 0;
-    int32_t code = is_gone ? KV_OK : fail_of_system(error, "the log can't be removed");
+    int32_t code = is_gone ? KV_OK : fail_of_system(error, "cannot remove the log");
     close_store(store, error);
     return code;
 }
@@ -334,10 +334,10 @@ static int32_t recover(kv_store *store, const uint8_t *log, uint64_t size, kv_er
         uint64_t values = store->end + sizeof header + header.list_length;
         int is_whole = is_list && checksum(store, log + values, header.values_length) == header.value_check;
         if (!is_whole && !has_mark(store, log, store->end, size)) {
-            return ftruncate(store->file, (off_t)store->end) == 0 ? KV_OK : fail_of_system(error, "a torn batch stays");
+            return ftruncate(store->file, (off_t)store->end) == 0 ? KV_OK : fail_of_system(error, "cannot truncate a torn batch");
         }
         if (!is_list) {
-            return fail(error, KV_DAMAGED, "page.log is damaged; empty the folder to get the data from other replicas");
+            return fail(error, KV_DAMAGED, "page.log is corrupt; wipe the data directory to resync from other replicas");
         }
         if (follow(store, frame + sizeof header, header.list_length, values) != 0) {
             return fail(error, KV_UNSUPPORTED, "there is not enough memory for the keys");
@@ -351,7 +351,7 @@ static int32_t recover(kv_store *store, const uint8_t *log, uint64_t size, kv_er
         mark = store->salt ^ place;
         if (write_all(store->file, frame, place - start, start) != 0 || fdatasync(store->file) != 0 ||
             write_all(store->file, &mark, sizeof mark, place) != 0) {
-            return fail_of_system(error, "the log can't be written");
+            return fail_of_system(error, "cannot write the log");
         }
     }
     return KV_OK;
@@ -360,40 +360,40 @@ static int32_t recover(kv_store *store, const uint8_t *log, uint64_t size, kv_er
 static int32_t open_log(kv_store *store, kv_error *error) {
     start start = {MAGIC, 0};
     struct stat status;
-    if (flock(store->folder, LOCK_EX | LOCK_NB) != 0) return fail(error, KV_IN_USE, "another store has the folder open");
+    if (flock(store->folder, LOCK_EX | LOCK_NB) != 0) return fail(error, KV_IN_USE, "another store has the directory open");
     store->file = openat(store->folder, "page.log", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (store->file < 0 || fstat(store->file, &status) != 0) return fail_of_system(error, "page.log can't be opened");
+    if (store->file < 0 || fstat(store->file, &status) != 0) return fail_of_system(error, "cannot open page.log");
     uint64_t found[2] = {0, 0};
     if (status.st_size >= (off_t)sizeof start && pread(store->file, found, sizeof found, 0) != sizeof found) {
-        return fail_of_system(error, "page.log can't be read");
+        return fail_of_system(error, "cannot read page.log");
     }
     /* A power cut may have left the length of the start without its bytes. */
     int is_empty = found[0] == 0 && found[1] == 0 && status.st_size <= (off_t)sizeof start;
     if (is_empty) { /* Nothing was applied before the start was on the disk. */
         if (getentropy(&start.salt, sizeof start.salt) != 0 || write_all(store->file, &start, sizeof start, 0) != 0 ||
             fsync(store->file) != 0) {
-            return fail_of_system(error, "page.log can't be created");
+            return fail_of_system(error, "cannot create page.log");
         }
         status.st_size = sizeof start;
     }
     /* Also of a log that is there: its process may have been killed before it came to this. */
-    if (fsync(store->folder) != 0) return fail_of_system(error, "the folder can't be synced");
+    if (fsync(store->folder) != 0) return fail_of_system(error, "cannot sync the directory");
     size_t size = (size_t)status.st_size;
     void *log = mmap(NULL, size, PROT_READ, MAP_SHARED, store->file, 0);
-    if (log == MAP_FAILED) return fail_of_system(error, "page.log can't be read");
+    if (log == MAP_FAILED) return fail_of_system(error, "cannot read page.log");
     memcpy(&start, log, sizeof start);
     store->salt = start.salt;
     store->end = sizeof start;
     int32_t code = start.magic == MAGIC ? recover(store, log, size, error)
-                                        : fail(error, KV_FOREIGN, "page.log was not written by this engine");
+                                        : fail(error, KV_FOREIGN, "page.log was not written by this backend");
     munmap(log, size);
-    if (code == KV_OK && fdatasync(store->file) != 0) return fail_of_system(error, "page.log can't be synced");
+    if (code == KV_OK && fdatasync(store->file) != 0) return fail_of_system(error, "cannot sync page.log");
     return code;
 }
 
 static int32_t open_store(const kv_open *request, kv_store **result, kv_error *error) {
     errno = 0;
-    if (request->option_count > 0) return fail(error, KV_INVALID, "the engine page has no options; remove them");
+    if (request->option_count > 0) return fail(error, KV_INVALID, "the page backend has no options; remove them");
     kv_store *store = calloc(1, sizeof *store);
     if (store == NULL) return fail(error, KV_UNSUPPORTED, "there is not enough memory");
     pthread_mutex_init(&store->mutex, NULL);
@@ -403,7 +403,7 @@ static int32_t open_store(const kv_open *request, kv_store **result, kv_error *e
     }
     store->file = -1;
     store->folder = open(request->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int32_t code = store->folder < 0 ? fail_of_system(error, "the folder can't be opened") : open_log(store, error);
+    int32_t code = store->folder < 0 ? fail_of_system(error, "cannot open the directory") : open_log(store, error);
     if (code == KV_OK) *result = store;
     else close_store(store, error);
     return code;

@@ -104,7 +104,7 @@ int32_t fail_of(kv_error *error, const Status &status, const std::string &doing)
     if (is_full(status)) return fail(error, KV_FULL, doing + ": the disk is full; free some space", text);
     if (status.IsCorruption()) {
         return fail(
-            error, KV_DAMAGED, doing + ": stored bytes are damaged; empty the folder to get the data from other replicas",
+            error, KV_DAMAGED, doing + ": the data is corrupt; wipe the data directory to resync from other replicas",
             text);
     }
     return fail(error, KV_IO, doing + ": " + text);
@@ -176,12 +176,12 @@ int32_t configure(const kv_open *request, rocksdb::Options *options, kv_error *e
         else if (name == "compression") is_legal = false;
         else {
             return fail(
-                error, KV_INVALID, "there is no option " + name + "; there are cache_bytes, write_buffer_bytes, compression");
+                error, KV_INVALID, "there is no option " + name + "; valid options: cache_bytes, write_buffer_bytes, compression");
         }
         if (!is_legal) {
             return fail(
                 error, KV_INVALID,
-                "option " + name + ": sizes are whole numbers from 1048576 up, compression is none, lz4 or zstd");
+                "option " + name + ": sizes must be integers of at least 1048576; compression must be none, lz4 or zstd");
         }
     }
     rocksdb::BlockBasedTableOptions table;
@@ -204,14 +204,14 @@ int32_t configure(const kv_open *request, rocksdb::Options *options, kv_error *e
 }
 
 int32_t make_folder(const kv_open *request, const std::string &folder, kv_error *error) {
-    if (access(request->path, W_OK) != 0) return fail_of_system(error, "the data folder can't be written");
+    if (access(request->path, W_OK) != 0) return fail_of_system(error, "cannot write the data directory");
     if (mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) {
-        return fail_of_system(error, "the folder rocksdb can't be made");
+        return fail_of_system(error, "cannot create the rocksdb directory");
     }
     /* Also when it is there: the process that made it may have been killed before it came to this. */
     const int parent = open(request->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const bool is_durable = parent >= 0 && fsync(parent) == 0;
-    const int32_t code = is_durable ? KV_OK : fail_of_system(error, "the data folder can't be synced");
+    const int32_t code = is_durable ? KV_OK : fail_of_system(error, "cannot sync the data directory");
     if (parent >= 0) close(parent);
     return code;
 }
@@ -225,26 +225,26 @@ int32_t load_counts(kv_store *store, kv_error *error) {
             partition = partition << 8 | static_cast<uint8_t>(key[i]);
         }
         if (key.size() != PREFIX || value.size() != sizeof(uint64_t) || partition >= store->records.size()) {
-            return fail(error, KV_FOREIGN, "the database in the folder rocksdb was not made by this engine and version");
+            return fail(error, KV_FOREIGN, "the database in the rocksdb directory was not created by this backend and version");
         }
         for (size_t i = sizeof(uint64_t); i > 0; i--) {
             store->records[partition] = store->records[partition] << 8 | static_cast<uint8_t>(value[i - 1]);
         }
         store->total += store->records[partition];
     }
-    return each->status().ok() ? KV_OK : fail_of(error, each->status(), "the number of records can't be read");
+    return each->status().ok() ? KV_OK : fail_of(error, each->status(), "cannot read the number of records");
 }
 
 int32_t check_acknowledged(kv_store *store, kv_error *error) {
     store->acknowledged = open((store->folder + "/acknowledged").c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     uint64_t number = 0;
     const ssize_t size = store->acknowledged < 0 ? -1 : pread(store->acknowledged, &number, sizeof number, 0);
-    if (size < 0) return fail_of_system(error, "the file rocksdb/acknowledged can't be read");
+    if (size < 0) return fail_of_system(error, "cannot read the file rocksdb/acknowledged");
     /* A shorter one is from before the first batch, or from before a power cut. */
     if (size < static_cast<ssize_t>(sizeof number) || number <= store->db->GetLatestSequenceNumber()) return KV_OK;
     return fail(
         error, KV_DAMAGED,
-        "the database has lost what was written last; empty the folder to get the data from other replicas");
+        "the database has lost its latest writes; wipe the data directory to resync from other replicas");
 }
 
 /* A process that was killed leaves files that the next one sees and no disk has. RocksDB reads them, and removes what they
@@ -264,7 +264,7 @@ int32_t sync_files(const std::string &folder, kv_error *error) {
         is_durable = file >= 0 && fsync(file) == 0;
         if (file >= 0) close(file);
     }
-    const int32_t code = is_durable ? KV_OK : fail_of_system(error, "the files in the folder rocksdb can't be synced");
+    const int32_t code = is_durable ? KV_OK : fail_of_system(error, "cannot sync the files in the rocksdb directory");
     if (entries != nullptr) closedir(entries);
     return code;
 }
@@ -288,7 +288,7 @@ int32_t open_store(const kv_open *request, kv_store **result, kv_error *error) {
             const bool is_in_use = text.find("lock hold by current process") != std::string::npos ||
                                    text.find("While lock file") != std::string::npos;
             if (is_in_use) return fail(error, KV_IN_USE, "another store has the database open", text);
-            return fail_of(error, status, "the database can't be opened");
+            return fail_of(error, status, "cannot open the database");
         }
         store->db.reset(db);
         code = check_acknowledged(store.get(), error);
@@ -309,7 +309,7 @@ int32_t read_value(
         const Status status =
             store->db->Get(rocksdb::ReadOptions(), store->db->DefaultColumnFamily(), full, &value);
         if (status.IsNotFound()) return static_cast<int32_t>(KV_OK);
-        if (!status.ok()) return fail_of(error, status, "a value can't be read");
+        if (!status.ok()) return fail_of(error, status, "cannot read a value");
         sink(context, span(value));
         return static_cast<int32_t>(KV_OK);
     });
@@ -330,7 +330,7 @@ int32_t scan(kv_store *store, const kv_scan *request, kv_visit visit, void *cont
             const Slice key(each->key().data() + PREFIX, each->key().size() - PREFIX);
             if (visit(context, span(key), span(each->value())) != 0) return static_cast<int32_t>(KV_OK);
         }
-        if (!each->status().ok()) return fail_of(error, each->status(), "a partition can't be read");
+        if (!each->status().ok()) return fail_of(error, each->status(), "cannot read a partition");
         return static_cast<int32_t>(KV_OK);
     });
 }
@@ -442,7 +442,7 @@ int32_t apply(kv_store *store, const kv_operation *operations, size_t count, kv_
             if (!has_room(store)) return fail(error, KV_FULL, "the disk is still full; free some space");
             const Status status = store->db->Resume();
             if (!status.ok()) {
-                const int32_t code = fail_of(error, status, "the database can't go on after a full disk");
+                const int32_t code = fail_of(error, status, "the database cannot resume after a full disk");
                 return code == KV_FULL ? code : static_cast<int32_t>(KV_POISONED);
             }
             store->is_stopped = false;
@@ -452,7 +452,7 @@ int32_t apply(kv_store *store, const kv_operation *operations, size_t count, kv_
         for (size_t i = 0; i < count; i++) {
             const Status status = add(operations[i], &batch, &counter);
             if (!status.ok()) {
-                fail_of(error, status, "the keys of a batch can't be looked up");
+                fail_of(error, status, "cannot look up the keys of a batch");
                 return static_cast<int32_t>(KV_POISONED);
             }
         }
@@ -469,7 +469,7 @@ int32_t apply(kv_store *store, const kv_operation *operations, size_t count, kv_
             }
             return static_cast<int32_t>(KV_OK);
         }
-        const int32_t code = fail_of(error, status, "a batch can't be written");
+        const int32_t code = fail_of(error, status, "cannot write a batch");
         store->is_stopped = code == KV_FULL;
         return code == KV_FULL ? code : static_cast<int32_t>(KV_POISONED);
     });
@@ -506,7 +506,7 @@ int32_t close_store(kv_store *store, kv_error *error) {
         /* Spares the next open to read the log; if it fails the data is in the log all the same. */
         last->db->Flush(rocksdb::FlushOptions(), last->families).PermitUncheckedError();
         const Status status = last->close();
-        return status.ok() ? static_cast<int32_t>(KV_OK) : fail_of(error, status, "the database can't be closed");
+        return status.ok() ? static_cast<int32_t>(KV_OK) : fail_of(error, status, "cannot close the database");
     });
 }
 
@@ -516,12 +516,12 @@ int32_t destroy(kv_store *store, kv_error *error) {
         Status status = last->close();
         last->db.reset();
         if (unlink((last->folder + "/acknowledged").c_str()) != 0 && errno != ENOENT) {
-            return fail_of_system(error, "the file rocksdb/acknowledged can't be removed");
+            return fail_of_system(error, "cannot remove the file rocksdb/acknowledged");
         }
         if (status.ok()) status = rocksdb::DestroyDB(last->folder, last->options);
-        if (!status.ok()) return fail_of(error, status, "the database can't be removed");
+        if (!status.ok()) return fail_of(error, status, "cannot remove the database");
         if (rmdir(last->folder.c_str()) != 0 && errno != ENOENT) {
-            return fail_of_system(error, "the folder rocksdb can't be removed");
+            return fail_of_system(error, "cannot remove the rocksdb directory");
         }
         return static_cast<int32_t>(KV_OK);
     });

@@ -84,7 +84,7 @@ static int32_t tiny_close(kv_store *store, kv_error *error) {
 }
 static int32_t tiny_open(const kv_open *request, kv_store **result, kv_error *error) {
     char file[4096], fresh[4112];
-    if (request->option_count) return snprintf(error->message, sizeof error->message, "this engine has no option '%s'", request->options[0].name), KV_INVALID;
+    if (request->option_count) return snprintf(error->message, sizeof error->message, "this backend has no option '%s'", request->options[0].name), KV_INVALID;
     if (snprintf(file, sizeof file, "%s/tiny.mdb", request->path) >= (int)sizeof file) return fail(error, ENAMETOOLONG);
     snprintf(fresh, sizeof fresh, "%s.new", file);
     kv_store *store = calloc(1, sizeof *store);

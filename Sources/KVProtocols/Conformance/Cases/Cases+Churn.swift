@@ -24,7 +24,7 @@ extension ConformanceSuite {
                 try store.backend.apply(batch)
                 let before = bytes
                 bytes = try store.backend.statistics().bytesOnDisk
-                if bytes < before { try compare(newest, store, "the store became smaller in round \(round)") }
+                if bytes < before { try compare(newest, store, "the store shrank in round \(round)") }
             }
             try compare(newest, store, "at the end")
             guard store.backend.capabilities.durable else { return }

@@ -46,7 +46,7 @@ extension ConformanceSuite {
                 } catch let error as StorageError where error.code == .closed {
                     return
                 }
-                throw ConformanceFailure("a read that began after the store was closed was answered")
+                throw ConformanceFailure("a read that started after the store was closed succeeded")
             }
             let closer: @Sendable () throws -> Void = {
                 defer { isClosed.store(true, ordering: .releasing) }
@@ -67,7 +67,7 @@ extension ConformanceSuite {
         func check(_ key: Key, _ version: Version?) throws {
             guard let version else { throw ConformanceFailure("\(key) was missing while batches were applied") }
             if let last = seen[key], version < last {
-                throw ConformanceFailure("\(key) went back from \(last) to \(version)")
+                throw ConformanceFailure("\(key) regressed from \(last) to \(version)")
             }
             seen[key] = version
         }

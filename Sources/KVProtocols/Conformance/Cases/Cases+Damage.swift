@@ -15,7 +15,7 @@ extension ConformanceSuite {
             store.figures.damages += 1
             try store.open()
             for key in keys { try store.expect(.damaged, "read of \(key)") { _ = try store.read(key) } }
-            try store.expectEqual(store.read(other)?.value, [9], "the record beside them")
+            try store.expectEqual(store.read(other)?.value, [9], "an unaffected record")
         },
         ConformanceCase("metadata damaged on the disk is noticed", needs: .damage) { store in
             let value = Array("metadata that occurs nowhere else: 3d0f77aa".utf8)
@@ -25,7 +25,7 @@ extension ConformanceSuite {
             store.figures.damages += 1
             try store.open()
             try store.expect(.damaged, "metadata") { _ = try store.backend.metadata(.node, "identity") }
-            try store.expectEqual(store.backend.metadata(.node, "other"), [1], "the metadata beside it")
+            try store.expectEqual(store.backend.metadata(.node, "other"), [1], "unaffected metadata")
         },
         ConformanceCase(
             "when any file was cut off the store is refused, or each record is right, an error, or gone with all newer ones",
@@ -65,7 +65,7 @@ private struct CutOffFiles {
             do {
                 try store.runWorker(.inspection, in: copy)
             } catch let failure as ConformanceFailure {
-                throw ConformanceFailure("with \(path.dropFirst()) cut off after \(length) bytes: \(failure.message)")
+                throw ConformanceFailure("with \(path.dropFirst()) truncated to \(length) bytes: \(failure.message)")
             }
             store.figures.damages += 1
         }

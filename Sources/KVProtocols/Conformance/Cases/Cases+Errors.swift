@@ -15,7 +15,7 @@ extension ConformanceSuite {
             try store.expect(.closed, "metadata") { _ = try backend.metadata(.node, "m") }
             try store.expect(.closed, "statistics") { _ = try backend.statistics() }
             try store.expect(.closed, "destroy") { try backend.destroy() }
-            try store.expect(backend.capabilities.maximumValueLength >= 1 << 20, "values of 1 MiB must be possible")
+            try store.expect(backend.capabilities.maximumValueLength >= 1 << 20, "values of 1 MiB must be supported")
         },
         ConformanceCase("a record that doesn't match its checksum is never returned") { store in
             let key = try Key("{t}wrong")
@@ -50,9 +50,9 @@ extension ConformanceSuite {
         for entry in entries {
             try store.expectEqual(entry.record == nil, entry.key == key, "absence of the record of \(entry.key)")
         }
-        try store.expectEqual(store.read(other) != nil, true, "the record beside it is readable")
+        try store.expectEqual(store.read(other) != nil, true, "an unaffected record is readable")
         let record = try store.put(key, [5])
-        try store.expectEqual(store.read(key), record, "the record written over it")
+        try store.expectEqual(store.read(key), record, "the record after an overwrite")
         try store.backend.apply([.purge(key.partition, key)])
         try store.expectEqual(store.read(key), nil, "the record after a purge")
     }

@@ -22,7 +22,7 @@ extension ConformanceSuite {
     private enum FaultKind { case full, cutShort, fullOnce, failedSync, descriptors, failedRead, failedRemoval }
     private static func sweep(_ name: String, _ kind: FaultKind) -> ConformanceCase {
         ConformanceCase(name, needs: .worker) { _ in
-            throw ConformanceSkip("system calls can be made to fail on Linux only")
+            throw ConformanceSkip("system call fault injection requires Linux")
         }
     }
     #endif
@@ -33,7 +33,7 @@ extension ConformanceStore {
     /// - Returns: its marks.
     @discardableResult
     func runWorker(_ kind: WorkerJob.Kind, in folder: String? = nil) throws -> [Mark] {
-        guard let worker = suite.worker else { throw ConformanceSkip("no worker was given") }
+        guard let worker = suite.worker else { throw ConformanceSkip("no worker is configured") }
         let scratch = try ScratchFolder(in: suite.temporaryFolder)
         let job = suite.job(kind, in: try folder ?? scratch.empty("store"))
         let process = try WorkerProcess(worker, job, scratch: "\(scratch.path)/worker")

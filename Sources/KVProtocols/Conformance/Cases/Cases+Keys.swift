@@ -61,7 +61,8 @@ extension ConformanceSuite {
             let canary = "canary-\(mine)"
             try store.put(Key("../\(canary)"), [1])
             try store.put(Key("\(parent)/\(canary)"), [1])
-            try store.expect(!FileTree.names(parent).contains(canary), "a key wrote a file outside the folder")
+            try store.expect(
+                !FileTree.names(parent).contains(canary), "a key created a file outside the data directory")
         },
         ConformanceCase("values may be any bytes") { store in
             let key = try Key("bytes")

@@ -19,7 +19,7 @@ extension ConformanceSuite {
                     }
                     batch.sort { ($0.key.partition.rawValue, $0.key) < ($1.key.partition.rawValue, $1.key) }
                     try store.backend.apply(batch.map(\.operation))
-                    store.suite.progress("\(start + 50_000) of \(count) keys are loaded")
+                    store.suite.progress("\(start + 50_000) of \(count) keys loaded")
                 }
             }
             let reopening = try clock.measure { try store.reopen() }
@@ -34,9 +34,9 @@ extension ConformanceSuite {
                     found += try store.keys(PartitionID(UInt16(number)), limit: 10_000, values: false).count
                 }
             }
-            try store.expectEqual(found, count, "keys that scans find")
+            try store.expectEqual(found, count, "keys returned by scans")
             store.suite.progress(
-                "loaded in \(seconds(loading)), opened again in \(seconds(reopening)), scanned in \(seconds(scanning))")
+                "loaded in \(seconds(loading)), reopened in \(seconds(reopening)), scanned in \(seconds(scanning))")
         }
     ]
 

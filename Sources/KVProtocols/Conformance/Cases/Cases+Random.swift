@@ -79,7 +79,7 @@ extension ConformanceSuite {
         } catch let failure as ConformanceFailure {
             throw failure
         } catch {
-            throw ConformanceFailure("no store can be opened: \(error)")
+            throw ConformanceFailure("cannot open a store: \(error)")
         }
     }
 
@@ -98,6 +98,6 @@ extension ConformanceSuite {
         let short = shrink(script)
         var message = failure.message
         do { message = try short.failure(in: self)?.message ?? message } catch { /* The first message stays. */  }
-        return ConformanceFailure("\(origin), made short to \(short.count) calls: \(message)\n\(short)")
+        return ConformanceFailure("\(origin), shrunk to \(short.count) calls: \(message)\n\(short)")
     }
 }

@@ -36,7 +36,7 @@ extension ConformanceSuite {
             try store.expectEqual(store.read(purged), nil, "a purged key")
             try store.expectEqual(store.read(wiped), nil, "a wiped key")
             try store.expectEqual(store.backend.metadata(.partition(wiped.partition), "m"), nil, "wiped metadata")
-            try store.expectEqual(store.read(kept)?.value, [1], "a key beside them")
+            try store.expectEqual(store.read(kept)?.value, [1], "an unaffected key")
         },
         ConformanceCase("the node's own files are left alone", needs: .durability) { store in
             let own = "\(store.folder)/.kv-note"
@@ -57,8 +57,9 @@ extension ConformanceSuite {
             try store.expectEqual(left, [], "files")
             try store.expect(.closed, "read after destroy") { _ = try store.read(Key("k/1")) }
             try store.open()
-            try store.expectCount(0, "keys of a new store in the same folder")
-            try store.expectEqual(store.backend.metadata(.node, "n"), nil, "metadata of a new store in the same folder")
+            try store.expectCount(0, "keys of a new store in the same directory")
+            try store.expectEqual(
+                store.backend.metadata(.node, "n"), nil, "metadata of a new store in the same directory")
         },
     ]
 }

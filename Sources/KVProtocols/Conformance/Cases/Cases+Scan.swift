@@ -16,7 +16,7 @@ extension ConformanceSuite {
             try store.expectEqual(all.map(\.key), keys.sorted(), "all keys")
             for limit in [1, 2, 3, 36, 37, 38] {
                 let paged = try store.scan(ScanRequest(partition: keys[0].partition, limit: limit))
-                try store.expect(paged == all, "pages of \(limit) give other entries than one page")
+                try store.expect(paged == all, "pages of \(limit) return different entries than a single page")
             }
         },
         ConformanceCase("the last page says that it is the last") { store in
@@ -25,9 +25,9 @@ extension ConformanceSuite {
             let partition = keys[0].partition
             let exact = try store.backend.scan(ScanRequest(partition: partition, limit: 4))
             try store.expect(
-                exact.isLast && exact.entries.count == 3, "a page beyond the end is not the last: \(exact)")
+                exact.isLast && exact.entries.count == 3, "a page beyond the end is not marked as the last: \(exact)")
             let first = try store.backend.scan(ScanRequest(partition: partition, limit: 2))
-            try store.expect(!first.isLast, "a page with more behind it says that it is the last")
+            try store.expect(!first.isLast, "a page is marked as the last although more entries follow")
         },
         ConformanceCase("a scan goes on after any key, present or not") { store in
             let keys = try ["{t}a", "{t}c", "{t}e"].map { try Key($0) }
@@ -54,7 +54,7 @@ extension ConformanceSuite {
             let long = String(repeating: "p", count: 600)
             try store.expectEqual(store.keys(partition, prefix: long), [], "a prefix longer than any key")
             let page = try store.backend.scan(ScanRequest(partition: partition, prefix: Array("{t}a".utf8), limit: 5))
-            try store.expect(page.isLast, "the last page of a prefix says that more follow")
+            try store.expect(page.isLast, "the last page of a prefix is not marked as the last")
         },
         ConformanceCase("prefix and start combine") { store in
             let keys = try ["{t}a1", "{t}b1", "{t}b2", "{t}b3", "{t}c1"].map { try Key($0) }

@@ -33,9 +33,9 @@ extension ConformanceSuite {
                 .wipe(partition), .put(partition, after, record), .metadata(.partition(partition), "new", [2]),
             ])
             try store.expectEqual(store.keys(partition), [after], "keys")
-            try store.expectEqual(store.read(after), record, "a put behind the wipe")
+            try store.expectEqual(store.read(after), record, "a put after the wipe")
             try store.expectEqual(store.backend.metadata(.partition(partition), "old"), nil, "metadata before the wipe")
-            try store.expectEqual(store.backend.metadata(.partition(partition), "new"), [2], "metadata behind the wipe")
+            try store.expectEqual(store.backend.metadata(.partition(partition), "new"), [2], "metadata after the wipe")
         },
         ConformanceCase("wiping an empty partition is nothing") { store in
             try store.backend.apply([.wipe(PartitionID(0)), .wipe(PartitionID(0))])

@@ -29,7 +29,7 @@ struct CrashCheck {
         do {
             try DiskImage(model: model).write(state, to: folder)
             let context = BackendContext(path: folder, partitions: ConformanceSuite.partitions, options: options)
-            var backend = try opened(context, "can't be opened")
+            var backend = try opened(context, "cannot be opened")
             defer { do { try backend.close() } catch { /* What matters was said. */  } }
             let found = try content(backend)
             let isAtomic = backend.capabilities.atomicBatches
@@ -91,8 +91,8 @@ struct CrashCheck {
         if isAstray, !isAtomic, found.isMixture(of: steps) { return }
         let closest = steps.compactMap { found.difference(from: $0) }.last ?? ""
         throw ConformanceFailure(
-            "\(found.difference(from: before) ?? ""); the batch that was interrupted is not there "
-                + (isAtomic ? "as a whole either" : "up to one of its operations either") + ": \(closest)")
+            "\(found.difference(from: before) ?? ""); nor does the content match the interrupted batch applied "
+                + (isAtomic ? "in full" : "up to any of its operations") + ": \(closest)")
     }
 
     /// Checks that the store accepts writes, and keeps them and its previous content.
@@ -104,7 +104,7 @@ struct CrashCheck {
         try backend.apply(batch)
         expected.apply(batch)
         try backend.close()
-        backend = try opened(context, "can't be opened a second time")
+        backend = try opened(context, "cannot be opened a second time")
         let again = try content(backend)
         if let difference = again.difference(from: expected) {
             throw ConformanceFailure("after the next batch and reopening: \(difference)")
@@ -123,7 +123,7 @@ struct CrashCheck {
     // MARK: For a person
 
     private func describe(_ state: CrashState) -> String {
-        let batch = model.begun(at: state.moment).map { "amid batch \($0)" }
+        let batch = model.begun(at: state.moment).map { "during batch \($0)" }
         let place = batch ?? "with \(model.acknowledged(at: state.moment)) batches acknowledged"
         var lines = ["after a power cut \(place), moment \(state.moment) of \(model.trace.events.count):"]
         let cut = state.names < model.names.count ? model.names[state.names] : Int.max
@@ -139,7 +139,7 @@ struct CrashCheck {
             lines.append("    also lost: \(earlier.map(model.trace.describe).joined(separator: "; "))")
         }
         for (event, tear) in state.torn.sorted(by: { $0.key < $1.key }) where event < state.moment - 14 {
-            lines.append("    only the \(tear) is left of: \(model.trace.describe(event))")
+            lines.append("    only the \(tear) survived of: \(model.trace.describe(event))")
         }
         return lines.joined(separator: "\n")
     }

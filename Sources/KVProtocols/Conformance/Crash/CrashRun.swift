@@ -65,7 +65,7 @@ enum TracedRun {
     static func watch(
         _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
     ) throws -> (marks: [Mark], end: WorkerEnd, lastWords: String) {
-        guard let worker else { throw ConformanceSkip("no worker was given") }
+        guard let worker else { throw ConformanceSkip("no worker is configured") }
         let observer = Unchecked<any TraceObserver>(observer)
         let result = Unchecked<(marks: [Mark], end: WorkerEnd, lastWords: String)?>(nil)
         // All calls of ptrace have to come from one thread, and its children are told apart from the caller's.
@@ -76,7 +76,7 @@ enum TracedRun {
                 result.value = (process.saidMarks.compactMap { Mark($0) }, end, process.lastWords)
             }
         ])
-        guard let result = result.value else { throw ConformanceFailure("the worker left no result") }
+        guard let result = result.value else { throw ConformanceFailure("the worker returned no result") }
         return result
     }
 
@@ -97,8 +97,10 @@ enum WorkerOutcome {
         guard end.isSuccess, marks.last == .finished else {
             let last = marks.last { if case .note = $0 { false } else { true } }
             throw ConformanceFailure(
-                "the process of the engine didn't come to its end: \(end)\(lastWords); the last thing it said was "
-                    + "\"\(last?.text ?? "nothing")\"")
+                """
+                the backend process did not finish: \(end)\(lastWords); its last report was \
+                \"\(last?.text ?? "nothing")\"
+                """)
         }
         return marks
     }

@@ -10,7 +10,7 @@ struct DiskImage {
     func write(_ state: CrashState, to folder: String) throws {
         let tree = model.tree(names: state.names, without: state.astray)
         for path in tree.folders where mkdir("\(folder)/\(path)", 0o700) != 0 {
-            throw DiskImage.failure("a folder", path)
+            throw DiskImage.failure("a directory", path)
         }
         var changes: [DiskObject: [Int]] = [:]
         for event in 0..<state.moment where !state.lost.contains(event) {
@@ -62,7 +62,7 @@ struct DiskImage {
 
     private static func failure(_ what: String, _ path: String) -> ConformanceFailure {
         ConformanceFailure(
-            "the image of a power cut can't be made: \(what) (\(path)): \(String(cString: strerror(errno)))")
+            "cannot create the disk image for a power cut: \(what) (\(path)): \(String(cString: strerror(errno)))")
     }
 }
 #endif

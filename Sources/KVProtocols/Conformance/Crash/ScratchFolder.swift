@@ -13,7 +13,7 @@ final class ScratchFolder {
     init(in parent: String) throws {
         var template = Array("\(parent)/kv-conformance-XXXXXX".utf8CString)
         guard mkdtemp(&template) != nil else {
-            throw ConformanceFailure("no folder can be created in \(parent): \(String(cString: strerror(errno)))")
+            throw ConformanceFailure("cannot create a directory in \(parent): \(String(cString: strerror(errno)))")
         }
         path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
@@ -25,7 +25,7 @@ final class ScratchFolder {
         let folder = "\(path)/\(name)"
         FileTree.remove(folder)
         guard mkdir(folder, 0o700) == 0 else {
-            throw ConformanceFailure("no folder \(folder): \(String(cString: strerror(errno)))")
+            throw ConformanceFailure("cannot create the directory \(folder): \(String(cString: strerror(errno)))")
         }
         return folder
     }

@@ -41,12 +41,14 @@ struct SecondLives {
                 if try check(point) { judged += 1 }
             } catch let failure as ConformanceFailure {
                 throw ConformanceFailure(
-                    "the process was killed at \"\(point.what)\" after \"\(point.phase.text)\", and the store opened "
-                        + "again: \(failure.message)")
+                    """
+                    after the process was killed at \"\(point.what)\" following \"\(point.phase.text)\" and the \
+                    store was reopened: \(failure.message)
+                    """)
             }
-            if number % 10 == 9 { suite.progress("\(number + 1) of \(chosen.count) second lives") }
+            if number % 10 == 9 { suite.progress("\(number + 1) of \(chosen.count) restarts after a kill") }
         }
-        guard judged > 0 else { throw ConformanceSkip("no sync of the engine could be interrupted") }
+        guard judged > 0 else { throw ConformanceSkip("the backend made no sync call that could be interrupted") }
     }
 
     private var folder: String { "\(scratch.path)/store" }

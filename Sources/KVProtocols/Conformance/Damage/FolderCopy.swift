@@ -57,6 +57,6 @@ extension FileTree {
     }
 
     private static func failure(_ path: String) -> ConformanceFailure {
-        ConformanceFailure("\(path) can't be copied or changed: \(String(cString: strerror(errno)))")
+        ConformanceFailure("cannot copy or modify \(path): \(String(cString: strerror(errno)))")
     }
 }

@@ -31,7 +31,7 @@ public enum StoredBytes {
     }
 
     private static var notFound: ConformanceSkip {
-        ConformanceSkip("the engine's files don't hold the value as it is (compressed, split or encrypted)")
+        ConformanceSkip("the backend's files do not contain the value verbatim (it is compressed, split or encrypted)")
     }
 
     private static func find(_ value: [UInt8], below folder: String) -> [(file: String, offset: Int)] {
@@ -60,10 +60,10 @@ public enum StoredBytes {
 
     private static func write(_ bytes: [UInt8], to file: String, at offset: Int) throws {
         let descriptor = open(file, O_WRONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw ConformanceFailure("\(file) can't be damaged") }
+        guard descriptor >= 0 else { throw ConformanceFailure("cannot inject corruption into \(file)") }
         defer { close(descriptor) }
         guard pwrite(descriptor, bytes, bytes.count, off_t(offset)) == bytes.count else {
-            throw ConformanceFailure("\(file) can't be damaged")
+            throw ConformanceFailure("cannot inject corruption into \(file)")
         }
     }
 }

@@ -18,17 +18,17 @@ struct FaultSweep {
 
     func run() throws {
         guard kv_trace_can_inject() != 0 else {
-            throw ConformanceSkip("results of system calls can be changed on x86-64 and arm64 only")
+            throw ConformanceSkip("system call fault injection requires x86-64 or arm64")
         }
         let (observer, _) = try play(target: nil)
         let targets = chosen(observer)
-        guard !targets.isEmpty else { throw ConformanceSkip("the engine makes no call that this fault could strike") }
+        guard !targets.isEmpty else { throw ConformanceSkip("the backend makes no call that this fault applies to") }
         var struck = 0
         for (number, target) in targets.enumerated() {
             if try judge(target) { struck += 1 }
             if number % 10 == 9 { suite.progress("\(number + 1) of \(targets.count) faults (\(kind.rawValue))") }
         }
-        guard struck > 0 else { throw ConformanceSkip("the engine never makes the same calls again") }
+        guard struck > 0 else { throw ConformanceSkip("the backend's system calls are not repeatable") }
     }
 
     /// The calls that should fail: all if there is time, otherwise some of each likeness.
@@ -57,7 +57,8 @@ struct FaultSweep {
 
     private func describe(_ point: FaultPoint?) -> String {
         guard let point else { return "without any fault: " }
-        return "when \(kind.rawValue) strikes call \(point.number) (\(point.what)) after \"\(point.phase.text)\": "
+        return
+            "with \(kind.rawValue) injected into call \(point.number) (\(point.what)) after \"\(point.phase.text)\": "
     }
 
     /// - Returns: whether the fault occurred.
@@ -82,7 +83,7 @@ struct FaultSweep {
                         + "expected the error \(kind.allowedCodes.joined(separator: " or ")), found \(note)")
             }
         case .acknowledged where kind == .failedSync:
-            throw ConformanceFailure(describe(struck) + "the batch was acknowledged although a sync of it failed")
+            throw ConformanceFailure(describe(struck) + "the batch was acknowledged although one of its syncs failed")
         default: break
         }
         return true

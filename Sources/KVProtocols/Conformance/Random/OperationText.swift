@@ -184,7 +184,7 @@ extension OperationScript: CustomStringConvertible {
             } else if !line.hasPrefix(" "), let step = OperationText.step(words) {
                 steps.append(step)
             } else {
-                throw ConformanceFailure("this line of the script can't be understood: \(line)")
+                throw ConformanceFailure("cannot parse this line of the script: \(line)")
             }
         }
     }

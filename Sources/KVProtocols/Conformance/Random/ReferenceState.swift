@@ -79,7 +79,7 @@ struct ReferenceState: Equatable {
                     for entry in page.entries { try note(entry, values: values, partition) }
                     guard !page.isLast else { break }
                     guard let last = page.entries.last, request.after.map({ $0 < last.key }) ?? true else {
-                        throw ConformanceFailure("a scan doesn't come forward")
+                        throw ConformanceFailure("a scan makes no progress")
                     }
                     request.after = last.key
                 }
@@ -91,7 +91,8 @@ struct ReferenceState: Equatable {
             let record = try backend.read(key.partition, key)
             guard record == records[key] else {
                 throw ConformanceFailure(
-                    "\(OperationText.quoted(key)): a read finds \(ReferenceState.text(record)), a scan "
+                    "\(OperationText.quoted(key)): a read returns \(ReferenceState.text(record)), but a scan "
+                        + "returns "
                         + ReferenceState.text(records[key]))
             }
             let version = try backend.version(key.partition, key)
@@ -105,11 +106,11 @@ struct ReferenceState: Equatable {
 
     private mutating func note(_ entry: ScanPage.Entry, values: Bool, _ partition: PartitionID) throws {
         guard let record = entry.record else {
-            throw StorageError(.damaged, "the scan reports \(OperationText.quoted(entry.key)) as damaged")
+            throw StorageError(.damaged, "the scan reports \(OperationText.quoted(entry.key)) as corrupt")
         }
         if values {
             guard record.isIntact(for: entry.key), entry.key.partition == partition else {
-                throw ConformanceFailure("\(OperationText.quoted(entry.key)): a scan serves a record that is wrong")
+                throw ConformanceFailure("\(OperationText.quoted(entry.key)): a scan returned a wrong record")
             }
             records[entry.key] = record
         } else if records[entry.key]?.version != record.version {

@@ -76,7 +76,7 @@ struct DiskTrace {
         case .zero(let file, let offset, let count, _): "zero \(count) bytes at \(offset) of \(path(file))"
         case .attribute(let file, let name, let bytes): "\(bytes == nil ? "remove" : "set") \(name) of \(path(file))"
         case .create(let folder, let name, _, let isFolder):
-            "create \(isFolder ? "folder " : "")\(path(folder))/\(name)"
+            "create \(isFolder ? "directory " : "")\(path(folder))/\(name)"
         case .link(let folder, let name, let file): "link \(path(folder))/\(name) to \(path(file))"
         case .rename(let from, let name, let to, let newName): "rename \(path(from))/\(name) to \(path(to))/\(newName)"
         case .exchange(let one, let name, let other, let otherName):
@@ -85,7 +85,7 @@ struct DiskTrace {
         case .mark(let mark): "-- \(mark.text.prefix(60))"
         case .sync(.everything, _): "sync everything"
         case .sync(.event(let event), _): "sync of event \(event)"
-        case .sync(.folder(let folder), _): "fsync folder \(path(folder))"
+        case .sync(.folder(let folder), _): "fsync directory \(path(folder))"
         case .sync(.file(let file, let attributes), _): "\(attributes ? "fsync" : "fdatasync") \(path(file))"
         }
     }

@@ -78,7 +78,7 @@ extension DiskRecorder {
         if call.kind == .ftruncate { return append(.resize(file, length: call.integer(1))) }
         // Mode: 1 keeps the length, 2 makes a hole, 0x10 writes zeroes, others move content.
         let mode = call.integer(1)
-        guard mode & ~0x13 == 0 else { return gap("fallocate with mode \(mode) is not understood") }
+        guard mode & ~0x13 == 0 else { return gap("fallocate with mode \(mode) cannot be traced") }
         if mode & 0x12 != 0 {
             append(.zero(file, offset: call.integer(2), count: call.integer(3), extends: mode & 1 == 0))
         } else if mode == 0 {
@@ -134,7 +134,7 @@ extension DiskRecorder {
         guard flags & (O_CREAT | O_TRUNC | Int32(KV_O_TMPFILE)) != 0,
             let place = place(call, path: hasFolder ? 1 : 0, from: hasFolder ? 0 : nil)
         else { return }
-        if flags & Int32(KV_O_TMPFILE) != 0 { return gap("a file without a name is not followed") }
+        if flags & Int32(KV_O_TMPFILE) != 0 { return gap("unnamed files cannot be traced") }
         let path = Tracee(thread: call.thread).path(of: descriptor)
         guard hasEntry(place.folder, place.name) else {
             if flags & O_CREAT != 0 { appendNew(place.folder, place.name, isFolder: false, at: path) }
@@ -150,11 +150,11 @@ extension DiskRecorder {
         let from = place(call, path: hasFolders ? 1 : 0, from: hasFolders ? 0 : nil)
         let to = place(call, path: hasFolders ? 3 : 1, from: hasFolders ? 2 : nil)
         if from == nil, to == nil { return }
-        guard let from, let to else { return gap("a name was moved into or out of the folder") }
+        guard let from, let to else { return gap("a file was moved into or out of the data directory") }
         if call.kind == .renameat2, call.integer(4) & Int(KV_RENAME_EXCHANGE) != 0 { return appendExchange(from, to) }
         if call.kind == .link || call.kind == .linkat {
             guard let object = existing(call, path: hasFolders ? 1 : 0, from: hasFolders ? 0 : nil) else {
-                return gap("a link to an unknown file is not followed")
+                return gap("a link to an unknown file cannot be traced")
             }
             return appendLink(to, to: object)
         }
@@ -165,7 +165,7 @@ extension DiskRecorder {
         let hasFolder = call.kind == .unlinkat || call.kind == .mkdirat
         if call.kind == .symlink || call.kind == .symlinkat {
             let place = call.kind == .symlink ? place(call, path: 1) : place(call, path: 2, from: 1)
-            if place != nil { gap("symbolic links are not followed") }
+            if place != nil { gap("symbolic links cannot be traced") }
             return
         }
         guard let place = place(call, path: hasFolder ? 1 : 0, from: hasFolder ? 0 : nil) else { return }
@@ -185,16 +185,16 @@ extension DiskRecorder {
             guard isShared, call.integer(2) & Int(PROT_WRITE) != 0, let file = object(call, 4) else { return }
             appendMap(of: file)
         case .copyFileRange, .splice:
-            if object(call, 2) != nil { gap("\(call.kind) is not understood") }
+            if object(call, 2) != nil { gap("\(call.kind) cannot be traced") }
         case .sendfile:
-            if object(call, 0) != nil { gap("sendfile is not understood") }
+            if object(call, 0) != nil { gap("sendfile cannot be traced") }
         case .ioctl:
             let request = call.arguments[1] & 0xFFFF_FFFF
             if request == UInt64(KV_FICLONE) || request == UInt64(KV_FICLONERANGE), object(call, 0) != nil {
-                gap("sharing blocks between files is not understood")
+                gap("block sharing between files (reflink) cannot be traced")
             }
-        case .ioUringSetup: gap("io_uring writes without a call for each write")
-        case .ioSetup: gap("asynchronous I/O writes without a call for each write")
+        case .ioUringSetup: gap("io_uring writes cannot be traced")
+        case .ioSetup: gap("asynchronous I/O writes cannot be traced")
         default: break
         }
     }

@@ -22,7 +22,7 @@ final class DiskRecorder: TraceObserver {
     init(folder: String, rebuildable: [String]) throws {
         self.rebuildable = rebuildable
         guard let identity = DiskRecorder.identity(folder) else {
-            throw ConformanceFailure("the folder \(folder) can't be read")
+            throw ConformanceFailure("cannot read the directory \(folder)")
         }
         objects[identity] = 0
     }
@@ -87,7 +87,7 @@ final class DiskRecorder: TraceObserver {
     /// A file or folder that didn't exist before.
     func appendNew(_ folder: DiskObject, _ name: String, isFolder: Bool, at path: String) {
         guard let identity = DiskRecorder.identity(path, followingLinks: !isFolder) else {
-            return gap("a new file was gone before it could be looked at")
+            return gap("a new file disappeared before it could be inspected")
         }
         let object = trace.paths.count
         objects[identity] = object
@@ -110,7 +110,7 @@ final class DiskRecorder: TraceObserver {
 
     func appendExchange(_ one: (folder: DiskObject, name: String), _ other: (folder: DiskObject, name: String)) {
         guard let first = entries[one.folder]?[one.name], let second = entries[other.folder]?[other.name] else {
-            return gap("an exchange with an unknown file is not followed")
+            return gap("an exchange with an unknown file cannot be traced")
         }
         entries[one.folder]?[one.name] = second
         entries[other.folder]?[other.name] = first
@@ -133,7 +133,7 @@ final class DiskRecorder: TraceObserver {
     func appendMap(of object: DiskObject) {
         let path = trace.paths[object] ?? "?"
         if rebuildable.contains(where: { path.hasSuffix($0) }) { return }
-        gap("\(path) is written through a memory map, which no call shows")
+        gap("\(path) is written through a memory map, which cannot be traced")
     }
 }
 #endif

@@ -21,12 +21,14 @@ final class Tracer {
         guard code == 0 else {
             worker.kill()
             throw ConformanceSkip(
-                "this process may not trace another (\(String(cString: strerror(code)))); allow ptrace, in a container "
-                    + "with the capability SYS_PTRACE")
+                """
+                this process is not permitted to trace the worker (\(String(cString: strerror(code)))); allow \
+                ptrace (in a container, add the SYS_PTRACE capability)
+                """)
         }
         guard kv_trace_interrupt(worker.process) == 0 else {
             worker.kill()
-            throw ConformanceSkip("the worker can't be stopped")
+            throw ConformanceSkip("cannot stop the worker")
         }
         var isWaiting = true
         while true {
@@ -34,7 +36,7 @@ final class Tracer {
             let thread = waitpid(-1, &status, Int32(KV_WAIT_ALL_KINDS | KV_WAIT_OWN_THREAD))
             if thread < 0 {
                 if errno == EINTR { continue }
-                throw ConformanceFailure("the worker was lost: \(String(cString: strerror(errno)))")
+                throw ConformanceFailure("cannot wait for the worker: \(String(cString: strerror(errno)))")
             }
             if status & 0x7F != 0x7F {
                 calls[thread] = nil
@@ -80,7 +82,7 @@ final class Tracer {
         let code = kv_trace_look(thread, &stop)
         if code == ESRCH { return .none }
         guard code == 0 else {
-            throw ConformanceSkip("the kernel doesn't describe system calls to a tracer (Linux 5.3 does)")
+            throw ConformanceSkip("tracing system calls requires Linux 5.3 or later")
         }
         if stop.operation == 1 {
             let kind = CallKind(rawValue: kv_call_of(stop.number)) ?? .other

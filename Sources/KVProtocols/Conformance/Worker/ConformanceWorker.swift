@@ -49,10 +49,10 @@ public struct ConformanceWorker: Sendable {
         let start = prefix + [WorkerJob.word]
         guard arguments.dropFirst().starts(with: start) else { return }
         guard let job = WorkerJob(Array(arguments.dropFirst(1 + start.count))) else {
-            end("the arguments can't be understood")
+            end("invalid worker arguments")
         }
         guard let factory = factories.first(where: { $0.type == job.type }) else {
-            end("this worker has no engine \"\(job.type)\"")
+            end("this worker has no backend \"\(job.type)\"")
         }
         // The alarm must end a hanging process even if the thread that started it had blocked the signal.
         var unblocked = sigset_t()
@@ -62,7 +62,9 @@ public struct ConformanceWorker: Sendable {
         alarm(job.kind.secondsAtMost)
         // Nothing begins before the tracer is attached.
         var byte: UInt8 = 1
-        guard write(0, &byte, 1) == 1, read(0, &byte, 1) == 1 else { end("nobody waits for this worker") }
+        guard write(0, &byte, 1) == 1, read(0, &byte, 1) == 1 else {
+            end("the worker has no connection to its parent process")
+        }
         do {
             switch job.kind {
             case .workload: try WorkloadRun(job: job, factory: factory).run()

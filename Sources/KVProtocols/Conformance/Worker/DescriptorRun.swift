@@ -15,14 +15,16 @@ struct DescriptorRun {
     func run() throws {
         let workload = Workload(seed: job.seed, isLong: false)
         var original = rlimit()
-        guard getrlimit(DescriptorRun.resource, &original) == 0 else { throw ConformanceFailure("no limits") }
+        guard getrlimit(DescriptorRun.resource, &original) == 0 else {
+            throw ConformanceFailure("cannot read the open file limit")
+        }
         var state = ReferenceState()
         var refusals = 0
         let spares = (0..<workload.batches.count).reversed()
         for (number, spare) in zip(workload.batches.indices, spares) {
             state = try step(workload, number, state, spare, original, &refusals)
         }
-        Mark.note("\(refusals) refusals").write()
+        Mark.note("\(refusals) rejections").write()
         Mark.finished.write()
     }
 
@@ -42,7 +44,7 @@ struct DescriptorRun {
             isAcknowledged = true
             let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.names)
             guard found == states[states.count - 1] else {
-                throw ConformanceFailure("with \(spare) descriptors to spare a read is wrong")
+                throw ConformanceFailure("a read returned wrong data with \(spare) spare file descriptors")
             }
         } catch is StorageError {
             refusals += 1
@@ -56,7 +58,10 @@ struct DescriptorRun {
             : backend.capabilities.atomicBatches ? [states[0], states[states.count - 1]] : states
         guard allowed.contains(found) else {
             throw ConformanceFailure(
-                "after \(spare) descriptors to spare: \(found.difference(from: states[states.count - 1]) ?? "")")
+                """
+                after running with \(spare) spare file descriptors: \
+                \(found.difference(from: states[states.count - 1]) ?? "")
+                """)
         }
         try backend.apply(batch)
         try backend.close()
@@ -68,11 +73,13 @@ struct DescriptorRun {
         if let spare {
             // The lowest free number shows how many descriptors are in use, if there are no gaps.
             let next = dup(0)
-            guard next >= 0 else { throw ConformanceFailure("no descriptor to begin with") }
+            guard next >= 0 else { throw ConformanceFailure("no file descriptor is available") }
             close(next)
             limit.rlim_cur = rlim_t(Int(next) + spare)
         }
-        guard setrlimit(DescriptorRun.resource, &limit) == 0 else { throw ConformanceFailure("the limit can't be set") }
+        guard setrlimit(DescriptorRun.resource, &limit) == 0 else {
+            throw ConformanceFailure("cannot set the open file limit")
+        }
     }
 
     #if canImport(Glibc)

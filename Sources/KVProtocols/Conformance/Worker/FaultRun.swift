@@ -35,7 +35,7 @@ struct FaultRun {
                     backend = try checkAfterRefusal(backend, error.code, states, "batch \(number)")
                     guard attempt < 3 else {
                         throw ConformanceFailure(
-                            "batch \(number) is still refused although calls succeed again: \(error)")
+                            "batch \(number) is still rejected after the fault was removed: \(error)")
                     }
                     continue
                 }
@@ -78,13 +78,14 @@ struct FaultRun {
         if try isPoisoned(backend, what) {
             try close(backend)
             let backend = try open()
-            try expect(backend, allowed, "\(what) was refused, the store poisoned and opened again:")
+            try expect(backend, allowed, "\(what) was rejected, and the poisoned store was reopened:")
             return backend
         }
         guard code != .poisoned else {
-            throw ConformanceFailure("\(what) was refused as poisoned, but then the store goes on without reopening")
+            throw ConformanceFailure(
+                "\(what) was rejected as poisoned, but the store then accepted calls without reopening")
         }
-        try expect(backend, allowed, "\(what) was refused:")
+        try expect(backend, allowed, "\(what) was rejected:")
         return backend
     }
 
@@ -137,7 +138,7 @@ struct FaultRun {
             } catch {
                 Mark.refused(-1, code: error.code.rawValue).write()
                 Mark.note("open: \(error)").write()
-                if attempt == 3 { throw ConformanceFailure("the store can't be opened any more: \(error)") }
+                if attempt == 3 { throw ConformanceFailure("the store can no longer be opened: \(error)") }
             }
         }
         throw ConformanceFailure("unreachable")
@@ -169,7 +170,7 @@ struct FaultRun {
     private func expect(_ backend: any StorageBackend, _ states: [ReferenceState], _ what: String) throws {
         let found = try ReferenceState(reading: backend, keys: keys, names: Workload.names)
         if states.contains(found) { return }
-        let difference = states.last.flatMap { found.difference(from: $0) } ?? "another state"
-        throw ConformanceFailure("\(what) \(difference)\(states.count > 1 ? " (and is no allowed state)" : "")")
+        let difference = states.last.flatMap { found.difference(from: $0) } ?? "a different state"
+        throw ConformanceFailure("\(what) \(difference)\(states.count > 1 ? " (and is not an allowed state)" : "")")
     }
 }

@@ -14,8 +14,10 @@ struct InspectionRun {
         do {
             backend = try job.open(factory)
         } catch {
-            guard !error.message.isEmpty else { throw ConformanceFailure("it is refused without a message") }
-            return Mark.note("refused: \(error.code.rawValue)").write()
+            guard !error.message.isEmpty else {
+                throw ConformanceFailure("the store failed to open without an error message")
+            }
+            return Mark.note("rejected: \(error.code.rawValue)").write()
         }
         var found: [Key: Record?] = [:]
         var damaged = 0
@@ -29,7 +31,7 @@ struct InspectionRun {
         try compareScans(backend, found, &damaged)
         try compare(found, workload)
         try backend.close()
-        Mark.note(damaged == 0 ? "all right" : "\(damaged) errors").write()
+        Mark.note(damaged == 0 ? "intact" : "\(damaged) errors").write()
     }
 
     /// Checks that the readable records belong to one moment: the end, or an earlier one if a log lost its tail.
@@ -49,7 +51,7 @@ struct InspectionRun {
                     + ReferenceState.text(moment.records[key])
             }
         }
-        throw ConformanceFailure("no moment of the store's history had these records; last: \(closest)")
+        throw ConformanceFailure("these records match no state in the store's history; last difference: \(closest)")
     }
 
     private func compareScans(
@@ -71,7 +73,8 @@ struct InspectionRun {
                         continue
                     }
                     guard record.isIntact(for: entry.key), found[entry.key].map({ $0 == record }) ?? true else {
-                        throw ConformanceFailure("a scan serves a wrong record of \(OperationText.quoted(entry.key))")
+                        throw ConformanceFailure(
+                            "a scan returned a wrong record for \(OperationText.quoted(entry.key))")
                     }
                 }
                 guard !page.isLast, let last = page.entries.last, request.after.map({ $0 < last.key }) ?? true else {

@@ -58,8 +58,10 @@ struct ReaderRun {
     private static func beginRound(after duration: Duration) throws {
         guard duration < .seconds(Int64(WorkerJob.Kind.workload.secondsAtMost)) else {
             throw ConformanceFailure(
-                "the batches took more than \(duration.components.seconds) s although reads went on beside them: the engine "
-                    + "or the machine stands still")
+                """
+                the batches took more than \(duration.components.seconds) s although concurrent reads made \
+                progress: the backend or the machine is stalled
+                """)
         }
         alarm(WorkerJob.Kind.readers.secondsAtMost)
         Mark.reading.write()

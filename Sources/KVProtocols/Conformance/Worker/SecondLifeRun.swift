@@ -18,7 +18,7 @@ struct SecondLifeRun {
         let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.names)
         let operations = workload.batches.reduce(0) { $0 + $1.count }
         guard let shown = (0...operations).first(where: { workload.state(afterOperations: $0) == found }) else {
-            throw ConformanceFailure("the store was opened after a kill with a content that it never had")
+            throw ConformanceFailure("after a kill, the store reopened with content that it never had")
         }
         Mark.shown(shown).write()
         Mark.begin(workload.batches.count).write()

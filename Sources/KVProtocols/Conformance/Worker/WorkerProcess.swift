@@ -15,9 +15,9 @@ struct WorkerEnd: CustomStringConvertible {
 
     var description: String {
         let signal = status & 0x7F
-        if hasTakenTooLong { return "it took too long and was ended" }
-        if signal != 0 { return "it was ended by the signal \(signal) (\(String(cString: strsignal(signal))))" }
-        return "it ended with the exit code \(status >> 8 & 0xFF)"
+        if hasTakenTooLong { return "it timed out and was killed" }
+        if signal != 0 { return "it was terminated by signal \(signal) (\(String(cString: strsignal(signal))))" }
+        return "it exited with code \(status >> 8 & 0xFF)"
     }
 }
 
@@ -41,7 +41,7 @@ final class WorkerProcess {
         complaints = scratch + ".errors"
         var ends: [Int32] = [-1, -1]
         guard socketpair(AF_UNIX, WorkerProcess.stream, 0, &ends) == 0 else {
-            throw ConformanceFailure("no pair of sockets: \(String(cString: strerror(errno)))")
+            throw ConformanceFailure("cannot create a socket pair: \(String(cString: strerror(errno)))")
         }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         #if canImport(Glibc)
@@ -71,13 +71,16 @@ final class WorkerProcess {
         guard code == 0 else {
             close(ends[1])
             throw ConformanceFailure(
-                "the worker \(worker.executable) can't be started: \(String(cString: strerror(code)))")
+                "cannot start the worker \(worker.executable): \(String(cString: strerror(code)))")
         }
         guard hasBegun else {
             close(ends[1])
             throw ConformanceFailure(
-                "the worker \(worker.executable) ended at once, or did not begin within \(worker.secondsToBegin) s: its main has to call "
-                    + "ConformanceWorker.runIfAsked first, with the arguments of the command line")
+                """
+                the worker \(worker.executable) exited immediately or did not start within \
+                \(worker.secondsToBegin) s; its main function must first call ConformanceWorker.runIfAsked with \
+                the command-line arguments
+                """)
         }
         process = started
         gate = ends[1]
@@ -150,7 +153,7 @@ final class WorkerProcess {
     /// The last lines of the worker's standard error, such as the message of a trap.
     var lastWords: String {
         let text = String(decoding: FileTree.content(complaints).suffix(600), as: UTF8.self)
-        return text.isEmpty ? "" : "; it wrote: \(text.split(separator: "\n").suffix(4).joined(separator: " / "))"
+        return text.isEmpty ? "" : "; its output: \(text.split(separator: "\n").suffix(4).joined(separator: " / "))"
     }
 }
 
