@@ -73,7 +73,7 @@ import Testing
             #expect(await cluster.stop("worker1") == 0)
             try damage("lmdb", of: "worker1", in: cluster)
             let result = try await cluster.failing("node", "--name", "worker1", "--config", cluster.configuration)
-            #expect(result.status == 1 && result.errors.contains("damaged"), "\(result.errors)")
+            #expect(result.status == 1 && result.errors.contains("corrupt"), "\(result.errors)")
             let kept = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.folder)/data/worker1")
             #expect(kept.contains("data.mdb"))
             await cluster.destroyAll()

@@ -12,7 +12,7 @@ struct DiskTests {
                 let result = try await cluster.failing("node", "--name", "worker1", "--config", cluster.configuration)
                 #expect(result.status == 1)
                 #expect(
-                    result.errors.contains("can\'t be written") && result.errors.contains("mount"), "\(result.errors)")
+                    result.errors.contains("not writable") && result.errors.contains("mount"), "\(result.errors)")
                 #expect(result.errors.contains("disk"), "\(result.errors)")
             }
         }
@@ -124,7 +124,7 @@ struct DiskTests {
                 try cluster.start("controller")
                 for node in cluster.nodes { try cluster.start(node) }
                 try await eventually("worker1 says that it waits") {
-                    cluster.log("worker1").contains("waits for room on the disk")
+                    cluster.log("worker1").contains("startup paused until space is freed")
                 }
                 try FileManager.default.removeItem(atPath: "\(disk)/filler")
                 try await cluster.healthy()

@@ -109,7 +109,7 @@ import Testing
             #expect(exists.status == 1 && exists.errors.contains("--replace"), "\(exists.errors)")
             let nowhere = try await cluster.failing(
                 "snapshot", "restore", "--url", "http://127.0.0.1:1", path)
-            #expect(nowhere.status == 1 && nowhere.errors.contains("no answer from"), "\(nowhere.errors)")
+            #expect(nowhere.status == 1 && nowhere.errors.contains("no response from"), "\(nowhere.errors)")
             let inspected = try await cluster.command("snapshot", "inspect", path, "-o", "json")
             fingerprint = try #require(try JSON(Array(inspected.output.utf8))["content"].string)
 
@@ -135,7 +135,7 @@ import Testing
             let replaced = try await cluster.command("snapshot", "restore", "--overwrite", path)
             #expect(replaced.status == 0, "\(replaced.errors)")
             let again = try await cluster.command("snapshot", "restore", path)
-            #expect(again.status == 0 && again.errors.contains("98 were there already"), "\(again.errors)")
+            #expect(again.status == 0 && again.errors.contains("98 already present"), "\(again.errors)")
             #expect(try await cluster.command("get", "binary").output == "\0\u{1}\n")
             let short = try JSON(Array(try await cluster.command("get", "short", "-o", "json").output.utf8))
             #expect(short["expires_at"].integer != nil)
@@ -146,6 +146,6 @@ import Testing
         try Data(contentsOf: URL(filePath: path)).dropLast(3).write(to: URL(filePath: path + ".cut"))
         let cut = try await run(
             Executable.path(), ["snapshot", "inspect", path + ".cut"], log: "\(file.path)/command")
-        #expect(cut.status == 1 && cut.errors.contains("not whole"), "\(cut.errors)")
+        #expect(cut.status == 1 && cut.errors.contains("is truncated"), "\(cut.errors)")
     }
 }

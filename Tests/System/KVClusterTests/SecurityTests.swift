@@ -10,7 +10,7 @@ import Testing
             let made = try await command(cluster, ["security", "init", "--config", cluster.configuration])
             #expect(made.status == 0 && made.errors.contains("admin.token"), "\(made.errors)")
             let again = try await command(cluster, ["security", "init", "--config", cluster.configuration])
-            #expect(again.status == 0 && !again.errors.contains("made"), "\(again.errors)")
+            #expect(again.status == 0 && !again.errors.contains("created"), "\(again.errors)")
 
             let up = try TestProcess(
                 cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.folder)/up",

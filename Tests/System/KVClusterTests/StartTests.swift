@@ -75,13 +75,13 @@ import Testing
 
             let twice = try await cluster.failing("node", "--name", "worker1", "--config", cluster.configuration)
             #expect(twice.status == 1)
-            #expect(twice.errors.contains("uses the data folder"), "\(twice.errors)")
+            #expect(twice.errors.contains("data directory is in use"), "\(twice.errors)")
             let id = try #require(cluster.process("worker1")?.id)
             #expect(twice.errors.contains("process \(id)"), "\(twice.errors)")
             #expect(try await cluster.node("worker1").get("/readyz").status == 200)
 
             let controllerTwice = try await cluster.failing("controller", "--config", cluster.configuration)
-            #expect(controllerTwice.status == 1 && controllerTwice.errors.contains("uses the data folder"))
+            #expect(controllerTwice.status == 1 && controllerTwice.errors.contains("data directory is in use"))
 
             try await otherBackend(cluster)
             try await otherNode(cluster)
@@ -97,7 +97,7 @@ import Testing
         let path = "\(cluster.folder)/other.json"
         let data = "\(cluster.folder)/data/worker1"
         let backends = [
-            ("\"type\": \"lmdb\"", "uses the data folder"),
+            ("\"type\": \"lmdb\"", "data directory is in use"),
             ("\"type\": \"memory\"", "allow_volatile_storage"),
             ("\"type\": \"lmdb\", \"options\": {\"map_bytes\": 1}", "map_bytes"),
         ]
@@ -133,7 +133,7 @@ import Testing
     private func otherNode(_ cluster: Cluster) async throws {
         let flag = try await cluster.failing(
             "node", "--name", "worker2", "--config", cluster.configuration, "--data", "data/worker1")
-        #expect(flag.status == 1 && flag.errors.contains("is already the data folder"), "\(flag.errors)")
+        #expect(flag.status == 1 && flag.errors.contains("is already used at"), "\(flag.errors)")
 
         try swapFolders(cluster)
         for (name, owner) in [("worker1", "worker2"), ("worker2", "worker1")] {

@@ -59,7 +59,7 @@ import Darwin
             return (up.output + up.errors).contains("open \(address)")
         }
         try await cluster.healthy()
-        #expect(up.errors.contains("  worker1: /") && up.errors.contains("/data/worker1 (new, empty)"), "\(up.errors)")
+        #expect(up.errors.contains("creating a new, empty cluster in /"), "\(up.errors)")
         let page = try await cluster.controller.get("/")
         #expect(page.status == 200)
         #expect(page.headers["content-type"]?.hasPrefix("text/html") == true)
@@ -82,7 +82,7 @@ import Darwin
     private func refusesASecond(_ cluster: Cluster) async throws {
         let second = try await cluster.failing("up", "--config", cluster.configuration)
         #expect(second.status == 1)
-        #expect(second.errors.contains("this cluster is running already"), "\(second.errors)")
+        #expect(second.errors.contains("this cluster is already running"), "\(second.errors)")
     }
 
     private func stops(_ cluster: Cluster, _ up: TestProcess) async throws {

@@ -27,7 +27,7 @@ import Testing
             }
             // On a busy machine two other nodes may lead before the watch is connected again. Writes of the first one
             // may then be missing, and are reported as lost; WatchingTests has the cases in which none may be.
-            let isLossTold = watch.errors.contains("some changes are lost")
+            let isLossTold = watch.errors.contains("some change events were lost")
             for (key, values) in Self.told(watch.output) {
                 // A write whose answer was lost was made again; a connection that broke may have told one again.
                 let rounds = victims.indices.map { "\($0)" } + ["deleted"]

@@ -58,7 +58,9 @@ import Testing
         try await eventually("the leader is asked") {
             let leader = await asked.execute(put, timeoutMilliseconds: 10_000).leader
             asked = members.first { $0.name == leader }?.node ?? asked
-            let (answer, path) = await asked.trace(put, timeoutMilliseconds: 10_000)
+            // A conditional write is proposed only after a second replica has confirmed the key's version.
+            let conditional = Operation.put(key, value: [2], expiresAt: 0, .present)
+            let (answer, path) = await asked.trace(conditional, timeoutMilliseconds: 10_000)
             #expect(isWritten(answer))
             found = path
             return found != nil

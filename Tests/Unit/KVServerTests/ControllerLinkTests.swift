@@ -8,8 +8,8 @@ import Testing
     @Test func `a controller that is away is said in plain words`() {
         let refused = IOError(errnoCode: ECONNREFUSED, reason: "connect")
         #expect(ControllerLinkError.reason(of: refused) == "connection refused")
-        #expect(ControllerLinkError.reason(of: ChannelError.connectTimeout(.seconds(1))) == "no connection in time")
-        #expect(ControllerLinkError.reason(of: ChannelError.eof) == "the connection broke")
+        #expect(ControllerLinkError.reason(of: ChannelError.connectTimeout(.seconds(1))) == "the connection timed out")
+        #expect(ControllerLinkError.reason(of: ChannelError.eof) == "the connection was lost")
         struct Inner: Error {}
         #expect(ControllerLinkError.reason(of: Inner()).hasPrefix("the connection failed"))
         #expect(
