@@ -1,3 +1,4 @@
+import KVTestSupport
 import Testing
 
 /// Requests that make no sense, sent to a node and through the controller: a clear answer each, and nothing is lost.

@@ -1,4 +1,5 @@
 import KVClient
+import KVTestSupport
 import Synchronization
 import Testing
 

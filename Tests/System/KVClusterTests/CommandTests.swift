@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 /// `kv` as a client of a running cluster: results on standard output, exit codes for scripts.

@@ -1,3 +1,4 @@
+import KVTestSupport
 import Testing
 
 /// Everything is killed at once while clients write.

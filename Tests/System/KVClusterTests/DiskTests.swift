@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 /// Disks that are full or read-only. Needs mounts, so root on Linux.

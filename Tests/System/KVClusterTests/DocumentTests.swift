@@ -1,5 +1,6 @@
 import Foundation
 import KVDocuments
+import KVTestSupport
 import Testing
 
 /// Every JSON answer has a type, which has all its members.

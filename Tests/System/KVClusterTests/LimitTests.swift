@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 private let prlimit = "/usr/bin/prlimit"

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 /// Data that changes its engine, its folder, or its cluster.
@@ -95,7 +96,7 @@ import Testing
     }
 
     @Test func `a snapshot of a cluster is restored into one of another shape`() async throws {
-        let (file, content) = (try TestFolder(), WriteLog())
+        let (file, content) = (try TestFolder(in: TestFolder.buildDirectory), WriteLog())
         defer { file.remove() }
         let path = "\(file.path)/all.kvsnap"
         var fingerprint = ""

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 /// Lost and restored data folders of a running cluster, and the commands that go on from there.

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 /// A cluster with certificates and tokens, from the commands that docs/configuration.md shows.

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 /// A record or metadata vanishes from the backend of a stopped node, which then finds no error in what is left.

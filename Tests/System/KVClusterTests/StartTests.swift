@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 /// Servers that can't, or must not, start: each says why and what to do, and touches nothing.

@@ -1,3 +1,4 @@
+import KVTestSupport
 import Testing
 
 /// `kv watch`, through the controller, whatever happens to the nodes.

@@ -5,6 +5,7 @@ import KVBackends
 import KVConformance
 import KVMeasure
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -239,17 +240,4 @@ private final class LossyReader: BenchReader {
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try backend.read(partition, key)
     }
-}
-
-/// A folder that is removed with the object.
-final class TestFolder: Sendable {
-    let path: String
-
-    init() throws {
-        path = FileManager.default.temporaryDirectory.path + "/kv-bench-test-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(
-            atPath: path, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
-    }
-
-    deinit { try? FileManager.default.removeItem(atPath: path) }
 }

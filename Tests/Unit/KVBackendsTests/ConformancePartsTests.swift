@@ -2,6 +2,7 @@
 import Glibc
 import KVBackends
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @testable import KVConformance

@@ -1,6 +1,7 @@
 import Foundation
 import KVConformance
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 

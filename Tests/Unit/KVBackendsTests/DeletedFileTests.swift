@@ -1,5 +1,6 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// Files are deleted or overwritten while their backend is open.

@@ -1,6 +1,7 @@
 import Foundation
 import KVConformance
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// A small file system, mounted on a folder. Only root may mount.

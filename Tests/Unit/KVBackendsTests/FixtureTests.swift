@@ -1,6 +1,7 @@
 import Foundation
 import KVConformance
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// Checks that folders of released versions stay readable. `Fixtures/format-N` has one archive for each engine. A new

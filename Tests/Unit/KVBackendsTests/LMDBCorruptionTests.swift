@@ -2,6 +2,7 @@
 import Foundation
 import KVLMDBBackend
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @Suite struct LMDBCorruptionTests {

@@ -2,6 +2,7 @@ import Foundation
 import KVBackends
 import KVPluginBackend
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// What the example engines promise beside the conformance suite.

@@ -2,6 +2,7 @@ import Foundation
 import KVBackends
 import KVPluginBackend
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// What the host does about engines that fail or break the rules; the engine is `Tests/Support/Plugins/faulty.c`.

@@ -2,6 +2,7 @@ import Foundation
 import KVBackends
 import KVPluginBackend
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// Which libraries are taken for engines, and what is said of the others.

@@ -1,6 +1,7 @@
 #if os(Linux)
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// A btrfs file system with quotas enabled.

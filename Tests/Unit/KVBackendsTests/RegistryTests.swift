@@ -1,6 +1,7 @@
 import Foundation
 import KVBackends
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @Suite struct RegistryTests {

@@ -1,5 +1,6 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// What deletes free inside an engine's files, which don't shrink.

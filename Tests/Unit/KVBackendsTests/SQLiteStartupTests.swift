@@ -1,6 +1,7 @@
 #if SQLite
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @testable import KVSQLiteBackend

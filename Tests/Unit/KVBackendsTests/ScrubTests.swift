@@ -1,5 +1,6 @@
 import KVConformance
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 

@@ -2,6 +2,7 @@ import Foundation
 import KVBackends
 import KVConformance
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// A backend by name, so that a test's report says which one it was.
@@ -45,27 +46,6 @@ struct Engine: Sendable, CustomTestStringConvertible {
     ) throws(StorageError) -> any StorageBackend {
         ConformanceWorker.awaitStarts()
         return try factory.open(BackendContext(path: folder.path, partitions: partitions, options: options))
-    }
-}
-
-/// A folder that is removed with the object.
-final class TestFolder: Sendable {
-    let path: String
-
-    init(in parent: String = FileManager.default.temporaryDirectory.path) throws {
-        path = "\(parent)/kv-test-\(UUID().uuidString)"
-        try FileManager.default.createDirectory(
-            atPath: path, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
-    }
-
-    deinit { try? FileManager.default.removeItem(atPath: path) }
-
-    /// Every regular file below the folder.
-    var files: [String] {
-        (FileManager.default.subpaths(atPath: path) ?? []).map { "\(path)/\($0)" }.filter { file in
-            let type = try? FileManager.default.attributesOfItem(atPath: file)[.type] as? FileAttributeType
-            return type == .typeRegular
-        }
     }
 }
 

@@ -1,6 +1,7 @@
 import Foundation
 import KVProtocols
 import KVReplication
+import KVTestSupport
 import Synchronization
 import Testing
 

@@ -3,6 +3,7 @@ import KVMemoryBackend
 import KVProtocols
 import KVReplication
 import KVStorage
+import KVTestSupport
 import KVTransport
 import Logging
 import Synchronization

@@ -3,6 +3,7 @@ import KVController
 import KVDocuments
 import KVProtocols
 import KVReplication
+import KVTestSupport
 import KVTransport
 import Logging
 import Testing

@@ -1,6 +1,7 @@
 import KVController
 import KVProtocols
 import KVReplication
+import KVTestSupport
 import Synchronization
 import Testing
 

@@ -1,7 +1,8 @@
-import KVDocuments
 import KVController
+import KVDocuments
 import KVProtocols
 import KVReplication
+import KVTestSupport
 import Testing
 
 @testable import KVNode

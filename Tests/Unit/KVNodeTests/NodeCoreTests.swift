@@ -2,6 +2,7 @@ import Foundation
 import KVFileBackend
 import KVProtocols
 import KVReplication
+import KVTestSupport
 import KVTransport
 import Logging
 import Synchronization
@@ -86,7 +87,7 @@ import Testing
         links: any PeerLinks = Silence(), partitions: Int = NodeCoreTests.partitions,
         _ body: (NodeCore, DataFolder, Events) throws -> Void
     ) throws {
-        let place = try NodeFolder()
+        let place = try TestFolder(isCreated: false)
         let folder = try DataFolder(path: place.path, backendType: "file")
         let backend = try FileBackend.factory.open(BackendContext(path: place.path, partitions: partitions))
         let events = Events()
@@ -310,15 +311,4 @@ import Testing
             #expect(second.reach == nil)
         }
     }
-}
-
-/// A path of its own, whose folder is removed at the end.
-private final class NodeFolder: Sendable {
-    let path: String
-
-    init() throws {
-        path = FileManager.default.temporaryDirectory.appending(path: "kv-core-\(UUID().uuidString)").path
-    }
-
-    deinit { try? FileManager.default.removeItem(atPath: path) }
 }

@@ -3,6 +3,7 @@ import KVFileBackend
 import KVProtocols
 import KVReplication
 import KVStorage
+import KVTestSupport
 import Testing
 
 @testable import KVNode
@@ -70,7 +71,7 @@ import Testing
             damaged.append((member, url))
         }
         for (member, url) in damaged {
-            try await eventually("\(url.lastPathComponent) is whole again on \(member.name)", seconds: 60) {
+            try await eventually("\(url.lastPathComponent) is whole again on \(member.name)") {
                 content(url) == Self.text
             }
         }
@@ -110,7 +111,7 @@ import Testing
             }
         }
         // Amid an election another one may read the page, and nobody what is damaged: then once more.
-        try await eventually("a leader's damaged record is replaced because of a listing", seconds: 60) {
+        try await eventually("a leader's damaged record is replaced because of a listing") {
             let leader = try await member(of: "key3", leads: true, among: members)
             // The file is there before the overlay lets go of the record.
             try await eventually("\(leader.name) reads from its backend") {
@@ -140,7 +141,7 @@ import Testing
         for url in lost { try FileManager.default.removeItem(at: url) }
         members = try cluster.startAll()
         for url in lost {
-            try await eventually("\(url.lastPathComponent) is back", seconds: 60) { content(url) == Self.text }
+            try await eventually("\(url.lastPathComponent) is back") { content(url) == Self.text }
         }
         for index in 0..<12 {
             for member in members { #expect(content(file(cluster, member, "key\(index)")) == Self.text) }

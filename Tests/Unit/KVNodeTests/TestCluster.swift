@@ -142,18 +142,3 @@ struct DirectLink: ControllerLink {
         return reply
     }
 }
-
-/// Polls until the condition holds; gives up after a time that no healthy machine needs.
-func eventually(_ what: String, seconds: Double = 30, _ condition: () async throws -> Bool) async throws {
-    let deadline = ContinuousClock.now + .seconds(seconds)
-    while ContinuousClock.now < deadline {
-        if try await condition() { return }
-        try await Task.sleep(for: .milliseconds(10))
-    }
-    throw TestFailure(what: what)
-}
-
-struct TestFailure: Error, CustomStringConvertible {
-    let what: String
-    var description: String { "never came true: \(what)" }
-}

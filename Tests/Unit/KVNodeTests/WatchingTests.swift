@@ -1,6 +1,7 @@
 import KVProtocols
-import KVSystem
 import KVReplication
+import KVSystem
+import KVTestSupport
 import Synchronization
 import Testing
 

@@ -1,5 +1,6 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -18,7 +19,7 @@ import Testing
     }
 
     @Test func `it takes real room, gives it up piece by piece, and takes it again`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let folder = try DataFolder(path: place.path, backendType: "fake")
         let files = { () -> [String] in
             try FileManager.default.contentsOfDirectory(atPath: "\(place.path)/.kv/ballast").map {
@@ -231,7 +232,7 @@ import Testing
 
     /// Simulates a disk whose remaining space another program has taken.
     @Test func `the journal goes on in a short segment where a whole one has no room`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let disk = TightDisk(limit: 512 << 10)
         let folder = try DataFolder(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
         let (first, _) = try journal(folder)
@@ -243,7 +244,7 @@ import Testing
     }
 
     @Test func `a start takes the room that the last segment did not need`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let disk = TightDisk(limit: (1 << 20) + (64 << 10))
         let folder = try DataFolder(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
         try write(1, to: try journal(folder).0)

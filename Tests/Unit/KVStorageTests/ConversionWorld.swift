@@ -1,5 +1,6 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -57,14 +58,14 @@ final class ConversionWorld {
     }
 
     static let partitions = StorageFixture.partitions
-    let old: TemporaryFolder
-    let new: TemporaryFolder
+    let old: TestFolder
+    let new: TestFolder
     let oldEngine = FakeEngine()
     let newEngine = FakeEngine()
 
     init() throws {
-        old = try TemporaryFolder()
-        new = try TemporaryFolder()
+        old = try TestFolder(isCreated: false)
+        new = try TestFolder(isCreated: false)
         try withStorage(old.path, "old", oldEngine) { storage, _ in
             for number in 0..<20 {
                 let key = try key("key/\(number)")

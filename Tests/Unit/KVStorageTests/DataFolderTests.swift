@@ -1,12 +1,13 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @testable import KVStorage
 
 @Suite struct DataFolderTests {
     @Test func `a new folder belongs to its owner alone`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let folder = try DataFolder(path: place.path + "/a/b", backendType: "fake")
         let mode = try FileManager.default.attributesOfItem(atPath: place.path + "/a/b")[.posixPermissions] as? Int
         #expect(mode == 0o700)
@@ -14,7 +15,7 @@ import Testing
     }
 
     @Test func `a folder that others may enter is refused with the remedy`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         try FileManager.default.createDirectory(
             atPath: place.path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o755])
         #expect { try DataFolder(path: place.path, backendType: "fake") } throws: {
@@ -23,7 +24,7 @@ import Testing
     }
 
     @Test func `a second open names the process that has the folder`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let folder = try DataFolder(path: place.path, backendType: "fake")
         #expect { try DataFolder(path: place.path, backendType: "fake") } throws: {
             "\($0)".contains("\(getpid())") && ($0 as? StorageError)?.code == .inUse
@@ -35,7 +36,7 @@ import Testing
 
     #if os(Linux)
     @Test func `a process that is being started, which has copies of all descriptors, keeps no lock`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let folder = try DataFolder(path: place.path, backendType: "fake")
         let copies = try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").filter { name in
             (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/\(name)"))
@@ -49,7 +50,7 @@ import Testing
     #endif
 
     @Test func `another backend's folder is refused`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         try DataFolder(path: place.path, backendType: "lmdb").release()
         #expect { try DataFolder(path: place.path, backendType: "sqlite") } throws: {
             "\($0)".contains("lmdb") && ($0 as? StorageError)?.code == .foreign
@@ -57,7 +58,7 @@ import Testing
     }
 
     @Test func `a folder with somebody's files is refused`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         try FileManager.default.createDirectory(
             atPath: place.path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         try Data("hello".utf8).write(to: URL(fileURLWithPath: place.path + "/letter.txt"))

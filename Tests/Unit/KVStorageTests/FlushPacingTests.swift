@@ -1,14 +1,15 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(2))) struct FlushPacingTests {
-    private let place: TemporaryFolder
+    private let place: TestFolder
     private let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     @Test(arguments: [(0, 0), (1, 8), (10, 80), (50, 400), (60, 400), (UInt64.max, 400)] as [(UInt64, UInt64)])
     func `after a batch there is rest for eight times as long, within its share`(took: UInt64, rest: UInt64) {

@@ -1,5 +1,6 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @testable import KVStorage
@@ -15,7 +16,7 @@ import Testing
 
     @Test("a folder may be a link or lie behind one", arguments: ["link", "link/worker1", "link/a/b"])
     func links(name: String) throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let real = DataFolder.place(of: place.path)
         try makeFolder("\(place.path)/disk")
         try files.createSymbolicLink(atPath: "\(place.path)/link", withDestinationPath: "disk")
@@ -34,7 +35,7 @@ import Testing
 
     @Test("a link whose disk is not mounted makes no new folder", arguments: ["link", "link/worker1"])
     func missingDisk(name: String) throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         try makeFolder(place.path)
         try files.createSymbolicLink(atPath: "\(place.path)/link", withDestinationPath: "\(place.path)/disk")
         #expect { try DataFolder(path: "\(place.path)/\(name)", backendType: "fake") } throws: {
@@ -44,7 +45,7 @@ import Testing
     }
 
     @Test func `a link inside a data folder is refused`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         try DataFolder(path: place.path, backendType: "fake").release()
         try files.moveItem(atPath: "\(place.path)/.kv/journal", toPath: "\(place.path)-journal")
         defer { try? files.removeItem(atPath: "\(place.path)-journal") }

@@ -1,5 +1,6 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @testable import KVStorage
@@ -70,7 +71,7 @@ import Testing
     }
 
     @Test func `the folder of an engine that keeps nothing has nothing to hand out`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         try DataFolder(path: place.path, backendType: "memory").release()
         let engine = FakeEngine(durable: false)
         let source = StorageConversion.Place(path: place.path, type: "memory") { _ throws(StorageError) in engine.open()

@@ -1,4 +1,5 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -6,10 +7,10 @@ import Testing
 
 /// A backend loses something while its node is down, or just before a crash.
 @Suite struct ManifestTests {
-    let place: TemporaryFolder
+    let place: TestFolder
     let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     private func state(promising counter: UInt64) -> PartitionState {
         PartitionState(

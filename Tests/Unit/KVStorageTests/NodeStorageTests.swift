@@ -1,14 +1,15 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(4))) struct NodeStorageTests {
-    let place: TemporaryFolder
+    let place: TestFolder
     let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     @Test func `what is staged is read at once and durable after a commit`() throws {
         let fixture = try StorageFixture(place, backend: FakeBackend())
@@ -275,7 +276,7 @@ import Testing
         #expect { try StorageFixture(place, backend: FakeBackend()) } throws: {
             ($0 as? StorageError)?.code == .damaged
         }
-        let elsewhere = try TemporaryFolder()
+        let elsewhere = try TestFolder(isCreated: false)
         let other = try StorageFixture(elsewhere, backend: FakeBackend())
         other.storage.saveNode("a", [1])
         try other.storage.stop()

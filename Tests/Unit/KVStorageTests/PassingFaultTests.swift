@@ -1,4 +1,5 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -6,10 +7,10 @@ import Testing
 
 /// What passes by itself is taken up again by the running process.
 @Suite struct PassingFaultTests {
-    private let place: TemporaryFolder
+    private let place: TestFolder
     private let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     @Test(arguments: [.full, .readOnly, .inUse, .io] as [StorageError.Code])
     func `a batch that the backend refuses is tried again until it is taken`(_ code: StorageError.Code) throws {

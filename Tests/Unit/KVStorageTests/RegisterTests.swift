@@ -1,4 +1,5 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -6,10 +7,10 @@ import Testing
 
 /// The registers of transactions: as durable as records, and no records.
 @Suite(.timeLimit(.minutes(4))) struct RegisterTests {
-    private let place: TemporaryFolder
+    private let place: TestFolder
     private let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     /// - Parameter bytes: the length of each of three values.
     private func register(_ counter: UInt64, bytes: Int = 3) throws -> Register {

@@ -1,4 +1,5 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -6,10 +7,10 @@ import Testing
 
 /// The scrub as a part of a node's storage.
 @Suite(.timeLimit(.minutes(4))) struct ScrubTests {
-    let place: TemporaryFolder
+    let place: TestFolder
     let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     private var settings: NodeStorage.Settings {
         var settings = StorageFixture.small

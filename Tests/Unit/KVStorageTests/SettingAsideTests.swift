@@ -1,5 +1,6 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @testable import KVStorage
@@ -17,7 +18,7 @@ import Testing
 
     private func text(_ path: String) throws -> String { try String(contentsOfFile: path, encoding: .utf8) }
 
-    private func checkMoved(_ place: TemporaryFolder, identity: UInt64) throws {
+    private func checkMoved(_ place: TestFolder, identity: UInt64) throws {
         let old = place.path + "/.kv-old-lmdb"
         for name in ["data.mdb", ".backend-type"] { #expect(try text("\(old)/\(name)") == name) }
         #expect(try text("\(old)/.kv/journal/segment-0000000000000001") == "segment")
@@ -55,7 +56,7 @@ import Testing
     }
 
     @Test func `a folder's data goes aside and another backend begins in its place`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let identity = try makeFolder(place.path)
         #expect(try DataFolder.occupant(of: place.path) == "lmdb")
         #expect(try DataFolder.setAside(place.path) == place.path + "/.kv-old-lmdb")
@@ -65,7 +66,7 @@ import Testing
     }
 
     @Test func `a claim keeps others out and is refused where data went or lives`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         _ = try makeFolder(place.path)
         let claim = try DataFolder.claim(place.path)
         #expect(code { try DataFolder.setAside(place.path) } == .inUse)
@@ -85,7 +86,7 @@ import Testing
         var calls = 0
         var wasWhole = false
         while !wasWhole {
-            let place = try TemporaryFolder()
+            let place = try TestFolder(isCreated: false)
             let identity = try makeFolder(place.path)
             let disk = FailingDisk(after: calls)
             do { _ = try DataFolder.setAside(place.path, disk) } catch { #expect(disk.hasFailed) }
@@ -108,7 +109,7 @@ import Testing
     }
 
     @Test func `a second folder of the same kind gets a number`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         _ = try makeFolder(place.path)
         try DataFolder.setAside(place.path)
         _ = try makeFolder(place.path)
@@ -116,7 +117,7 @@ import Testing
     }
 
     @Test func `a folder that is in use stays as it is`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         let folder = try DataFolder(path: place.path, backendType: "lmdb")
         #expect { try DataFolder.setAside(place.path) } throws: { ($0 as? StorageError)?.code == .inUse }
         folder.release()

@@ -1,14 +1,15 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(4))) struct StorageFaultTests {
-    let place: TemporaryFolder
+    let place: TestFolder
     let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     @Test func `a failed sync poisons the storage for good`() throws {
         let disk = SimulatedDisk()

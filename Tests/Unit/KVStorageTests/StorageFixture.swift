@@ -1,19 +1,9 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Synchronization
 
 @testable import KVStorage
-
-/// An empty folder of its own, removed at the end.
-final class TemporaryFolder: Sendable {
-    let path: String
-
-    init() throws {
-        path = FileManager.default.temporaryDirectory.appendingPathComponent("kvstorage-\(UUID().uuidString)").path
-    }
-
-    deinit { try? FileManager.default.removeItem(atPath: path) }
-}
 
 /// A storage with its folder, and the events of its threads in the order in which they came.
 final class StorageFixture {
@@ -26,7 +16,7 @@ final class StorageFixture {
     let events: Monitor<[StorageEvent]>
 
     init(
-        _ place: TemporaryFolder, disk: (any StorageDisk)? = nil, backend: FakeBackend,
+        _ place: TestFolder, disk: (any StorageDisk)? = nil, backend: FakeBackend,
         settings: NodeStorage.Settings = StorageFixture.small
     ) throws {
         let folder = try DataFolder(

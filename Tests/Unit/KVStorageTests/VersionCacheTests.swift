@@ -1,14 +1,15 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
 @testable import KVStorage
 
 @Suite struct VersionCacheTests {
-    let place: TemporaryFolder
+    let place: TestFolder
     let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     private func version(_ sequence: UInt64) -> Version {
         Version(ballot: Ballot(counter: 7, node: NodeID(3)), sequence: sequence)

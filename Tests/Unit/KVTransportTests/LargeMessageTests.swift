@@ -1,5 +1,6 @@
 import KVProtocols
 import KVReplication
+import KVTestSupport
 import NIOCore
 import NIOPosix
 import Testing

@@ -1,4 +1,5 @@
 import KVProtocols
+import KVTestSupport
 import KVTransport
 import NIOCore
 import NIOPosix

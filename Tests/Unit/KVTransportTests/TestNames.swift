@@ -65,8 +65,3 @@ struct LogLines: LogHandler {
         kept.lines.withLock { $0.append("\(event.level) \(event.message)\(details)") }
     }
 }
-
-/// Waits for what other threads are about to do.
-func eventually(_ isMet: () -> Bool) async throws {
-    while !isMet() { try await Task.sleep(for: .milliseconds(2)) }
-}

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -30,7 +31,7 @@ final class Cluster: Sendable {
     ) async throws {
         await ClusterSlots.shared.take()
         do {
-            let folder = try TestFolder()
+            let folder = try TestFolder(in: TestFolder.buildDirectory)
             defer { folder.remove() }
             let cluster = try Cluster(settings, folder: folder.path)
             do {

@@ -1,3 +1,5 @@
+import KVTestSupport
+
 /// What a test's cluster is like; the configuration file follows from it.
 struct ClusterSettings: Sendable {
     var name = "test"

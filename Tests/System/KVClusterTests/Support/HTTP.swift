@@ -1,5 +1,6 @@
 import Dispatch
 import Foundation
+import KVTestSupport
 
 #if canImport(Glibc)
 import Glibc

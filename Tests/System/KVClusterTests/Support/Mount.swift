@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 
 #if canImport(Glibc)
 import Glibc
@@ -11,7 +12,7 @@ enum Mount {
     /// Whether this process may mount; found out by trying.
     static func isPossible() async throws -> Bool {
         guard geteuid() == 0, FileManager.default.isExecutableFile(atPath: "/bin/mount") else { return false }
-        let folder = try TestFolder()
+        let folder = try TestFolder(in: TestFolder.buildDirectory)
         defer { folder.remove() }
         let mount = "\(folder.path)/mount"
         try FileManager.default.createDirectory(atPath: mount, withIntermediateDirectories: true)

@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Synchronization
 
 #if canImport(Glibc)

@@ -1,7 +1,7 @@
 import Foundation
 
 /// A JSON document to look into.
-enum JSON: Hashable, Sendable, Decodable {
+package enum JSON: Hashable, Sendable, Decodable {
     case null
     case boolean(Bool)
     case number(Double)
@@ -9,11 +9,11 @@ enum JSON: Hashable, Sendable, Decodable {
     case list([JSON])
     case object([String: JSON])
 
-    init(_ bytes: [UInt8]) throws {
+    package init(_ bytes: [UInt8]) throws {
         self = try JSONDecoder().decode(JSON.self, from: Data(bytes))
     }
 
-    init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         let container = try decoder.singleValueContainer()
         if container.decodeNil() {
             self = .null
@@ -31,14 +31,14 @@ enum JSON: Hashable, Sendable, Decodable {
     }
 
     /// The member of that name; `null` when there is none.
-    subscript(name: String) -> JSON {
+    package subscript(name: String) -> JSON {
         if case .object(let members) = self { members[name] ?? .null } else { .null }
     }
 
-    var string: String? { if case .text(let text) = self { text } else { nil } }
-    var integer: Int? { if case .number(let number) = self { Int(exactly: number) } else { nil } }
-    var boolean: Bool? { if case .boolean(let value) = self { value } else { nil } }
+    package var string: String? { if case .text(let text) = self { text } else { nil } }
+    package var integer: Int? { if case .number(let number) = self { Int(exactly: number) } else { nil } }
+    package var boolean: Bool? { if case .boolean(let value) = self { value } else { nil } }
     /// The elements; none when it is no list.
-    var list: [JSON] { if case .list(let list) = self { list } else { [] } }
-    var strings: [String] { list.compactMap(\.string) }
+    package var list: [JSON] { if case .list(let list) = self { list } else { [] } }
+    package var strings: [String] { list.compactMap(\.string) }
 }
