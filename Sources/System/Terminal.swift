@@ -33,12 +33,6 @@ package enum Terminal {
 
     package static func print(_ text: String) { write(Array((text + "\n").utf8)) }
 
-    /// A line for standard output, with its end: as it is for programs, and without control characters for a terminal.
-    package static func line(_ bytes: [UInt8]) -> [UInt8] {
-        let line = Stream.output.isTerminal ? Array(printable(String(decoding: bytes, as: UTF8.self)).utf8) : bytes
-        return line + [UInt8(ascii: "\n")]
-    }
-
     /// Prints a line for people to standard error.
     package static func say(_ text: String) { write(Array((text + "\n").utf8), to: .error) }
 

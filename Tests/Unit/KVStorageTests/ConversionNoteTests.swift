@@ -1,4 +1,5 @@
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @testable import KVStorage
