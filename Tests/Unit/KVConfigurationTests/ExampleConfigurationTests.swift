@@ -84,7 +84,7 @@ import Testing
         #expect {
             try ClusterConfiguration.load(path: "/nonexistent/kv.json", knownBackends: [])
         } throws: { error in
-            "\(error)".hasPrefix("/nonexistent/kv.json: can't be opened: ")
+            "\(error)".hasPrefix("/nonexistent/kv.json: cannot open the file: ")
         }
     }
 }
