@@ -36,7 +36,7 @@ public struct CRC32C: Sendable {
     /// Copies `bytes` to `target`, which must have room for them, and adds the copied bytes to the checksum. This saves
     /// up to the time that the processor needs to read the copy again.
     public mutating func copy(_ bytes: UnsafeRawBufferPointer, to target: UnsafeMutableRawBufferPointer) {
-        precondition(target.count >= bytes.count, "no room for \(bytes.count) bytes")
+        precondition(target.count >= bytes.count, "the buffer is too small for \(bytes.count) bytes")
         #if arch(x86_64)
         if bytes.count >= CRC32C.foldedFrom, CRC32C.folds, let start = bytes.baseAddress, let end = target.baseAddress {
             let source = start.assumingMemoryBound(to: UInt8.self)

@@ -72,10 +72,10 @@ public enum KeyError: Error, Hashable, Sendable, CustomStringConvertible {
 
     public var description: String {
         switch self {
-        case .empty: "the key is empty; a key has 1 to \(Key.maximumLength) bytes"
+        case .empty: "the key is empty; keys must be 1 to \(Key.maximumLength) bytes long"
         case .tooLong(let count):
-            "the key has \(count) bytes; a key has 1 to \(Key.maximumLength) bytes"
-        case .containsNUL: "the key contains a NUL byte, which no backend may store"
+            "the key has \(count) bytes; keys must be 1 to \(Key.maximumLength) bytes long"
+        case .containsNUL: "the key contains a NUL byte, which is not allowed"
         case .notUTF8: "the key is not valid UTF-8"
         }
     }

@@ -37,7 +37,7 @@ extension StorageOperation {
             let length = value?.count ?? 0
             guard length <= MetadataScope.maximumValueLength else {
                 throw StorageError(
-                    .invalid, "metadata \(name) has \(length) bytes; at most \(MetadataScope.maximumValueLength) fit")
+                    .invalid, "metadata \(name) has \(length) bytes; the limit is \(MetadataScope.maximumValueLength)")
             }
         case .wipe(let partition):
             try partition.validate(partitions: partitions)
@@ -61,7 +61,7 @@ extension MetadataScope {
                 || byte == UInt8(ascii: "_")
         }
         guard isLegal, 1...64 ~= name.utf8.count else {
-            throw StorageError(.invalid, "metadata names are 1 to 64 bytes of a-z0-9_")
+            throw StorageError(.invalid, "metadata names must be 1 to 64 bytes of a-z0-9_")
         }
     }
 }
@@ -75,7 +75,8 @@ extension PartitionID {
 
     @inline(never)
     private static func missing(_ number: UInt16, _ partitions: Int) -> StorageError {
-        StorageError(.invalid, "there is no partition \(number): this folder has \(partitions)")
+        StorageError(
+            .invalid, "there is no partition \(number): the partition count of this data directory is \(partitions)")
     }
 }
 
