@@ -29,7 +29,11 @@ private final class QuotaDisk {
     }
 }
 
-@Suite(.serialized, .enabled(if: QuotaDisk.isAvailable, "needs root and btrfs-progs")) struct QuotaTests {
+@Test(.enabled(if: geteuid() == 0, "needs root")) func `the tools for the quota tests are installed`() {
+    #expect(output(of: "/usr/bin/env", ["mkfs.btrfs", "--version"]) != nil, "install btrfs-progs")
+}
+
+@Suite(.serialized, .enabled(if: QuotaDisk.isAvailable, "needs root and a kernel with btrfs")) struct QuotaTests {
     @Test(arguments: Engine.builtIn.filter(\.isDurable))
     func `over quota a backend reads, rejects writes, and recovers`(_ engine: Engine) throws {
         let disk = try #require(try QuotaDisk())
