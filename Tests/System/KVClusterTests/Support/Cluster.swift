@@ -109,14 +109,16 @@ final class Cluster: Sendable {
     /// Waits until all partitions have all replicas and a leader that knows every key, with this number of nodes up.
     func healthy(nodes count: Int? = nil, sourceLocation: SourceLocation = #_sourceLocation) async throws {
         let count = count ?? nodes.count
-        try await eventually("\(count) healthy nodes", within: .seconds(120), sourceLocation: sourceLocation) {
+        try await eventually(
+            "\(count) healthy nodes", within: .seconds(120), file: sourceLocation.fileID, line: sourceLocation.line
+        ) {
             let health = try await controller.get("/health").json
             return health["workers_count"].integer == count
                 && health["partitions"]["ok"].integer == settings.partitions
         }
         // The controller's view is as old as the last heartbeats: each node must serve, too.
         for server in servers(without: Set(nodes.filter { process($0)?.isRunning == false })) {
-            try await eventually("a node is ready", sourceLocation: sourceLocation) {
+            try await eventually("a node is ready", file: sourceLocation.fileID, line: sourceLocation.line) {
                 try await server.get("/readyz").status == 200
             }
         }

@@ -59,7 +59,7 @@ final class WriteLog: Sendable {
     func verify(at servers: [HTTP], sourceLocation: SourceLocation = #_sourceLocation) async throws {
         for (index, key) in keys.enumerated() {
             let server = servers[index % servers.count]
-            try await eventually("\(key) can be read", sourceLocation: sourceLocation) {
+            try await eventually("\(key) can be read", file: sourceLocation.fileID, line: sourceLocation.line) {
                 [200, 404].contains(try await server.get("/kv/\(key)").status)
             }
             let answer = try await server.get("/kv/\(key)")
