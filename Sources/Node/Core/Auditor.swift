@@ -52,6 +52,22 @@ final class Auditor {
         }
     }
 
+    /// Repeats the scrub's scan and lookup here, where no purge can come between them.
+    func foundUnreachable(_ key: Key, by request: ScanRequest) {
+        let (partition, storage) = (request.partition, context.storage)
+        guard let replica = replicas[partition], replica.machine.isMember, !replica.machine.isQuarantined else {
+            return
+        }
+        do {
+            guard try storage.scanStep(request).entries.contains(where: { $0.key == key }),
+                try storage.read(partition, key) == nil
+            else { return }
+            replicas.step(partition, .corrupt)
+        } catch {
+            context.logger.error("scan failed", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+        }
+    }
+
     func finishedScrub(_ pass: ScrubPass) {
         lastScrub = pass
         context.logger.log(

@@ -216,6 +216,7 @@ final class NodeCore {
         case .damaged(let partition, let key, let error): auditor.foundDamaged(partition, key, error)
         case .inconsistent(let partition): auditor.audit(partition, isUrgent: true)
         case .unverified(let partition): auditor.audit(partition, isUrgent: false)
+        case .unreachable(let key, let request): auditor.foundUnreachable(key, by: request)
         case .scrubbed(let pass): auditor.finishedScrub(pass)
         case .expired(let partition, let keys): for key in keys { operations.deleteExpired(key, in: partition) }
         case .failed(let error):

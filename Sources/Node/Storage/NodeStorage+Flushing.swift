@@ -36,7 +36,7 @@ extension NodeStorage {
             }
         case .prefetched:
             view.prefetcher.collect()
-        case .damaged, .unreadable, .inconsistent, .unverified, .scrubbed, .expired:
+        case .damaged, .unreadable, .inconsistent, .unverified, .unreachable, .scrubbed, .expired:
             break  // what follows from it is the core's business
         }
     }

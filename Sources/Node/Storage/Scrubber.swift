@@ -127,9 +127,25 @@ struct Scrubber {
                 _ = try verify(entry.key)
             }
         }
+        try checkLookups(of: page)
         if !page.entries.isEmpty { meanCost = cost / page.entries.count }
         try advance(page, now: now)
         return cost
+    }
+
+    /// A corrupt inner page of a tree can hide keys from lookups and prefix listings, while a full scan is complete.
+    private mutating func checkLookups(of page: ScanPage) throws(StorageError) {
+        for entry in page.entries where entry.record?.isIntact(for: entry.key) == true {
+            do throws(StorageError) {
+                guard try backend.version(id, entry.key) == nil else { continue }
+                let request = ScanRequest(partition: id, after: after, limit: 2 * Scrubber.largestPage, values: false)
+                report(.unreachable(entry.key, request))
+                return
+            } catch {
+                try throwIfOver(error)
+                _ = try verify(entry.key)
+            }
+        }
     }
 
     /// Finds the next key without reading its value, then the record.

@@ -33,6 +33,8 @@ public enum StorageEvent: Sendable {
     case expired(PartitionID, [Key])
     /// The scrub has read the whole backend once more.
     case scrubbed(ScrubPass)
+    /// This scan returned the key, but a lookup did not. The backend's index is corrupt, or the key was just purged.
+    case unreachable(Key, ScanRequest)
     /// Reader threads have completed reads.
     case prefetched
 }
