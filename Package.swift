@@ -217,6 +217,9 @@ let package = Package(
         // Tests
         .target(name: "KVTestSupport", path: "Tests/Support/KVTestSupport", swiftSettings: strict),
         .target(
+            name: "KVSimulatedStorage", dependencies: ["KVProtocols", "KVSystem"],
+            path: "Tests/Support/SimulatedStorage", swiftSettings: strict),
+        .target(
             name: "KVSimulator", dependencies: ["KVProtocols", "KVReplication", "KVPlacement"],
             path: "Tests/Simulation/Simulator", swiftSettings: strict),
         .executableTarget(
@@ -250,7 +253,7 @@ let package = Package(
             "KVBackendBenchTests",
             ["KVProtocols", "KVConformance", "KVBackends", "KVMeasure", "KVBackendBench", "KVBackendBaselines"]),
         tests("KVReplicationTests", ["KVReplication", "KVSimulator", "KVProtocols"], exclude: ["Transcripts"]),
-        tests("KVStorageTests", ["KVStorage", "KVProtocols"]),
+        tests("KVStorageTests", ["KVStorage", "KVSimulatedStorage", "KVProtocols"]),
         tests("KVSnapshotTests", ["KVSnapshot", "KVProtocols"]),
         tests("KVSecurityTests", ["KVSecurity", logging]),
         tests(

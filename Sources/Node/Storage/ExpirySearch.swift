@@ -1,11 +1,5 @@
 internal import KVProtocols
 
-#if canImport(Glibc)
-internal import Glibc
-#else
-internal import Darwin
-#endif
-
 /// Looks for expired values that nobody reads any more, which would otherwise occupy their space for ever. It only
 /// reports them; the leader replaces them with tombstones, as a read would.
 ///
@@ -32,7 +26,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
 
     private let backend: any StorageBackend
     private let monitor: Monitor<State>
-    private let wall: @Sendable () -> UInt64
+    private let clock: NodeClock
     private let report: @Sendable (StorageEvent) -> Void
     private var partition = 0
     private var after: Key?
@@ -42,14 +36,12 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     /// `nil` when the caller takes the steps.
     private var thread: WorkerThread?
 
-    /// - Parameter wall: milliseconds since 1970.
     init(
-        _ backend: any StorageBackend, partitions: Int, driver: WorkerDriver,
-        wall: @escaping @Sendable () -> UInt64 = { UInt64(max(0, time(nil))) * 1_000 },
+        _ backend: any StorageBackend, partitions: Int, driver: WorkerDriver, clock: NodeClock,
         report: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) {
         self.backend = backend
-        self.wall = wall
+        self.clock = clock
         self.report = report
         monitor = Monitor(State(marked: [Bool](repeating: true, count: partitions)))
         if driver == .threads { thread = try WorkerThread("kv-expiry") { [self] in run() } }
@@ -77,7 +69,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
             guard isMarked else { return leavePartition(of: count) }
             hasExpiring = false
         }
-        let began = ContinuousClock.now
+        let began = clock.monotonicNanoseconds()
         let result: ScanPage
         do {
             let limit = backend.capabilities.orderedScan ? ExpirySearch.page : ExpirySearch.unorderedPage
@@ -91,7 +83,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         }
         look(at: result)
         rest = max(
-            ExpirySearch.shortestRest, Int((ContinuousClock.now - began) / .milliseconds(1)) * ExpirySearch.restFactor)
+            ExpirySearch.shortestRest, Int((clock.monotonicNanoseconds() - began) / 1_000_000) * ExpirySearch.restFactor)
         after = result.isLast ? nil : result.entries.last?.key
         if after == nil {
             if hasExpiring { monitor.update { $0.marked[partition] = true } }
@@ -101,7 +93,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     }
 
     private func look(at page: ScanPage) {
-        let now = wall()
+        let now = clock.wallMilliseconds()
         var over: [Key] = []
         for entry in page.entries {
             guard let record = entry.record, !record.isTombstone, record.expiresAt != 0 else { continue }

@@ -19,8 +19,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         /// The urgency of the current flush.
         var urgency = FlushPacing.Urgency.none
         var error: StorageError?
-        /// When the backend received its current batch.
-        var batchSince: ContinuousClock.Instant?
+        /// When the backend received its current batch, in nanoseconds.
+        var batchSince: UInt64?
         /// The number of consecutive attempts that met another program's transaction.
         var busyAttempts = 0
         /// The backend's most recent figures.
@@ -48,6 +48,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     private let monitor = Monitor(State())
     private let retryMilliseconds: Int
     private let ballast: Ballast?
+    private let clock: NodeClock
     private let notify: @Sendable (StorageEvent) -> Void
     private var hasEnded = false
     /// `nil` when the caller takes the steps.
@@ -55,11 +56,12 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     init(
         _ backend: any StorageBackend, driver: WorkerDriver, retryMilliseconds: Int, ballast: Ballast? = nil,
-        notify: @escaping @Sendable (StorageEvent) -> Void
+        clock: NodeClock = .system, notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) {
         self.backend = backend
         self.retryMilliseconds = retryMilliseconds
         self.ballast = ballast
+        self.clock = clock
         self.notify = notify
         if driver == .threads { thread = try WorkerThread("kv-flusher") { [self] in run() } }
     }
@@ -100,7 +102,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     }
 
     /// How long the backend has been working on its current batch; `nil` when it has none.
-    var batchTakes: Duration? { monitor.look { $0.batchSince.map { ContinuousClock.now - $0 } } }
+    var batchTakes: Duration? { monitor.look { $0.batchSince.map(elapsed) } }
+
+    private func elapsed(since start: UInt64) -> Duration { .nanoseconds(clock.monotonicNanoseconds() - start) }
 
     /// Sets the urgency of the current flush, which never decreases.
     func hurry(_ urgency: FlushPacing.Urgency) {
@@ -170,19 +174,19 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     private func flush(_ job: FlushJob) -> WorkerStep {
         var job = job
-        monitor.look { $0.batchSince = .now }
+        monitor.look { $0.batchSince = clock.monotonicNanoseconds() }
         defer { monitor.look { $0.batchSince = nil } }
         do {
             if job.deletesFirst { try job.applyDeletes(backend, relieve: relieve) }
-            var began = ContinuousClock.now
+            var began = clock.monotonicNanoseconds()
             try job.run(backend, relieve: relieve) { [self] operations in
-                let work = ContinuousClock.now - began
+                let work = elapsed(since: began)
                 monitor.look { $0.batchSince = nil }
                 // The disk may fill up during a flush, which may take seconds.
                 if monitor.look({ $0.takeWish() }) { measure() }
                 rest(after: work, part: operations, of: job.generation.count)
-                began = .now
-                monitor.look { $0.batchSince = .now }
+                began = clock.monotonicNanoseconds()
+                monitor.look { $0.batchSince = clock.monotonicNanoseconds() }
                 return monitor.look { $0.urgency } == .highest ? job.limits.times(FlushPacing.growth) : job.limits
             }
             monitor.update { state in
@@ -237,9 +241,9 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         guard thread != nil, monitor.look({ $0.urgency == .none && !$0.isStopping }) else { return }
         let took = UInt64(max(0, work / .milliseconds(1)))
         let milliseconds = FlushPacing.rest(afterMilliseconds: took, part: part, of: whole)
-        let began = ContinuousClock.now
+        let began = clock.monotonicNanoseconds()
         _ = monitor.wait(milliseconds: Int(milliseconds)) { $0.urgency > .none || $0.isStopping ? () : nil }
-        let rested = UInt64(max(0, (ContinuousClock.now - began) / .milliseconds(1)))
+        let rested = UInt64(max(0, elapsed(since: began) / .milliseconds(1)))
         monitor.look { $0.rested += rested }
     }
 

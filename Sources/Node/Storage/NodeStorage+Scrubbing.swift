@@ -15,7 +15,7 @@ extension NodeStorage {
     /// `nil` when scrubbing is turned off.
     static func makeScrub(
         _ backend: any StorageBackend, partitions: Int, settings: Settings, sign: FlushSign, driver: WorkerDriver,
-        notify: @escaping @Sendable (StorageEvent) -> Void
+        clock: NodeClock, notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) -> ScrubThread? {
         guard settings.scrubBytesPerSecond > 0 else { return nil }
         let scrubber = Scrubber(
@@ -24,7 +24,8 @@ extension NodeStorage {
             limits: Scrubber.Limits(
                 bytesPerSecond: settings.scrubBytesPerSecond, passMilliseconds: settings.scrubPassMilliseconds),
             isFlushing: { sign.value }, report: notify)
-        return try ScrubThread(scrubber, driver: driver)
+        let start = clock.monotonicMilliseconds()
+        return try ScrubThread(scrubber, driver: driver) { clock.monotonicMilliseconds() - start }
     }
 
     /// Pauses the scrub while the disk can't keep up with clients or is not writable.

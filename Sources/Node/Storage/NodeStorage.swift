@@ -163,13 +163,15 @@ public final class NodeStorage {
 
     init(
         folder: DataFolder, backend: any StorageBackend, partitions: Int, settings: Settings, driver: WorkerDriver,
-        clock: NodeClock = .system, notify: @escaping @Sendable (StorageEvent) -> Void
+        clock: NodeClock = .system, versionCache: VersionCache? = nil,
+        notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) {
         self.settings = settings
         self.folder = folder
         self.backend = backend
         var opening = try StorageOpening(
-            backend: backend, partitions: partitions, seed: settings.seed, folder: folder.identity)
+            backend: backend, partitions: partitions, seed: settings.seed, folder: folder.identity,
+            versionCache: versionCache)
         let recovered = try opening.replay(folder.journal, segmentBytes: settings.segmentBytes)
         view = opening.view
         manifest = StorageManifest(opening.view)
@@ -185,7 +187,7 @@ public final class NodeStorage {
         do {
             flusher = try FlusherThread(
                 backend, driver: driver, retryMilliseconds: settings.retryMilliseconds, ballast: ballast,
-                notify: notify)
+                clock: clock, notify: notify)
         } catch {
             try journal.finish(applied: nil)
             throw error
@@ -193,9 +195,9 @@ public final class NodeStorage {
         flushSign = FlushSign(!view.active.isEmpty)
         var search: ExpirySearch?
         do {
-            search = try ExpirySearch(backend, partitions: partitions, driver: driver, report: notify)
+            search = try ExpirySearch(backend, partitions: partitions, driver: driver, clock: clock, report: notify)
             scrub = try NodeStorage.makeScrub(
-                backend, partitions: partitions, settings: settings, sign: flushSign, driver: driver,
+                backend, partitions: partitions, settings: settings, sign: flushSign, driver: driver, clock: clock,
                 notify: notify)
         } catch {
             search?.finish()

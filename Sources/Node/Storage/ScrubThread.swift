@@ -25,21 +25,12 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
 
     init(
         _ scrubber: Scrubber, driver: WorkerDriver,
-        clock: @escaping @Sendable () -> UInt64 = ScrubThread.monotonicClock()
+        clock: @escaping @Sendable () -> UInt64
     ) throws(StorageError) {
         self.scrubber = scrubber
         self.clock = clock
         monitor = Monitor(State(figures: scrubber.figures))
         if driver == .threads { thread = try WorkerThread("kv-scrub") { [self] in run() } }
-    }
-
-    /// Milliseconds since the call, by a monotonic clock.
-    static func monotonicClock() -> @Sendable () -> UInt64 {
-        let start = ContinuousClock.now
-        return {
-            let (seconds, attoseconds) = (ContinuousClock.now - start).components
-            return UInt64(seconds) * 1000 + UInt64(attoseconds) / 1_000_000_000_000_000
-        }
     }
 
     /// The figures as of the last step.

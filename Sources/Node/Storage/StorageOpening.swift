@@ -24,10 +24,10 @@ struct StorageOpening {
     private(set) var changed: Set<Int> = []
 
     init(
-        backend: any StorageBackend, partitions: Int, seed: UInt64, folder: UInt64
+        backend: any StorageBackend, partitions: Int, seed: UInt64, folder: UInt64, versionCache: VersionCache?
     ) throws(StorageError) {
         precondition(partitions > 0 && partitions <= Slot.count, "1 to \(Slot.count) partitions")
-        view = StorageView(backend: backend, partitions: partitions, seed: seed)
+        view = StorageView(backend: backend, partitions: partitions, seed: seed, versionCache: versionCache)
         self.folder = folder
         self.partitions = partitions
         corrections = [UInt64?](repeating: 0, count: partitions)

@@ -26,11 +26,11 @@ final class StorageView {
     /// Present for the partitions that were scanned since the last flush.
     private var indexes: [Int: OverlayIndex] = [:]
 
-    init(backend: any StorageBackend, partitions: Int, seed: UInt64) {
+    init(backend: any StorageBackend, partitions: Int, seed: UInt64, versionCache: VersionCache? = nil) {
         self.backend = backend
         self.seed = seed
         prefetcher = Prefetcher(backend, partitions: partitions)
-        versions = VersionCache(partitions: partitions)
+        versions = versionCache ?? VersionCache(partitions: partitions)
         empty = OverlayGeneration(partitions: partitions)
         active = empty
         flushing = empty

@@ -19,18 +19,20 @@ final class VersionCache {
         var node: UInt32
     }
 
-    /// The number of places, a power of two; 4 MiB in all.
-    private static let places = 1 << 17
-
+    /// Selects the first of a tag's two places.
+    private let mask: UInt64
     private let entries: UnsafeMutablePointer<Entry>
     /// The salts for the tags of each partition. Changing one invalidates all entries of its partition.
     private var salts: [UInt64]
     private var lastSalt: UInt64
 
-    init(partitions: Int) {
-        let pages = calloc(VersionCache.places, MemoryLayout<Entry>.stride)
+    /// - Parameter places: a power of two; the default takes 4 MiB. Simulations use 2: all keys then share the same
+    ///   places, so evictions are frequent and do not depend on the process's hash seed.
+    init(partitions: Int, places: Int = 1 << 17) {
+        mask = UInt64(places - 2)
+        let pages = calloc(places, MemoryLayout<Entry>.stride)
         guard let pages else { preconditionFailure("no memory for the versions of keys") }
-        entries = pages.bindMemory(to: Entry.self, capacity: VersionCache.places)
+        entries = pages.bindMemory(to: Entry.self, capacity: places)
         salts = (0..<partitions).map { UInt64($0) }
         lastSalt = UInt64(partitions)
     }
@@ -47,7 +49,7 @@ final class VersionCache {
     /// The key's entry; `nil` when there is none.
     @inline(__always)
     private func find(_ tag: UInt64) -> UnsafeMutablePointer<Entry>? {
-        let first = entries + Int(tag & UInt64(VersionCache.places - 2))
+        let first = entries + Int(tag & mask)
         if first.pointee.tag == tag { return first }
         return first[1].tag == tag ? first + 1 : nil
     }
@@ -65,7 +67,7 @@ final class VersionCache {
             place.pointee = entry
             return
         }
-        let first = entries + Int(tag & UInt64(VersionCache.places - 2))
+        let first = entries + Int(tag & mask)
         // If both places are taken, the lowest bit of the new sequence number chooses which entry goes.
         first[first.pointee.tag == 0 ? 0 : first[1].tag == 0 ? 1 : Int(version.sequence & 1)] = entry
     }

@@ -3,6 +3,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// Room that is kept for a full disk.

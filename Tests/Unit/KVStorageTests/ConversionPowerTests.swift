@@ -2,6 +2,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// Cuts the power while a conversion switches folders. The engines keep their data at once; the journal, the markers

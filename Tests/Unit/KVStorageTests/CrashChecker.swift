@@ -2,6 +2,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// Records every moment during a call of the disk or an operation of the backend: the stored data, and what had been

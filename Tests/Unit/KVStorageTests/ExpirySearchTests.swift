@@ -2,6 +2,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 @Suite struct ExpirySearchTests {
@@ -24,7 +25,8 @@ import Testing
         try put("deleted", partition: 1, expiresAt: 1, value: nil)
         try put("never", partition: 2, expiresAt: 0)
         let names = Names()
-        let search = try ExpirySearch(backend, partitions: 4, driver: .caller, wall: { 10 }) { names.take($0) }
+        let clock = NodeClock(monotonicNanoseconds: { 0 }, wallMilliseconds: { 10 })
+        let search = try ExpirySearch(backend, partitions: 4, driver: .caller, clock: clock) { names.take($0) }
         round(search)
         #expect(names.found == (5...10).map { "k\($0)" }.sorted())
         // The second partition is searched again, the third only when it is marked.

@@ -1,6 +1,7 @@
 import KVProtocols
 import Synchronization
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// The real disk, which fails from a chosen changing call on: as if the process had ended there.

@@ -4,6 +4,8 @@ import KVStorage
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
+
 @Suite struct FileReplacementTests {
     private let old = [UInt8](repeating: 1, count: 3_000)
     private let new = [UInt8](repeating: 2, count: 9_000)

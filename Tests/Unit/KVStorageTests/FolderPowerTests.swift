@@ -2,6 +2,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// Ends the process at some call, lets another one resume its work, and then cuts the power: the second one must not

@@ -2,6 +2,7 @@ import Foundation
 import KVProtocols
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// One identity, one set of promises: of a converted folder and the one that it became, exactly one goes on.

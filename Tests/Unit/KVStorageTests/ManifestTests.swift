@@ -2,6 +2,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// A backend loses something while its node is down, or just before a crash.

@@ -2,6 +2,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(4))) struct NodeStorageTests {

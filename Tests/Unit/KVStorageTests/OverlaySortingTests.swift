@@ -1,6 +1,7 @@
 import KVProtocols
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 @Suite struct OverlaySortingTests {

@@ -2,6 +2,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// What passes by itself is taken up again by the running process.

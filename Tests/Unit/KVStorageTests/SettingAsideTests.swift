@@ -2,6 +2,7 @@ import Foundation
 import KVProtocols
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 @Suite struct SettingAsideTests {

@@ -2,6 +2,7 @@ import Foundation
 import KVProtocols
 import Synchronization
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// An empty folder of its own, removed at the end.

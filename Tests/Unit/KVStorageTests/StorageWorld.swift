@@ -2,6 +2,7 @@ import KVProtocols
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// One node's storage over a simulated disk, without threads: the test triggers every step of journal and flusher, and

@@ -1,7 +1,6 @@
 import KVProtocols
+import KVSystem
 import Synchronization
-
-@testable import KVStorage
 
 /// A backend in memory whose content outlives it, as a disk would, and which fails when told to.
 final class FakeBackend: StorageBackend {

@@ -1,5 +1,3 @@
-@testable import KVStorage
-
 /// The content of a disk and of the system's cache above it. It is a value, so that every moment can be kept and
 /// examined after each possible power cut.
 struct DiskImage {

@@ -1,7 +1,6 @@
 import KVProtocols
+import KVSystem
 import Synchronization
-
-@testable import KVStorage
 
 /// A disk in memory that fails when told to and tells every step that it takes.
 final class SimulatedDisk: StorageDisk {
@@ -92,7 +91,7 @@ final class SimulatedDisk: StorageDisk {
         state.withLock { state in
             state.image.names.keys
                 .filter { $0 != "/" && DiskImage.folder(of: $0) == folder }
-                .compactMap { $0.split(separator: "/").last.map(String.init) }
+                .compactMap { $0.split(separator: "/").last.map(String.init) }.sorted()
         }
     }
 
@@ -183,20 +182,6 @@ final class SimulatedDisk: StorageDisk {
 
     fileprivate func release(_ path: String) {
         state.withLock { _ = $0.locks.remove(path) }
-    }
-
-    /// A disk with an empty folder for a journal.
-    static func withJournal() -> SimulatedDisk {
-        var image = DiskImage()
-        image.makeFolder("/journal")
-        image.syncFolder("/")
-        return SimulatedDisk(image)
-    }
-
-    var journal: JournalFolder { JournalFolder(disk: self, path: "/journal") }
-
-    func damageSegment(_ number: UInt64, _ body: (inout [UInt8]) -> Void) {
-        damage("/journal/segment-\(hexadecimal(number))", body)
     }
 
     /// The power goes and comes back: any part of what was not synced is there.
