@@ -307,6 +307,12 @@ let package = Package(
             [
                 "KVClient", "KVDocuments", "KVProtocols", asyncHTTPClient, nioCore, nioHTTP1, nioPosix, nioSSL,
             ]),
+        tests(
+            "ClusterSimulationTests",
+            [
+                "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVTransport",
+                "KVSimulator", "KVSimulatedStorage", logging,
+            ], kind: "Simulation"),
         tests("KVClusterTests", ["kv", "KVServer", "KVClient", "KVDocuments", "KVProtocols"], kind: "System"),
     ],
     swiftLanguageModes: [.v6]

@@ -146,6 +146,7 @@ final class FakeBackend: StorageBackend {
             state.damaged.remove(key)
         case .metadata(let scope, let name, let bytes): state.content.metadata[scope, default: [:]][name] = bytes
         case .wipe(let partition):
+            state.damaged.subtract(state.content.records[partition, default: [:]].keys)
             state.content.records[partition] = nil
             state.content.metadata[.partition(partition)] = nil
         }

@@ -1,0 +1,178 @@
+import KVProtocols
+import KVReplication
+import KVTransport
+
+@testable import KVNode
+@testable import KVSimulator
+
+/// Sends requests to any node, and records and checks the responses.
+final class Clients: @unchecked Sendable {
+    /// Runs once, right after the next acknowledged write.
+    var afterNextWrite: (() -> Void)?
+    private let scenario: Scenario
+    private let hosts: [NodeHost]
+    private let time: Timeline
+    private var workload: Workload
+    private var calls: [Call] = []
+    private var pending: [UInt64: NodeProcess] = [:]
+    private var lastID: UInt64 = 0
+    private var watchPositions: [PartitionID: Version] = [:]
+    private var watchedValues: Set<[UInt8]> = []
+
+    init(_ scenario: Scenario, hosts: [NodeHost], time: Timeline) {
+        (self.scenario, self.hosts, self.time) = (scenario, hosts, time)
+        workload = Workload(scenario: scenario, time: time)
+    }
+
+    /// The requests that still need a response. Only a crash excuses a node from responding.
+    var unanswered: [UInt64] {
+        pending.filter { $0.value.isAlive || $0.value.core.isStopped && $0.value.core.operations.count > 0 }.keys
+            .sorted()
+    }
+
+    func sendRandomRequest(to host: NodeHost) {
+        guard let process = host.process else { return }
+        let partition = time.random.pick(scenario.partitionIDs)
+        let leader = process.core.operations.leader(of: partition)
+        switch (time.random.below(12), leader) {
+        case (0, let leader?): list(at: leader, through: process)
+        case (1, let leader?): watch(partition, at: leader, through: process)
+        default: send(workload.operation(id: lastID + 1), to: process, timeout: time.duration(100, 1_000, 2_000))
+        }
+    }
+
+    /// Reads or writes every key, using all nodes. Each request must succeed.
+    func probe(writing: Bool) {
+        let processes = hosts.compactMap(\.process)
+        for (index, key) in scenario.keys.enumerated() {
+            let put = Operation.put(key, value: Array("\((lastID + 1) * 1_000)".utf8), expiresAt: 0, .none)
+            send(
+                writing ? put : .get(key), to: processes[index % processes.count], timeout: 5_000_000, mustSucceed: true
+            )
+        }
+    }
+
+    func checkHistory() {
+        let verdict = HistoryVerdict(calls, searchLimit: .max)
+        for violation in verdict.violations { time.fail(violation.property, violation.text) }
+        if verdict.undecided > 0 { time.fail(.linearizability, "the search for a linear order was abandoned") }
+        let stored = watchedValues.union(hosts.flatMap(\.drive.flushedValues))
+        for call in calls.flatMap(\.parts) {
+            guard case .refused = call.outcome, case .put(_, let value, _, _) = call.operation else { continue }
+            if stored.contains(value) { time.fail(.outcomes, "#\(call.id) was refused, but its value was stored") }
+        }
+    }
+
+    private func begin(at process: NodeProcess) -> UInt64 {
+        lastID += 1
+        pending[lastID] = process
+        return lastID
+    }
+
+    private func end(_ id: UInt64) {
+        if pending.removeValue(forKey: id) == nil { time.fail(.outcomes, "#\(id) got a second response") }
+    }
+
+    // MARK: Operations
+
+    private func send(_ operation: Operation, to process: NodeProcess, timeout: UInt64, mustSucceed: Bool = false) {
+        guard let partition = operation.key?.partition(of: scenario.partitions) else { return }
+        let (id, index) = (begin(at: process), calls.count)
+        calls.append(Call(id: id, operation: operation, wall: time.wallMilliseconds, invoked: time.now))
+        time.trace("client #\(id) at \(process.name) p\(partition): \(Words.text(operation))")
+        process.put(
+            .operation(partition, operation, deadline: process.deadline(after: timeout)) { [unowned self] answer in
+                end(id)
+                complete(index, answer.outcome)
+                classify(calls[index], mustSucceed: mustSucceed)
+            })
+    }
+
+    private func complete(_ index: Int, _ outcome: Outcome) {
+        (calls[index].returned, calls[index].outcome) = (time.now, outcome)
+        let call = calls[index]
+        time.hash.add(outcome)
+        time.trace("client \(call)")
+        // The checker learns the time from invocations, and a key may expire while a request is in flight.
+        for key in call.operation.keys where workload.expiringKeys.contains(key) {
+            calls.append(Call(id: call.id, operation: .get(key), wall: time.wallMilliseconds, invoked: time.now))
+        }
+    }
+
+    private func classify(_ call: Call, mustSucceed: Bool) {
+        switch (call.operation, call.outcome) {
+        case (_, .refused) where mustSucceed, (_, .unknown) where mustSucceed:
+            time.fail(.liveness, "a request failed in a healthy cluster: \(call)")
+        case (_, .refused): time.count(.refusals)
+        case (_, .unknown) where call.operation.isWrite: time.count(.unknownOutcomes)
+        case (.get(let key), .value(let record)) where record.isIntact(for: key):
+            workload.versions[key] = record.version
+            time.count(.reads)
+        case (.get, .absent), (.delete, .absent): time.count(.reads)
+        case (.put(let key, _, _, _), .written(let version, _, _, nil)),
+            (.delete(let key, _), .written(let version, _, _, nil)),
+            (.increment(let key, _, _), .written(let version, _, _, .some)):
+            workload.versions[key] = version
+            time.count(.writes)
+            if let action = afterNextWrite.take() { time.after(0, action) }
+        case (.put, .conditionFailed), (.delete, .conditionFailed): time.count(.failedConditions)
+        case (.transaction, .transacted): time.count(.transactions)
+        default: time.fail(.outcomes, "the response does not fit the request: \(call)")
+        }
+    }
+
+    // MARK: Listings and watches
+
+    private func ask(
+        _ request: PeerRequest, at leader: NodeID, through process: NodeProcess,
+        completion: @escaping @Sendable (PeerReply) -> Void
+    ) {
+        let id = begin(at: process)
+        let drive = hosts.first { $0.name == process.core.cluster.name(of: leader) }?.drive
+        process.put(
+            .ask(leader, request, deadline: process.deadline(after: 1_000_000)) { [unowned self] reply in
+                end(id)
+                // Listings are not verified: see docs/corruption.md.
+                if case .list = request, drive?.wasCorrupted == true { return }
+                reply.map(completion)
+            })
+    }
+
+    /// A page counts as a get of every key in its range.
+    private func list(at leader: NodeID, through process: NodeProcess) {
+        let after = time.random.chance(0.6) ? nil : time.random.pick(scenario.keys)
+        let (invoked, wall) = (time.now, time.wallMilliseconds)
+        let request = PeerRequest.list(
+            scenario.partitionIDs, prefix: [], after: after, limit: time.random.pick([3, 100]), values: true)
+        ask(request, at: leader, through: process) { [unowned self] reply in
+            guard case .list(let entries, let reach, let unable) = reply else {
+                return time.fail(.outcomes, "a listing got the response \(reply)")
+            }
+            if !entries.isEmpty { time.count(.listings) }
+            for key in scenario.keys where !unable.contains(key.partition(of: scenario.partitions)) {
+                guard after.map({ $0 < key }) ?? true, key <= reach ?? key else { continue }
+                lastID += 1
+                calls.append(Call(id: lastID, operation: .get(key), wall: wall, invoked: invoked))
+                time.trace("client #\(lastID) is part of a listing by \(leader)")
+                complete(calls.count - 1, entries.first { $0.key == key }.map { .value($0.record) } ?? .absent)
+            }
+        }
+    }
+
+    private func watch(_ partition: PartitionID, at leader: NodeID, through process: NodeProcess) {
+        let start = WatchedPartition(partition: partition, version: watchPositions[partition])
+        let request = PeerRequest.watch([start], prefix: [], values: true, waitMilliseconds: 300)
+        ask(request, at: leader, through: process) { [unowned self] reply in
+            guard case .changes(let changes, let reached, _, _) = reply else {
+                return time.fail(.outcomes, "a watch got the response \(reply)")
+            }
+            let versions = [start.version ?? .zero] + changes.map(\.record.version)
+            if !zip(versions, versions.dropFirst()).allSatisfy(<) {
+                time.fail(.watching, "changes are repeated or out of order: \(versions)")
+            }
+            watchPositions[partition] = reached.first?.version
+            watchedValues.formUnion(changes.compactMap(\.record.value))
+            time.count(.watchedChanges, changes.count)
+        }
+    }
+}

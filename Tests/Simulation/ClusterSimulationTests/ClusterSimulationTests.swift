@@ -1,0 +1,67 @@
+import Foundation
+import Testing
+
+@testable import KVSimulator
+
+private let environment = ProcessInfo.processInfo.environment
+
+@Suite(.serialized) struct ClusterSimulationTests {
+    @Test func fixedSeedsPassAndExerciseEverything() {
+        var counts: [String: Int] = [:]
+        for (index, profile) in ClusterProfile.allCases.enumerated() {
+            for seed in 100 * index..<100 * index + 4 {
+                counts.merge(run(UInt64(seed), profile).counts, uniquingKeysWith: +)
+            }
+        }
+        let names = Activity.allCases.map(\.rawValue) + ClusterFault.allCases.map(\.rawValue)
+        #expect(names.filter { counts[$0, default: 0] == 0 } == [])
+    }
+
+    #if os(Linux)
+    /// The second process has a different hash seed, so its dictionaries have a different order.
+    @Test(arguments: [ClusterProfile.swarm, .prefetch, .membership])
+    func aSeedRepeatsInAnotherProcess(profile: ClusterProfile) throws {
+        let (child, pipe) = (Process(), Pipe())
+        child.executableURL = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
+        child.arguments = ["--testing-library", "swift-testing", "--filter", "selectedSeeds"]
+        child.environment = environment.filter { $0.key != "SWIFT_DETERMINISTIC_HASHING" }
+            .merging(["KV_SIM_SEEDS": "7", "KV_SIM_PROFILE": profile.rawValue]) { $1 }
+        (child.standardOutput, child.standardError) = (pipe, pipe)
+        try child.run()
+        let output = String(decoding: pipe.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
+        child.waitUntilExit()
+        #expect(output.contains("hash \(run(7, profile).hash.value)\n"))
+    }
+    #endif
+
+    /// The entry point of `make sim-cluster`. Without a profile, each seed selects one.
+    @Test(.enabled(if: environment["KV_SIM_SEEDS"] != nil)) func selectedSeeds() throws {
+        let usage: Comment = "Set KV_SIM_SEEDS to a number, or to a range such as 0...99."
+        let bounds = try environment["KV_SIM_SEEDS", default: ""].components(separatedBy: "...").map {
+            try #require(UInt64($0), usage)
+        }
+        try #require(bounds.count <= 2 && bounds == bounds.sorted(), usage)
+        let name = environment["KV_SIM_PROFILE", default: ""]
+        let profiles = ClusterProfile.allCases.filter { name.isEmpty || $0.rawValue == name }
+        try #require(!profiles.isEmpty, "Set KV_SIM_PROFILE to one of \(ClusterProfile.allCases.map(\.rawValue)).")
+        var counts: [String: Int] = [:]
+        for seed in bounds[0]...bounds[bounds.count - 1] {
+            let profile = profiles[Int(seed % UInt64(profiles.count))]
+            let result = run(seed, profile)
+            let line =
+                "seed \(seed) \(profile): \(result.now / 1_000) ms, \(result.events) events, hash \(result.hash.value)\n"
+            try FileHandle.standardError.write(contentsOf: Data(line.utf8))
+            counts.merge(result.counts.merging(["seeds": 1], uniquingKeysWith: +), uniquingKeysWith: +)
+            if !result.violations.isEmpty, environment["KV_SIM_KEEP_GOING"] != "1" { break }
+        }
+        for name in counts.keys.sorted() { print(name, counts[name, default: 0]) }
+    }
+
+    private func run(_ seed: UInt64, _ profile: ClusterProfile) -> Timeline {
+        let result = SimulatedCluster.run(seed: seed, profile: profile, isTracing: environment["KV_SIM_TRACE"] == "1")
+        if let violation = result.violations.first {
+            Issue.record("KV_SIM_SEEDS=\(seed) KV_SIM_PROFILE=\(profile) violates \(violation)")
+        }
+        return result
+    }
+}

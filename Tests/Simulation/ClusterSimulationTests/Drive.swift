@@ -1,0 +1,130 @@
+import KVProtocols
+import Synchronization
+
+@testable import KVSimulatedStorage
+@testable import KVSimulator
+
+/// A host's storage, which outlives its processes, and its current faults.
+final class Drive: @unchecked Sendable {
+    /// When each fault ends.
+    struct Faults {
+        var slowReads: UInt64 = 0
+        var hungReads: UInt64 = 0
+        var slowWrites: UInt64 = 0
+        var hungWrites: UInt64 = 0
+        var fullBackend: UInt64 = 0
+        var fullJournal: UInt64 = 0
+    }
+
+    var faults = Faults()
+    private(set) var disk = SimulatedDisk()
+    private(set) var backend: FakeBackend
+    private(set) var wasCorrupted = false
+    /// The time that the current call of `measuring` has spent in backend reads.
+    private(set) var spent: UInt64?
+    private let time: Timeline
+    private let scenario: Scenario
+    private var flushedRecords: [Key: [Record]] = [:]
+    private var crashPoints: [DiskImage]?
+
+    init(_ scenario: Scenario, time: Timeline) {
+        (self.scenario, self.time) = (scenario, time)
+        backend = FakeBackend(
+            atomic: scenario.hasAtomicBatches, unordered: !scenario.hasAtomicBatches, pageLimit: scenario.pageLimit)
+        mount(DiskImage())
+    }
+
+    var flushedValues: [[UInt8]] { flushedRecords.values.joined().compactMap(\.value) }
+
+    func writeLatency() -> UInt64 {
+        time.remaining(until: faults.hungWrites)
+            + time.random.around(time.now < faults.slowWrites ? 200_000 : scenario.syncLatency)
+    }
+
+    /// Call before the storage uses the disk.
+    func updateFreeSpace() { disk.state.withLock { $0.isFull = time.now < faults.fullJournal } }
+
+    /// Returns how long the backend reads of `body` took.
+    func measuring(_ body: () -> Void) -> UInt64 {
+        spent = 0
+        body()
+        return spent.take() ?? 0
+    }
+
+    /// Keeps the state of a random moment within `lastSteps`, and detaches the dying process from the storage.
+    func crash(losesPower: Bool, lastSteps: () -> Void) {
+        crashPoints = [disk.state.withLock { $0.image }]
+        backend.state.withLock { $0.operationsLeft = time.random.below(8) }
+        lastSteps()
+        let image = time.random.pick(crashPoints.take() ?? [])
+        var randomness = Randomness(time.random.next())
+        mount(losesPower ? image.crashed(&randomness) : image)
+        backend = backend.reopened()
+    }
+
+    /// Returns whether there was a record to corrupt.
+    func corrupt(_ key: Key, _ fault: ClusterFault) -> Bool {
+        let partition = key.partition(of: scenario.partitions)
+        let isChanged = backend.state.withLock { state in
+            let held = state.content.records[partition]?[key]
+            if fault == .garbledRecord { return held != nil && state.damaged.insert(key).inserted }
+            let wrong = fault == .droppedRecord ? nil : flushedRecords[key].map { time.random.pick($0) }
+            state.content.records[partition, default: [:]][key] = wrong
+            state.damaged.remove(key)
+            time.trace(
+                "\(key) changes from \(held.map(Words.text) ?? "nothing") to \(wrong.map(Words.text) ?? "nothing")")
+            return wrong != held
+        }
+        wasCorrupted = wasCorrupted || isChanged
+        return isChanged
+    }
+
+    private func mount(_ image: DiskImage) {
+        disk = SimulatedDisk(image) { [weak self] in self?.crashPoints?.append($0) }
+    }
+
+    fileprivate func chargeRead() {
+        guard let before = spent else { return }
+        let latency = time.now < faults.slowReads ? 20_000 : scenario.readLatency
+        spent = max(before, time.remaining(until: faults.hungReads)) + time.random.around(latency)
+    }
+
+    fileprivate func admit(_ batch: [StorageOperation]) throws(StorageError) {
+        guard time.now >= faults.fullBackend else { throw SimulatedDisk.full }
+        for case .put(_, let key, let record) in batch { flushedRecords[key, default: []].append(record) }
+        for case .purge in batch { time.count(.purges) }
+    }
+}
+
+/// One process's view of a drive's backend: reads take simulated time, and writes need free space.
+final class DriveBackend: StorageBackend {
+    private let drive: Drive
+    private let base: FakeBackend
+
+    init(_ drive: Drive) { (self.drive, base) = (drive, drive.backend) }
+
+    var capabilities: BackendCapabilities { base.capabilities }
+
+    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+        drive.chargeRead()
+        return try base.read(partition, key)
+    }
+
+    func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
+        drive.chargeRead()
+        return try base.scan(request)
+    }
+
+    func apply(_ batch: [StorageOperation]) throws(StorageError) {
+        try drive.admit(batch)
+        try base.apply(batch)
+    }
+
+    func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
+        try base.metadata(scope, name)
+    }
+
+    func statistics() throws(StorageError) -> BackendStatistics { try base.statistics() }
+    func close() throws(StorageError) { try base.close() }
+    func destroy() throws(StorageError) { try base.destroy() }
+}

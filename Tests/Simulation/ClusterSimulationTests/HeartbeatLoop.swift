@@ -1,0 +1,81 @@
+import KVController
+import KVProtocols
+
+@testable import KVNode
+@testable import KVSimulator
+
+/// Carries the heartbeats of one process, in the order of `Node.run` and `Node.heartbeats`.
+struct HeartbeatLoop: @unchecked Sendable {
+    private static let timeout: UInt64 = 2_000_000
+
+    let process: NodeProcess
+    let controller: ControllerHost
+    let network: Network
+    let time: Timeline
+
+    func start() { process.put(.whenDurable { if $0 { beat() } }) }
+
+    private func beat() {
+        process.put(
+            .report { report in
+                var heartbeat = process.exchange.heartbeat(from: report)
+                heartbeat.unreachable = process.endpoint.unreachable
+                send(heartbeat)
+            })
+    }
+
+    private func send(_ heartbeat: Heartbeat) {
+        guard !network.isCut(from: process.name, to: ControllerHost.name) else {
+            // The request may still arrive, even after later ones or after a restart of its sender.
+            if time.random.chance(0.5) {
+                time.after(time.duration(2_500)) { controller.call { try $0.heartbeat(heartbeat) } }
+            }
+            return process.after(Self.timeout) { rest(0) }
+        }
+        time.after(network.latency()) {
+            guard let reply = controller.call({ try $0.heartbeat(heartbeat) }) else { return rest(nil) }
+            guard !network.isCut(from: ControllerHost.name, to: process.name) else {
+                return process.after(Self.timeout) { rest(0) }
+            }
+            process.after(network.latency()) { process.put(.perform { if let core = $0 { apply(reply, to: core) } }) }
+        }
+    }
+
+    private func apply(_ reply: HeartbeatReply, to core: NodeCore) {
+        switch process.exchange.apply(reply, to: core) {
+        case .ignored: rest(reply.nextMilliseconds)
+        case .wait(let milliseconds): rest(milliseconds)
+        case .succeeded: time.fail(.durability, "\(process.name) was told to discard its data: \(reply.reason)")
+        case .accepted: install(reply.map) { rest(reply.nextMilliseconds) }
+        case .newIdentity(let identity):
+            process.put(
+                .whenDurable { isDurable in
+                    guard isDurable else { return rest(nil) }
+                    process.endpoint.identity = identity
+                    install(reply.map) { beat() }
+                })
+        }
+    }
+
+    private func install(_ map: ClusterMap?, then next: @escaping @Sendable () -> Void) {
+        guard let map else { return next() }
+        process.put(
+            .perform { core in
+                if let core, process.exchange.install(map, in: core) != nil { process.endpoint.update(map) }
+                next()
+            })
+    }
+
+    private func rest(_ milliseconds: Int?) {
+        process.after(0) { if !process.core.shutdown.hasBegun { process.endpoint.listen() } }
+        wait(until: time.now + (milliseconds.map { UInt64($0) } ?? Scenario.heartbeatMilliseconds) * 1_000)
+    }
+
+    private func wait(until end: UInt64) {
+        process.after(50_000) {
+            guard process.isHurried || time.now >= end else { return wait(until: end) }
+            process.isHurried = false
+            beat()
+        }
+    }
+}

@@ -1,0 +1,202 @@
+import KVProtocols
+import KVTransport
+
+@testable import KVSimulator
+
+/// The listening processes and the partitions between their hosts.
+final class Network {
+    var listeners: [String: Endpoint] = [:]
+    private let time: Timeline
+    private let meanLatency: UInt64
+    private var cuts: [(from: String, to: String, until: UInt64)] = []
+
+    init(_ time: Timeline, latency: UInt64) { (self.time, meanLatency) = (time, latency) }
+
+    func latency() -> UInt64 { time.random.around(time.random.chance(0.02) ? 10 * meanLatency : meanLatency) }
+
+    func cut(from: String, to: String, for duration: UInt64) {
+        cuts.append((from, to, time.now + duration))
+        time.after(duration) { [self] in cuts.removeAll { $0.until <= time.now } }
+    }
+
+    func isCut(from: String, to: String) -> Bool { !cuts.isEmpty && cuts.contains { $0.from == from && $0.to == to } }
+    func heal() { cuts = [] }
+}
+
+/// Replaces a process's `PeerNetwork`. As there, each direction has its own ordered connection, a link is up while both
+/// are established, and each end notices a broken connection independently.
+final class Endpoint: PeerLinks, @unchecked Sendable {
+    private final class Connection {
+        weak var sender: Link?
+        weak var receiver: Link?
+        var isEstablished = false
+        var inFlight: [(due: UInt64, messages: [PeerMessage])] = []
+        var silentSince: UInt64?
+    }
+
+    private final class Link {
+        unowned let owner: Endpoint
+        var peer: NodeInfo
+        var outgoing: Connection?
+        var incoming: Connection?
+        var isReported = false
+
+        init(_ owner: Endpoint, _ peer: NodeInfo) { (self.owner, self.peer) = (owner, peer) }
+    }
+
+    private static let silenceTimeout: UInt64 = 1_000_000
+
+    var identity: NodeIdentity
+    var onEvent: (PeerEvent) -> Void = { _ in }
+    /// The transport shares the core's event loop, so a blocked core sends no keepalives.
+    var blockedUntil: UInt64 = 0
+    private let time: Timeline
+    private let network: Network
+    private var links: [Link] = []
+    private var isListening = false
+
+    init(_ identity: NodeIdentity, network: Network, time: Timeline) {
+        (self.identity, self.network, self.time) = (identity, network, time)
+    }
+
+    var unreachable: [NodeID] { isListening ? links.filter { $0.outgoing == nil }.map(\.peer.id) : [] }
+
+    func listen() {
+        guard !isListening else { return }
+        (isListening, network.listeners[identity.name]) = (true, self)
+        tick()
+    }
+
+    /// - Parameter isSilent: after a power cut, nothing tells the peers that the connections are gone.
+    func shutDown(isSilent: Bool) {
+        (isListening, network.listeners[identity.name]) = (false, nil)
+        if !isSilent { links.forEach(drop) }
+        links = []
+    }
+
+    func update(_ map: ClusterMap) {
+        let old = links
+        links = map.nodes.filter { $0.id != identity.node }.map { peer in
+            let link = old.first { $0.peer.id == peer.id && $0.peer.incarnation == peer.incarnation }
+            return link ?? Link(self, peer)
+        }
+        old.filter { link in !links.contains { $0 === link } }.forEach(drop)
+    }
+
+    /// Breaks one connection, if there is any.
+    func resetConnection() {
+        let connections = links.flatMap { [$0.outgoing, $0.incoming] }.compactMap { $0 }
+        if !connections.isEmpty { close(time.random.pick(connections)) }
+    }
+
+    /// Redials, delivers what a short partition delayed, and times out silent connections.
+    func tick() {
+        guard isListening else { return }
+        for link in links {
+            if let outgoing = link.outgoing {
+                if outgoing.receiver == nil { checkSilence(outgoing) }
+            } else {
+                dial(link)
+            }
+            guard let incoming = link.incoming else { continue }
+            Self.deliver(incoming)
+            checkSilence(incoming)
+        }
+    }
+
+    func send(_ messages: [PeerMessage], to node: NodeID) {
+        guard let connection = links.first(where: { $0.peer.id == node })?.outgoing, connection.isEstablished else {
+            return
+        }
+        for message in messages { record(message, to: node) }
+        let due = max(time.now + network.latency(), connection.inFlight.last?.due ?? 0)
+        connection.inFlight.append((due, messages))
+        time.after(due - time.now) { Self.deliver(connection) }
+    }
+
+    private func record(_ message: PeerMessage, to node: NodeID) {
+        switch message {
+        case .machine(let partition, let header, let message):
+            time.hash.add(message)
+            return time.trace("  \(identity.node)>\(node) p\(partition) \(Words.text(header)) \(Words.text(message))")
+        case .request(_, .operation): time.count(.forwards)
+        case .request(_, .detour): time.count(.detours)
+        case .reply(let id, .outcome(.refused(.notLeader))) where id > 0: time.count(.redirects)
+        default: break
+        }
+        time.trace("  \(identity.node)>\(node) \(message)")
+    }
+
+    private static func deliver(_ connection: Connection) {
+        guard !connection.inFlight.isEmpty, let link = connection.receiver, link.incoming === connection,
+            !link.owner.network.isCut(from: link.peer.name, to: link.owner.identity.name)
+        else { return }
+        while let first = connection.inFlight.first, first.due <= link.owner.time.now {
+            connection.inFlight.removeFirst()
+            link.owner.onEvent(.received(from: link.peer.id, first.messages))
+        }
+    }
+
+    // MARK: Connections
+
+    private func isReachable(_ other: Endpoint) -> Bool {
+        max(blockedUntil, other.blockedUntil) < time.now + 200_000
+            && !network.isCut(from: identity.name, to: other.identity.name)
+    }
+
+    private func dial(_ link: Link) {
+        guard let other = network.listeners[link.peer.name], isReachable(other) else { return }
+        guard let back = other.greet(identity), greet(other.identity) === link else {
+            return time.count(.rejectedGreetings)
+        }
+        let connection = Connection()
+        (connection.sender, connection.receiver, link.outgoing, back.incoming) = (link, back, connection, connection)
+        Self.report(back)
+        time.after(network.latency()) {
+            connection.isEstablished = true
+            connection.sender.map(Self.report)
+        }
+    }
+
+    /// The identity checks of the transport's greeting.
+    private func greet(_ other: NodeIdentity) -> Link? {
+        guard other.cluster == identity.cluster, let link = links.first(where: { $0.peer.id == other.node }),
+            other.incarnation == link.peer.incarnation, other.boot >= link.peer.boot
+        else { return nil }
+        if other.boot > link.peer.boot { drop(link) }
+        link.peer.boot = other.boot
+        return link
+    }
+
+    private func checkSilence(_ connection: Connection) {
+        if let from = connection.sender?.owner, let to = connection.receiver?.owner, from.isReachable(to) {
+            return connection.silentSince = nil
+        }
+        let since = connection.silentSince ?? time.now
+        connection.silentSince = since
+        if time.now >= since + Self.silenceTimeout { close(connection) }
+    }
+
+    private func drop(_ link: Link) {
+        for case let connection? in [link.outgoing.take(), link.incoming.take()] { close(connection) }
+        Self.report(link)
+    }
+
+    private func close(_ connection: Connection) {
+        for link in [connection.sender, connection.receiver] {
+            time.after(network.latency()) { [weak link] in
+                guard let link else { return }
+                if link.outgoing === connection { link.outgoing = nil }
+                if link.incoming === connection { link.incoming = nil }
+                Self.report(link)
+            }
+        }
+    }
+
+    private static func report(_ link: Link) {
+        guard link.isReported != (link.outgoing?.isEstablished == true && link.incoming != nil) else { return }
+        link.isReported.toggle()
+        link.owner.time.trace("\(link.owner.identity.name) link to \(link.peer.name) up: \(link.isReported)")
+        link.owner.onEvent(link.isReported ? .connected(link.peer.id) : .disconnected(link.peer.id))
+    }
+}

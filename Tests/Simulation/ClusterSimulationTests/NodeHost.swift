@@ -1,0 +1,82 @@
+import KVProtocols
+
+@testable import KVNode
+@testable import KVSimulator
+
+/// A machine that runs one node, with a supervisor that restarts it.
+final class NodeHost: @unchecked Sendable {
+    let name: String
+    private(set) var drive: Drive
+    private(set) var process: NodeProcess?
+    private(set) var isLost = false
+    private let scenario: Scenario
+    private let controller: ControllerHost
+    private let network: Network
+    private let time: Timeline
+
+    init(_ name: String, scenario: Scenario, controller: ControllerHost, network: Network, time: Timeline) {
+        (self.name, self.scenario, self.controller, self.network, self.time) = (
+            name, scenario, controller, network, time
+        )
+        drive = Drive(scenario, time: time)
+    }
+
+    func start() {
+        guard process == nil, !isLost else { return }
+        time.trace("\(name) starts")
+        var settings = NodeSettings(
+            name: name, clusterName: "simulated", policy: .standard, partitions: scenario.partitions,
+            address: "\(name):1", peerAddress: "\(name):2", zone: "", backend: "fake",
+            heartbeatMilliseconds: Scenario.heartbeatMilliseconds, version: "simulated")
+        settings.verifiesReads = scenario.verifiesReads
+        do {
+            let process = try NodeProcess(settings, scenario: scenario, drive: drive, network: network, time: time)
+            self.process = process
+            HeartbeatLoop(process: process, controller: controller, network: network, time: time).start()
+        } catch let error as StorageError where error.code == .full {
+            time.after(300_000, start)
+        } catch {
+            time.fail(.durability, "\(name) cannot start: \(error)")
+        }
+    }
+
+    func crash(losesPower: Bool = false, downFor duration: UInt64) {
+        time.trace("\(name) stops for \(duration / 1_000) ms")
+        if let process = process.take() {
+            process.kill(losesPower: losesPower)
+        } else {
+            drive.crash(losesPower: losesPower) {}
+        }
+        time.after(duration, start)
+    }
+
+    func lose() {
+        isLost = true
+        crash(downFor: 0)
+    }
+
+    func wipe(downFor duration: UInt64) {
+        crash(downFor: duration)
+        drive = Drive(scenario, time: time)
+    }
+
+    func restartGracefully(downFor duration: UInt64) {
+        process?.isHurried = true
+        process?.put(
+            .leave { [weak self] in
+                self?.process?.put(.finish { [weak self] in self?.stop(downFor: duration) })
+            })
+    }
+
+    private func stop(downFor duration: UInt64) {
+        guard let process else { return }
+        process.after(4 * network.latency()) { [self] in
+            process.endpoint.shutDown(isSilent: false)
+            process.put(
+                .stop { [self] error in
+                    time.trace("\(name) closed its storage: \(error?.description ?? "ok")")
+                    process.after(0) { self.crash(downFor: duration) }
+                })
+        }
+    }
+}

@@ -1,0 +1,159 @@
+import KVProtocols
+import KVReplication
+import KVTransport
+
+@testable import KVNode
+@testable import KVSimulator
+@testable import KVStorage
+
+/// One boot of a node: the real core and storage, with simulated events in place of the event loop and the threads.
+final class NodeProcess: @unchecked Sendable {
+    /// Lets the storage and the core call the process that is created after them.
+    private final class Relay: @unchecked Sendable {
+        weak var process: NodeProcess?
+    }
+
+    let core: NodeCore
+    let storage: NodeStorage
+    let endpoint: Endpoint
+    let exchange: HeartbeatExchange
+    let drive: Drive
+    /// The core wants the next heartbeat early.
+    var isHurried = false
+    private(set) var isAlive = true
+    private let time: Timeline
+    private var mailbox: [CoreCommand] = []
+    private var isTurnScheduled = false
+    private var busyWorkers: [ObjectIdentifier] = []
+    private var scheduledReads = 0
+    private var hasUnannouncedReads = false
+
+    init(_ settings: NodeSettings, scenario: Scenario, drive: Drive, network: Network, time: Timeline) throws {
+        (self.drive, self.time) = (drive, time)
+        let (relay, logger) = (Relay(), TraceLog.logger(settings.name, time: time))
+        let uptime = time.random.around(1_000_000_000)
+        let clock = NodeClock(
+            monotonicNanoseconds: { (uptime + time.now + (drive.spent ?? 0)) * 1_000 },
+            wallMilliseconds: { time.wallMilliseconds })
+        drive.updateFreeSpace()
+        let folder = try DataFolder(
+            path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1)
+        storage = try NodeStorage(
+            folder: folder, backend: DriveBackend(drive), partitions: settings.partitions,
+            settings: NodeStorage.Settings(
+                seed: settings.digestSeed, segmentBytes: 8_192, flushOperations: scenario.flushOperations,
+                scrubBytesPerSecond: 4 << 20, scrubPassMilliseconds: 3_000),
+            driver: .caller, clock: clock, versionCache: VersionCache(partitions: settings.partitions, places: 2)
+        ) { relay.process?.notify($0) }
+        let bond = ControllerBond(folder: folder, found: storage.durable)
+        exchange = HeartbeatExchange(settings: settings, bond: bond, clock: clock, logger: logger)
+        let stored = try storage.boot(settings, newIncarnation: time.random.next() | 1)
+        endpoint = Endpoint(stored.identity, network: network, time: time)
+        stored.map.map(endpoint.update)
+        core = NodeCore(
+            settings: settings, storage: storage, stored: stored, links: endpoint, logger: logger, clock: clock,
+            onMoveProgress: { relay.process?.isHurried = true })
+        relay.process = self
+        endpoint.onEvent = { relay.process?.put(.peer($0)) }
+        tick(0)
+    }
+
+    var name: String { exchange.settings.name }
+
+    func deadline(after duration: UInt64) -> UInt64 { exchange.clock.monotonicMilliseconds() + duration / 1_000 }
+
+    /// Schedules an action that a crash cancels.
+    func after(_ delay: UInt64, _ action: @escaping () -> Void) {
+        time.after(delay) { [self] in if isAlive { action() } }
+    }
+
+    func put(_ command: CoreCommand) {
+        guard isAlive else { return }
+        mailbox.append(command)
+        scheduleTurn()
+    }
+
+    func kill(losesPower: Bool) {
+        (isAlive, mailbox) = (false, [])
+        core.replicas.cancelDurabilityWaits()
+        endpoint.shutDown(isSilent: losesPower)
+        time.count(.prefetches, Int(storage.prefetcher.completedReads))
+        time.count(.quarantines, Int(core.auditor.quarantines))
+        drive.crash(losesPower: losesPower) {
+            _ = storage.journal.step()
+            _ = storage.flusher.step()
+        }
+    }
+
+    // MARK: The event loop
+
+    /// Idle turns are five times rarer than in production, which is still the rate of the machines' timers.
+    private func tick(_ number: Int) {
+        scheduleTurn()
+        endpoint.tick()
+        if number % 8 == 7, time.now >= drive.faults.hungReads {
+            storage.scrub?.runWhileBusy()
+            storage.expiry?.runWhileBusy()
+            wake(storage.journal)
+            wake(storage.flusher)
+        }
+        after(51_000) { [self] in tick(number + 1) }
+    }
+
+    private func scheduleTurn() {
+        guard !isTurnScheduled else { return }
+        isTurnScheduled = true
+        after(time.remaining(until: endpoint.blockedUntil) + time.random.around(400), turn)
+    }
+
+    /// A turn takes effect at one instant, and its inline reads then block the loop.
+    private func turn() {
+        guard time.now >= endpoint.blockedUntil else { return after(endpoint.blockedUntil - time.now, turn) }
+        let batch = mailbox
+        (mailbox, isTurnScheduled) = ([], false)
+        drive.updateFreeSpace()
+        endpoint.blockedUntil = time.now + drive.measuring { core.turn(batch) }
+        for text in core.checkInvariants() { time.fail(.invariants, "\(name): \(text)") }
+        if core.auditor.quarantines > 0, !drive.wasCorrupted {
+            time.fail(.digests, "\(name) quarantined a replica although its backend is intact")
+        }
+        if storage.appended > storage.durable { wake(storage.journal) }
+        if storage.view.isFlushing, storage.pendingJob == nil { wake(storage.flusher) }
+        while scheduledReads < storage.prefetcher.pool?.queued ?? 0 {
+            scheduledReads += 1
+            after(readerDelay(), read)
+        }
+    }
+
+    // MARK: The storage's threads
+
+    private func notify(_ event: StorageEvent) {
+        if case .prefetched = event { hasUnannouncedReads = true } else { put(.storage(event)) }
+    }
+
+    private func wake(_ worker: some StorageWorker, delay: UInt64 = 0) {
+        guard !busyWorkers.contains(ObjectIdentifier(worker)) else { return }
+        busyWorkers.append(ObjectIdentifier(worker))
+        after(delay + drive.writeLatency()) { [self] in
+            drive.updateFreeSpace()
+            var step = worker.step()
+            while step == .worked { step = worker.step() }
+            guard step != .ended else { return }
+            busyWorkers.removeAll { $0 == ObjectIdentifier(worker) }
+            if step == .retryLater { wake(worker, delay: 200_000) }
+        }
+    }
+
+    /// Sometimes longer than a write and its flush.
+    private func readerDelay() -> UInt64 { time.random.around(time.random.chance(0.05) ? 120_000 : 500) }
+
+    /// Runs any one queued read, and announces it later.
+    private func read() {
+        scheduledReads -= 1
+        guard let pool = storage.prefetcher.pool else { return }
+        let duration = drive.measuring { pool.run(at: time.random.below(pool.queued)) }
+        guard hasUnannouncedReads else { return }
+        hasUnannouncedReads = false
+        after(duration + readerDelay()) { [self] in put(.storage(.prefetched)) }
+    }
+}

@@ -1,0 +1,138 @@
+import KVController
+import KVDocuments
+import KVProtocols
+import KVReplication
+import Synchronization
+
+@testable import KVNode
+@testable import KVSimulatedStorage
+@testable import KVSimulator
+@testable import KVStorage
+
+/// One run: the cluster forms, serves clients under faults, and must then recover.
+final class SimulatedCluster {
+    private static let recoveryEvents = 100_000
+
+    let time: Timeline
+    let scenario: Scenario
+    let network: Network
+    let controller: ControllerHost
+    let hosts: [NodeHost]
+    let clients: Clients
+
+    private init(_ profile: ClusterProfile, time: Timeline) {
+        let scenario = Scenario(profile, random: &time.random)
+        let (network, controller) = (
+            Network(time, latency: scenario.networkLatency), ControllerHost(scenario, time: time)
+        )
+        (self.time, self.scenario, self.network, self.controller) = (time, scenario, network, controller)
+        hosts = scenario.names.map {
+            NodeHost($0, scenario: scenario, controller: controller, network: network, time: time)
+        }
+        clients = Clients(scenario, hosts: hosts, time: time)
+    }
+
+    static func run(seed: UInt64, profile: ClusterProfile, isTracing: Bool = false) -> Timeline {
+        let time = Timeline(seed: seed, isTracing: isTracing)
+        SimulatedCluster(profile, time: time).run()
+        return time
+    }
+
+    private func run() {
+        time.trace("\(scenario)")
+        controller.start()
+        for host in hosts { host.start() }
+        require { problem(draining: nil) }
+
+        let injector = FaultInjector(self)
+        injector.start()
+        time.every(90_000) { [self] in
+            guard injector.isActive else { return }
+            for _ in 0..<time.random.pick([1, 1, 2, 5]) {
+                time.after(time.random.below(4 * scenario.networkLatency)) { [self] in
+                    clients.sendRandomRequest(to: time.random.pick(hosts))
+                }
+            }
+        }
+        time.run(for: Scenario.faultPhase)
+        time.trace("faults end")
+        injector.stop()
+
+        require {
+            removeLostNode()
+            return missingResponse ?? problem(draining: injector.draining)
+        }
+        for isWriting in [false, true] {
+            clients.probe(writing: isWriting)
+            require { missingResponse }
+        }
+        if scenario.hasSlowDisks { time.count(.slowRecoveries) }
+        clients.checkHistory()
+        for host in hosts { host.lose() }
+        time.end()
+    }
+
+    /// Runs until there is no problem, which must take a bounded number of events.
+    private func require(_ problem: () -> String?) {
+        let limit = time.events + Self.recoveryEvents
+        while time.violations.isEmpty {
+            time.run(for: 200_000)
+            guard let text = problem() else { return }
+            time.trace("waiting: \(text)")
+            if time.events > limit { time.fail(.liveness, text) }
+        }
+    }
+
+    /// The only help from an operator.
+    private func removeLostNode() {
+        for host in hosts where host.isLost && controller.map?.nodes.contains(where: { $0.name == host.name }) == true {
+            controller.call { try $0.remove(host.name) }
+        }
+    }
+
+    private var missingResponse: String? { clients.unanswered.first.map { "#\($0) got no response" } }
+
+    /// Why the cluster has not converged.
+    private func problem(draining: NodeHost?) -> String? {
+        guard let map = controller.map else { return "there is no map" }
+        let processes = hosts.compactMap(\.process)
+        guard processes.count == hosts.count(where: { !$0.isLost }) else { return "a node is down" }
+        for process in processes {
+            let core = process.core
+            if core.cluster.map?.epoch != map.epoch { return "\(process.name) has an old map" }
+            if core.shutdown.hasBegun { return "\(process.name) is stopping" }
+            if core.peers.connected.count != processes.count - 1 { return "\(process.name) lacks a link" }
+            if process.storage.view.overlayEntries > 0 { return "\(process.name) has unflushed writes" }
+            if process.drive.backend.state.withLock({ !$0.damaged.isEmpty }) { return "\(process.name) is corrupt" }
+            if process === draining?.process, map.partitions.contains(where: { $0.contains(core.cluster.me) }) {
+                return "\(process.name) is not drained"
+            }
+        }
+        for (partition, membership) in zip(scenario.partitionIDs, map.partitions) {
+            if let text = problem(in: partition, membership, processes) { return "partition \(partition) \(text)" }
+        }
+        guard let health = controller.call({ $0.health() }) else { return "the controller is down" }
+        return health.verdict == .ok ? nil : "the health is \(health.verdict): \(health.reasons)"
+    }
+
+    private func problem(in partition: PartitionID, _ membership: Membership, _ processes: [NodeProcess]) -> String? {
+        func records(_ process: NodeProcess) -> [Key: Record] {
+            process.drive.backend.state.withLock { $0.content.records[partition] ?? [:] }
+        }
+        let members = processes.filter { membership.contains($0.core.cluster.me) }
+        guard !membership.isJoint, members.count == 3 else { return "has the replicas \(Words.text(membership))" }
+        guard let leader = members.first(where: { $0.core.replicas[partition]?.machine.isSynced == true }) else {
+            return "has no leader whose followers are in sync"
+        }
+        let expected = records(leader)
+        if expected.values.contains(where: \.isTombstone) { return "has tombstones" }
+        if expected.values.contains(where: { $0.expiresAt != 0 }) { return "has keys that must expire" }
+        for process in processes {
+            let isMember = membership.contains(process.core.cluster.me)
+            // Records that corruption brings back outside of a replica are never read.
+            guard isMember || !process.drive.wasCorrupted else { continue }
+            if records(process) != (isMember ? expected : [:]) { return "has wrong records on \(process.name)" }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,76 @@
+@testable import KVSimulator
+
+/// The simulated time, randomness and findings of one run. Times are in microseconds.
+///
+/// `@unchecked Sendable`, like every class of this target: a run stays on one thread, but the product's callbacks are
+/// `@Sendable`.
+final class Timeline: @unchecked Sendable {
+    var random: KVSimulator.Random
+    var hash = RunHash()
+    private(set) var now: UInt64 = 0
+    private(set) var events = 0
+    private(set) var violations: [Violation] = []
+    private(set) var counts: [String: Int] = [:]
+    let isTracing: Bool
+    /// The next event is last.
+    private var queue: [(time: UInt64, action: () -> Void)] = []
+
+    init(seed: UInt64, isTracing: Bool) { (random, self.isTracing) = (KVSimulator.Random(seed: seed), isTracing) }
+
+    var wallMilliseconds: UInt64 { 1_700_000_000_000 + now / 1_000 }
+
+    /// Events of the same time run in the order of these calls.
+    func after(_ delay: UInt64, _ action: @escaping () -> Void) {
+        var (low, high) = (0, queue.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if queue[middle].time > now + delay { low = middle + 1 } else { high = middle }
+        }
+        queue.insert((now + delay, action), at: low)
+    }
+
+    func every(_ interval: UInt64, _ action: @escaping () -> Void) {
+        after(interval) { [self] in
+            action()
+            every(interval, action)
+        }
+    }
+
+    func remaining(until time: UInt64) -> UInt64 { max(time, now) - now }
+
+    /// A duration near one of these numbers of milliseconds.
+    func duration(_ milliseconds: UInt64...) -> UInt64 { random.around(random.pick(milliseconds) * 1_000) }
+
+    /// Stops early at the first violation.
+    func run(for duration: UInt64) {
+        let (end, limit) = (now + duration, events + 200_000)
+        while violations.isEmpty, let next = queue.last, next.time <= end {
+            queue.removeLast()
+            (now, events) = (next.time, events + 1)
+            hash.add(now)
+            next.action()
+            if events > limit { fail(.liveness, "events multiply without bound") }
+        }
+        if violations.isEmpty { now = end }
+    }
+
+    /// Breaks the reference cycles through pending events.
+    func end() { queue = [] }
+
+    func fail(_ property: Violation.Property, _ text: String) {
+        violations.append(Violation(property, "at \(now / 1_000) ms: \(text)"))
+    }
+
+    func count(_ activity: Activity, _ amount: Int = 1) { counts[activity.rawValue, default: 0] += amount }
+    func count(_ fault: ClusterFault) { counts[fault.rawValue, default: 0] += 1 }
+
+    func trace(_ text: @autoclosure () -> String) {
+        if isTracing { print(Double(now) / 1_000, text()) }
+    }
+}
+
+/// What the fixed seeds must exercise, in addition to every fault.
+enum Activity: String, CaseIterable {
+    case reads, writes, failedConditions, transactions, listings, watchedChanges, refusals, unknownOutcomes
+    case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
+}
