@@ -1,4 +1,5 @@
 import KVProtocols
+import KVReplication
 import KVTransport
 
 @testable import KVSimulator
