@@ -1,4 +1,5 @@
 import Foundation
+import KVTestSupport
 import Testing
 
 /// A cluster with certificates and tokens, from the commands that docs/configuration.md shows.
@@ -10,7 +11,7 @@ import Testing
             let made = try await command(cluster, ["security", "init", "--config", cluster.configuration])
             #expect(made.status == 0 && made.errors.contains("admin.token"), "\(made.errors)")
             let again = try await command(cluster, ["security", "init", "--config", cluster.configuration])
-            #expect(again.status == 0 && !again.errors.contains("made"), "\(again.errors)")
+            #expect(again.status == 0 && !again.errors.contains("created"), "\(again.errors)")
 
             let up = try TestProcess(
                 cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.folder)/up",

@@ -2,6 +2,7 @@ import Foundation
 import KVBackends
 import KVPluginBackend
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// What the host does about engines that fail or break the rules; the engine is `Tests/Support/Plugins/faulty.c`.
@@ -37,7 +38,7 @@ import Testing
     }
 
     private func isBreach(_ error: StorageError?) -> Bool {
-        error?.code == .io && error?.message.contains("breaks the rules of kv_backend.h") == true
+        error?.code == .io && error?.message.contains("violates the contract in kv_backend.h") == true
     }
 
     @Test("without a fault it works")

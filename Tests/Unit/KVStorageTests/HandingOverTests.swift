@@ -1,5 +1,6 @@
 import Foundation
 import KVProtocols
+import KVTestSupport
 import Testing
 
 @testable import KVSimulatedStorage
@@ -64,14 +65,14 @@ import Testing
         #expect {
             try world.convert()
         } throws: {
-            ($0 as? StorageError)?.code == .foreign && "\($0)".contains("lives on in \(world.new.path)")
+            ($0 as? StorageError)?.code == .foreign && "\($0)".contains("converted to \(world.new.path)")
         }
         try FileManager.default.removeItem(atPath: world.old.path)
         #expect(code { try world.convert() } == .foreign, "there is nothing to convert")
     }
 
     @Test func `the folder of an engine that keeps nothing has nothing to hand out`() throws {
-        let place = try TemporaryFolder()
+        let place = try TestFolder(isCreated: false)
         try DataFolder(path: place.path, backendType: "memory").release()
         let engine = FakeEngine(durable: false)
         let source = StorageConversion.Place(path: place.path, type: "memory") { _ throws(StorageError) in engine.open()

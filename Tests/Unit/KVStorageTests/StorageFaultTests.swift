@@ -1,4 +1,5 @@
 import KVProtocols
+import KVTestSupport
 import Synchronization
 import Testing
 
@@ -6,10 +7,10 @@ import Testing
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(4))) struct StorageFaultTests {
-    let place: TemporaryFolder
+    let place: TestFolder
     let partition = PartitionID(1)
 
-    init() throws { place = try TemporaryFolder() }
+    init() throws { place = try TestFolder(isCreated: false) }
 
     @Test func `a failed sync poisons the storage for good`() throws {
         let disk = SimulatedDisk()
