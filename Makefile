@@ -162,6 +162,10 @@ sim: ## Run the deterministic simulator [SEEDS=0...4999] [JOBS=2] [PROFILE=swarm
 	$(BUILD) $(RELEASE) --product kv-sim
 	.build/release/kv-sim run --seeds '$(SEEDS)' --jobs $(JOBS) $(if $(PROFILE),--profile $(PROFILE))
 
+.PHONY: sim-cluster
+sim-cluster: debug-build ## Simulate whole clusters [SEEDS=0...4999] [PROFILE=swarm] [TRACE=1]
+	KV_SIM_SEEDS='$(SEEDS)' KV_SIM_PROFILE='$(PROFILE)' KV_SIM_TRACE='$(TRACE)' swift test --skip-build --filter selectedSeeds
+
 .PHONY: model
 model: ## Check the executable model of the replication protocol
 	Tests/Simulation/Model/run

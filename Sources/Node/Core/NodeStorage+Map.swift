@@ -1,5 +1,5 @@
 import Foundation
-public import KVProtocols
+import KVProtocols
 import KVStorage
 
 /// The cluster map in the node's metadata. A metadata value has at most 1 MiB, and the map of 16,384 partitions is
@@ -12,10 +12,10 @@ extension NodeStorage {
         var bytes: Int
     }
 
-    fileprivate static let headName = "map"
+    static let headName = "map"
     private static let partBytes = 512 << 10
 
-    fileprivate static func name(_ set: Int, _ part: Int) -> String { "map_\(set)_\(part)" }
+    static func name(_ set: Int, _ part: Int) -> String { "map_\(set)_\(part)" }
 
     /// Stores the map, durable with the next commit. O(partitions).
     func saveMap(_ map: ClusterMap) throws {
@@ -79,21 +79,5 @@ extension NodeStorage {
         StorageError(
             .damaged, "the stored cluster map is corrupt; restore the data directory or start with an empty one",
             cause: cause)
-    }
-}
-
-extension Node {
-    /// The names of all metadata that a node keeps in its backend, apart from the storage's own.
-    /// - Throws: what `metadata` throws.
-    public static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
-        var names = [ClusterState.identityName, ClusterState.fenceName, NodeStorage.headName]
-        for set in 0...1 {
-            var part = 0
-            while try backend.metadata(.node, NodeStorage.name(set, part)) != nil {
-                names.append(NodeStorage.name(set, part))
-                part += 1
-            }
-        }
-        return names
     }
 }

@@ -1,6 +1,6 @@
 import KVProtocols
 import KVSystem
-public import KVReplication
+import KVReplication
 import Synchronization
 
 /// A write's way through the members of its partition, as its leader saw it.
@@ -63,28 +63,6 @@ final class WriteTrace: Sendable {
     private func milliseconds(_ time: UInt64) -> Double { Double((time - begunAt) / 10_000) / 100 }
 
     private static func now() -> UInt64 { Clocks.monotonicNanoseconds() }
-}
-
-extension Node {
-    public func trace(
-        _ operation: Operation, timeoutMilliseconds: Int
-    ) async -> (answer: Answer, path: WritePath?) {
-        guard let key = operation.key else { return (Answer(outcome: .refused(.failed), leader: nil), nil) }
-        let partition = key.partition(of: settings.partitions)
-        let deadline = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
-        return await withCheckedContinuation { continuation in
-            let isTaken = core.put(
-                .perform { core in
-                    guard let core else {
-                        return continuation.resume(returning: (Answer(outcome: .refused(.failed), leader: nil), nil))
-                    }
-                    core.replicas.traces.begin(operation, in: partition, deadline: deadline, core: core) {
-                        continuation.resume(returning: ($0, $1))
-                    }
-                })
-            if !isTaken { continuation.resume(returning: (Answer(outcome: .refused(.failed), leader: nil), nil)) }
-        }
-    }
 }
 
 /// The writes that are being traced. Confined to the core's thread.

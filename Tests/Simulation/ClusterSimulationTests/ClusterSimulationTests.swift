@@ -60,7 +60,7 @@ private let environment = ProcessInfo.processInfo.environment
     private func run(_ seed: UInt64, _ profile: ClusterProfile) -> Timeline {
         let result = SimulatedCluster.run(seed: seed, profile: profile, isTracing: environment["KV_SIM_TRACE"] == "1")
         if let violation = result.violations.first {
-            Issue.record("KV_SIM_SEEDS=\(seed) KV_SIM_PROFILE=\(profile) violates \(violation)")
+            Issue.record("KV_SIM_SEEDS=\(seed) KV_SIM_PROFILE=\(profile.rawValue) violates \(violation)")
         }
         return result
     }

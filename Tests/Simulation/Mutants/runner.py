@@ -31,11 +31,11 @@ class Runner:
     # MARK: - Sources
 
     def sources(self):
-        """What every file of the rooms holds, by its path."""
-        found = {}
+        """The contents of `files`, and of all files in `rooms` that match no pattern in `omit`, by path."""
+        found = {file: (self.root / file).read_bytes() for file in self.settings.get("files", [])}
         for room in self.settings["rooms"]:
             for path in sorted((self.root / room).rglob("*")):
-                if path.is_file():
+                if path.is_file() and not any(map(path.match, self.settings.get("omit", []))):
                     found[str(path.relative_to(self.root))] = path.read_bytes()
         return found
 
@@ -77,7 +77,7 @@ class Runner:
                 text, numbers = weave.weave(self.text(file), here)
                 changes[file] = text.encode()
                 if numbers:
-                    changes[weave.helper_of(file)] = weave.SOURCE.encode()
+                    changes[weave.helper_of(file, self.settings["rooms"])] = weave.SOURCE.encode()
                 woven |= numbers
             self.prepare(changes)
             errors = self.build()

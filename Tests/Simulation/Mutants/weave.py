@@ -65,9 +65,9 @@ def chosen(variants, unchanged):
     return "\nswitch deliberateBug {\n" + "\n".join(cases) + "\n}\n"
 
 
-def helper_of(file):
-    """The file that gives the number to the module of this one: rooms are flat folders."""
-    return str(PurePosixPath(file).parent / HELPER)
+def helper_of(file, rooms):
+    """The file that defines the mutant's number for this file's module, which may have subdirectories."""
+    return next(f"{room}/{HELPER}" for room in rooms if PurePosixPath(file).is_relative_to(room))
 
 
 def mutants_of_errors(output, read):
