@@ -28,7 +28,7 @@ enum BackendRead: Sendable {
             switch self {
             case .record(let partition, let key): return .record(try backend.read(partition, key))
             case .version(let partition, let key): return .version(try backend.version(partition, key))
-            case .page(let request): return .page(try backend.checkedScan(request))
+            case .page(let request): return .page(try backend.fullScan(request))
             }
         } catch {
             return .failure(error)
@@ -40,6 +40,18 @@ enum BackendRead: Sendable {
 typealias ScanStep = (entries: [ScanPage.Entry], reach: Key?)
 
 extension StorageBackend {
+    /// Scans up to the request's limit, even if the backend returns shorter pages. A caller that needs a whole range
+    /// fetches one page per retry, so its first short page could expire before the last one arrives.
+    fileprivate func fullScan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
+        var (rest, entries) = (request, [ScanPage.Entry]())
+        while true {
+            let page = try checkedScan(rest)
+            entries += page.entries
+            guard page.reach != nil, entries.count < request.limit else { return (entries, page.reach) }
+            (rest.after, rest.limit) = (page.reach, request.limit - entries.count)
+        }
+    }
+
     /// One page of a scan, rejected if continuing from it would never finish.
     func checkedScan(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         let page = try scan(request)
