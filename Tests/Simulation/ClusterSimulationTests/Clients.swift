@@ -52,11 +52,19 @@ final class Clients: @unchecked Sendable {
         }
     }
 
-    func checkHistory() {
-        let verdict = HistoryVerdict(calls, searchLimit: .max)
+    func checkHistory(proposedValues: Set<[UInt8]>) {
+        let stored = proposedValues.union(watchedValues).union(hosts.flatMap(\.drive.flushedValues))
+        // The search is exponential in the number of unknown outcomes. Omitting a write that left no trace makes the
+        // check stricter, because that write can no longer explain a response.
+        let relevant = calls.filter { call in
+            let values = call.parts.compactMap {
+                if case .put(_, let value, _, _) = $0.operation { value } else { nil }
+            }
+            return !call.isOpen || values.isEmpty || values.contains(where: stored.contains)
+        }
+        let verdict = HistoryVerdict(relevant, searchLimit: .max)
         for violation in verdict.violations { time.fail(violation.property, violation.text) }
         if verdict.undecided > 0 { time.fail(.linearizability, "the search for a linear order was abandoned") }
-        let stored = watchedValues.union(hosts.flatMap(\.drive.flushedValues))
         for call in calls.flatMap(\.parts) {
             guard case .refused = call.outcome, case .put(_, let value, _, _) = call.operation else { continue }
             if stored.contains(value) { time.fail(.outcomes, "#\(call.id) was refused, but its value was stored") }

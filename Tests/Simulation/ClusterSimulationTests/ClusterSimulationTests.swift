@@ -9,12 +9,16 @@ private let environment = ProcessInfo.processInfo.environment
     @Test func fixedSeedsPassAndExerciseEverything() {
         var counts: [String: Int] = [:]
         for (index, profile) in ClusterProfile.allCases.enumerated() {
-            for seed in 100 * index..<100 * index + 4 {
+            for seed in 100 * index..<100 * index + 16 {
                 counts.merge(run(UInt64(seed), profile).counts, uniquingKeysWith: +)
             }
         }
         let names = Activity.allCases.map(\.rawValue) + ClusterFault.allCases.map(\.rawValue)
         #expect(names.filter { counts[$0, default: 0] == 0 } == [])
+    }
+
+    @Test(arguments: [25, 106] as [UInt64]) func tombstonesDrainOnASlowBackendWithShortPages(seed: UInt64) {
+        #expect(run(seed, .prefetch).counts[Activity.purges.rawValue] != nil)
     }
 
     #if os(Linux)

@@ -7,6 +7,8 @@ import KVTransport
 /// The listening processes and the partitions between their hosts.
 final class Network {
     var listeners: [String: Endpoint] = [:]
+    /// The values that leaders have sent to followers.
+    fileprivate(set) var proposedValues: Set<[UInt8]> = []
     private let time: Timeline
     private let meanLatency: UInt64
     private var cuts: [(from: String, to: String, until: UInt64)] = []
@@ -119,6 +121,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         switch message {
         case .machine(let partition, let header, let message):
             time.hash.add(message)
+            if case .accept(_, let record) = message, let value = record.value {
+                network.proposedValues.insert(value)
+            }
             return time.trace("  \(identity.node)>\(node) p\(partition) \(Words.text(header)) \(Words.text(message))")
         case .request(_, .operation): time.count(.forwards)
         case .request(_, .detour): time.count(.detours)

@@ -67,7 +67,7 @@ final class SimulatedCluster {
             require { missingResponse }
         }
         if scenario.hasSlowDisks { time.count(.slowRecoveries) }
-        clients.checkHistory()
+        clients.checkHistory(proposedValues: network.proposedValues)
         for host in hosts { host.lose() }
         time.end()
     }
