@@ -83,7 +83,8 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         }
         look(at: result)
         rest = max(
-            ExpirySearch.shortestRest, Int((clock.monotonicNanoseconds() - began) / 1_000_000) * ExpirySearch.restFactor)
+            ExpirySearch.shortestRest, Int((clock.monotonicNanoseconds() - began) / 1_000_000) * ExpirySearch.restFactor
+        )
         after = result.isLast ? nil : result.entries.last?.key
         if after == nil {
             if hasExpiring { monitor.update { $0.marked[partition] = true } }
