@@ -218,6 +218,9 @@ let package = Package(
         // Tests
         .target(name: "KVTestSupport", path: "Tests/Support/KVTestSupport", swiftSettings: strict),
         .target(
+            name: "KVSimulatedStorage", dependencies: ["KVProtocols", "KVSystem"],
+            path: "Tests/Support/SimulatedStorage", swiftSettings: strict),
+        .target(
             name: "KVSimulator", dependencies: ["KVProtocols", "KVReplication", "KVPlacement"],
             path: "Tests/Simulation/Simulator", swiftSettings: strict),
         .executableTarget(
@@ -251,7 +254,7 @@ let package = Package(
             "KVBackendBenchTests",
             ["KVProtocols", "KVConformance", "KVBackends", "KVMeasure", "KVBackendBench", "KVBackendBaselines"]),
         tests("KVReplicationTests", ["KVReplication", "KVSimulator", "KVProtocols"], exclude: ["Transcripts"]),
-        tests("KVStorageTests", ["KVStorage", "KVProtocols"]),
+        tests("KVStorageTests", ["KVStorage", "KVSimulatedStorage", "KVProtocols"]),
         tests("KVSnapshotTests", ["KVSnapshot", "KVProtocols"]),
         tests("KVSecurityTests", ["KVSecurity", logging]),
         tests(
@@ -305,6 +308,12 @@ let package = Package(
             [
                 "KVClient", "KVDocuments", "KVProtocols", asyncHTTPClient, nioCore, nioHTTP1, nioPosix, nioSSL,
             ]),
+        tests(
+            "ClusterSimulationTests",
+            [
+                "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVTransport",
+                "KVSimulator", "KVSimulatedStorage", logging,
+            ], kind: "Simulation"),
         tests("KVClusterTests", ["kv", "KVServer", "KVClient", "KVDocuments", "KVProtocols"], kind: "System"),
     ],
     swiftLanguageModes: [.v6]

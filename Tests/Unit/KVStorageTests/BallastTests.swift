@@ -4,6 +4,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// Room that is kept for a full disk.

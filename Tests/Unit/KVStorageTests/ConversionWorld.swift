@@ -4,6 +4,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// The content of a fake engine, over many opens.

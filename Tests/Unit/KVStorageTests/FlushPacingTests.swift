@@ -3,6 +3,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(2))) struct FlushPacingTests {

@@ -3,6 +3,7 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// One identity, one set of promises: of a converted folder and the one that it became, exactly one goes on.

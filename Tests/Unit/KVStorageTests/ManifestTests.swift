@@ -3,6 +3,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// A backend loses something while its node is down, or just before a crash.

@@ -3,6 +3,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// What passes by itself is taken up again by the running process.

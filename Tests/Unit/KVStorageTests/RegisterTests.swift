@@ -3,6 +3,7 @@ import KVTestSupport
 import Synchronization
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// The registers of transactions: as durable as records, and no records.

@@ -3,6 +3,7 @@ import KVProtocols
 import KVTestSupport
 import Testing
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 @Suite struct SettingAsideTests {

@@ -3,6 +3,7 @@ import KVProtocols
 import KVTestSupport
 import Synchronization
 
+@testable import KVSimulatedStorage
 @testable import KVStorage
 
 /// A storage with its folder, and the events of its threads in the order in which they came.

@@ -1,7 +1,6 @@
 import KVProtocols
+import KVSystem
 import Synchronization
-
-@testable import KVStorage
 
 /// A backend in memory whose content outlives it, as a disk would, and which fails when told to.
 final class FakeBackend: StorageBackend {
@@ -147,6 +146,7 @@ final class FakeBackend: StorageBackend {
             state.damaged.remove(key)
         case .metadata(let scope, let name, let bytes): state.content.metadata[scope, default: [:]][name] = bytes
         case .wipe(let partition):
+            state.damaged.subtract(state.content.records[partition, default: [:]].keys)
             state.content.records[partition] = nil
             state.content.metadata[.partition(partition)] = nil
         }
