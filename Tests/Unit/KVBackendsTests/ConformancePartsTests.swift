@@ -100,7 +100,7 @@ import Testing
             let recorder = ListingObserver(try suite.recorder(of: folder.path), target: target)
             let marks = try TracedRun.run(
                 suite.worker, suite.job(.inspection, in: folder.path), scratch: "\(scratch.path)/worker", recorder)
-            #expect(marks.contains(.note("refused: \(refusal)")), "\(marks)")
+            #expect(marks.contains(.note("rejected: \(refusal)")), "\(marks)")
             #expect(try FolderMarker.type(of: folder.path) == "file")
         }
     }

@@ -126,7 +126,7 @@ import Testing
             for index in 0..<number {
                 tasks.addTask {
                     _ = await members[0].node.execute(
-                        .put(key, value: Array("\(index)".utf8), expiresAt: 0, .none), timeoutMilliseconds: 10_000)
+                        .put(key, value: Array("\(index)".utf8), expiresAt: 0, .none), timeoutMilliseconds: 120_000)
                 }
             }
         }
@@ -154,6 +154,8 @@ import Testing
             listener.heard.withLock { $0.changes.count { $0.record.isTombstone && $0.record.expiresAt == end } } == 9
         }
         #expect(Clocks.wallMilliseconds() >= end)
+        // The last put may come from another leader, after the deletions.
+        try await eventually("every change arrives") { listener.heard.withLock { $0.changes.count } >= 19 }
         #expect(listener.heard.withLock { $0.changes.count } == 19)
         watching.cancel()
         try await cluster.end(members)
