@@ -15,6 +15,7 @@ import Testing
         func append(_ event: StorageEvent) {
             switch event {
             case .scrubbed, .inconsistent, .unverified: return  // nobody stores digests here
+            case .unreachable: return  // also reported for a concurrent purge, which the core rules out
             default: break
             }
             events.withLock { $0.append(event) }
