@@ -36,10 +36,11 @@ struct Confirmation: Sendable {
     mutating func resendSoon() { sentAt = 0 }
 
     /// Starts the next round, counts the leader's own answer, and returns the round's number.
-    mutating func begin(leader: Int?, now: UInt64) -> UInt64 {
+    /// - Parameter isHeartbeat: whether every member gets the round.
+    mutating func begin(leader: Int?, now: UInt64, isHeartbeat: Bool = true) -> UInt64 {
         isWanted = false
         sentRound += 1
-        sentAt = now
+        if isHeartbeat { sentAt = now }
         if let leader { answeredRounds[leader] = sentRound }
         return sentRound
     }

@@ -5,12 +5,20 @@ import KVProtocols
 extension Leadership {
     func isConfirmed(_ waiting: Waiting) -> Bool { waiting.round.map { confirmation.confirmedRound >= $0 } ?? false }
 
-    /// One message to each member covers every operation that waits for a confirmation.
+    /// One round covers every operation that waits for a confirmation.
     mutating func sendConfirmIfWanted(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard confirmation.isWanted else { return }
-        let round = confirmation.begin(leader: replica.electorate.index(of: replica.me), now: turn.now)
+        let leader = replica.electorate.index(of: replica.me)
+        if succession?.round == confirmation.nextRound
+            || confirmation.isDue(now: turn.now, interval: replica.settings.beacon)
+        {
+            routing.probe(from: confirmation.nextRound)
+        }
+        let only = leader.flatMap { routing.recipient(leader: $0, electorate: replica.electorate) }
+        let round = confirmation.begin(leader: leader, now: turn.now, isHeartbeat: only == nil)
         let claim = replica.claims.send(in: round, store: turn.store)
-        replica.sendToOthers(claim.map { .verify(round: round, $0) } ?? .confirm(round: round), in: &turn)
+        replica.sendToOthers(Self.message(of: round, claim), among: only ?? .max, in: &turn)
+        if let only { routing.withhold(.init(round: round, claim: claim, recipient: only, sentAt: turn.now)) }
         if replica.electorate.isReadQuorum(mine) {
             // The leader's own promise is a read quorum by itself here, and was durable before it led: a full disk must
             // not prevent reads.
@@ -18,11 +26,27 @@ extension Leadership {
         }
     }
 
+    /// Sends the unanswered rounds that went to one follower to the other followers.
+    mutating func sendWithheldRounds(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
+        routing.probe(from: confirmation.nextRound)
+        for entry in routing.takeWithheld() {
+            replica.sendToOthers(Self.message(of: entry.round, entry.claim), among: ~entry.recipient, in: &turn)
+        }
+    }
+
+    private static func message(of round: UInt64, _ claim: VersionClaim?) -> Message {
+        claim.map { .verify(round: round, $0) } ?? .confirm(round: round)
+    }
+
     /// A member still accepted this ballot when it was asked in that round.
     mutating func confirmed(
-        _ round: UInt64, by index: Int, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ round: UInt64, isVerified: Bool, by index: Int, of replica: inout Replica,
+        in turn: inout Turn<some ReplicaStore>
     ) {
         guard confirmation.record(round, by: index, electorate: replica.electorate, now: turn.now) else { return }
+        if !routing.record(round, isVerified: isVerified, by: index, now: turn.now) {
+            sendWithheldRounds(of: &replica, in: &turn)
+        }
         if replica.claims.firstOpenRound != nil {
             let answered = roundAnsweredByAll(of: replica)
             replica.claims.close(abandoningUpTo: answered)

@@ -73,7 +73,8 @@ extension Leadership {
 
     /// Stops waiting for slow replicas, and retries the operations that waited for a scan.
     mutating func tickVerification(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
-        replica.claims.close(abandoningUpTo: confirmation.confirmedRound)
+        replica.claims.close(abandoningUpTo: min(confirmation.confirmedRound, (routing.firstWithheldRound ?? .max) - 1))
+        if routing.isOverdue(now: turn.now) { sendWithheldRounds(of: &replica, in: &turn) }
         releaseConfirmed(of: &replica, in: &turn)
         wake(.nextTick, of: &replica, in: &turn)
         guard !replica.claims.isEmpty else { return }

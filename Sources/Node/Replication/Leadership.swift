@@ -19,6 +19,7 @@ struct Leadership: Sendable {
     var waiters = WaitingOperations()
     var reservation = KeyReservation()
     var confirmation: Confirmation
+    var routing = RoundRouting()
 
     // What is known.
     /// The digest of what this node held when it promised itself, before any write of this ballot.
@@ -91,10 +92,10 @@ struct Leadership: Sendable {
         case .accepted(let sequence):
             accepted(sequence, by: index, of: &replica, in: &turn)
         case .confirmed(let round):
-            confirmed(round, by: index, of: &replica, in: &turn)
+            confirmed(round, isVerified: false, by: index, of: &replica, in: &turn)
         case .verified(let round):
             replica.claims.confirm(round)
-            confirmed(round, by: index, of: &replica, in: &turn)
+            confirmed(round, isVerified: true, by: index, of: &replica, in: &turn)
         case .known(let round, let key, let record):
             told(round, key, record, by: index, of: &replica, in: &turn)
         case .copied(let key, let version):
@@ -167,6 +168,7 @@ struct Leadership: Sendable {
     /// The connection to a member closed.
     mutating func lost(_ node: NodeID, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         if let refusal = replica.quorumRefusal(isWrite: false) { refuseWaiting(refusal, in: &turn) }
+        sendWithheldRounds(of: &replica, in: &turn)
         restartSync(without: node, of: &replica, in: &turn)
     }
 

@@ -1,0 +1,66 @@
+import KVProtocols
+
+/// Sends a busy partition's confirmation rounds to one follower, which saves the others a lookup per read.
+///
+/// The other followers get a round later if that follower is slow or does not confirm the claim. To the protocol this
+/// is a lost or delayed message, so no rule depends on it. Times are in milliseconds.
+struct RoundRouting: Sendable {
+    /// A round that only `recipient` has been sent.
+    struct Withheld: Sendable {
+        let round: UInt64
+        let claim: VersionClaim?
+        let recipient: Electorate.Set
+        let sentAt: UInt64
+    }
+
+    /// Followers that respond this soon after the fastest one are as good as it.
+    private static let tolerance: UInt64 = 2
+    private static let timeout: UInt64 = 20
+
+    /// Responses to this round and later ones show which followers are prompt.
+    private var probeRound: UInt64 = 0
+    private var firstResponseAt: UInt64 = 0
+    private var prompt: Electorate.Set = 0
+    private var withheld: [Withheld] = []
+
+    var firstWithheldRound: UInt64? { withheld.first?.round }
+
+    /// Forgets which followers are prompt, so that `round` and its successors go to all until one verifies a claim.
+    mutating func probe(from round: UInt64) { (probeRound, prompt) = (round, 0) }
+
+    /// The follower that gets the next round alone; `nil` if all get it.
+    ///
+    /// It is the next node in ID order, so that the load is even and a node's partitions share one network write.
+    func recipient(leader: Int, electorate: Electorate) -> Electorate.Set? {
+        var best: (distance: UInt32, bit: Electorate.Set)?
+        for (index, node) in electorate.nodes.enumerated() where prompt & Electorate.bit(at: index) != 0 {
+            let (distance, bit) = (node.rawValue &- electorate.nodes[leader].rawValue, Electorate.bit(at: index))
+            guard distance <= best?.distance ?? .max, electorate.isReadQuorum(bit | Electorate.bit(at: leader)) else {
+                continue
+            }
+            best = (distance, bit)
+        }
+        return best?.bit
+    }
+
+    mutating func withhold(_ entry: Withheld) { withheld.append(entry) }
+
+    /// Records a response. Returns `false` if it leaves a withheld claim unconfirmed.
+    mutating func record(_ round: UInt64, isVerified: Bool, by member: Int, now: UInt64) -> Bool {
+        if isVerified, round >= probeRound {
+            if prompt == 0 { firstResponseAt = now }
+            if now <= firstResponseAt + Self.tolerance { prompt |= Electorate.bit(at: member) }
+        }
+        guard let index = withheld.firstIndex(where: { $0.round == round }) else { return true }
+        guard isVerified || withheld[index].claim == nil else { return false }
+        withheld.remove(at: index)
+        return true
+    }
+
+    func isOverdue(now: UInt64) -> Bool { withheld.first.map { now >= $0.sentAt + Self.timeout } ?? false }
+
+    mutating func takeWithheld() -> [Withheld] {
+        defer { withheld = [] }
+        return withheld
+    }
+}
