@@ -5,7 +5,8 @@ extension ClusterConfiguration {
     /// end. Reading it again gives an equal configuration.
     public var json: String {
         JSONNode.Value.members([
-            ("cluster", cluster), ("controller", controller.value), ("nodes", .list(nodes.map(\.value))),
+            ("cluster", cluster), ("controller", controller?.value ?? .members([("embedded", .boolean(true))])),
+            ("nodes", .list(nodes.map(\.value))),
         ]).printed() + "\n"
     }
 
@@ -56,6 +57,13 @@ extension NodeConfiguration {
             ("peer_advertise", .string(peerAdvertise.description)),
             ("public_url", .string(publicURL)),
         ]
+        if let control {
+            members += [
+                ("control_listen", .string(control.listen.description)),
+                ("control_advertise", .string(control.advertise.description)),
+                ("control_url", .string(control.publicURL)),
+            ]
+        }
         if !zone.isEmpty { members.append(("zone", .string(zone))) }
         members += [
             ("weight", .integer(Int64(weight))), ("backend", backend.value), ("limits", limits.value),

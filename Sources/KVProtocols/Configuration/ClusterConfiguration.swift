@@ -32,17 +32,26 @@ public struct ClusterConfiguration: Hashable, Sendable {
     /// Names under which clients reach the servers of this cluster, beside those in its addresses: a proxy's, say. Host
     /// names without a port, in lower case; none unless configured.
     public let hosts: [String]
-    public let controller: ControllerConfiguration
+    /// The separate controller process; `nil` if the controller is embedded in the nodes.
+    public let controller: ControllerConfiguration?
     /// The nodes in the order of the file: at least one, with unique names.
     public let nodes: [NodeConfiguration]
 
     /// The names that requests may have in `Host`: `hosts`, and those of every address and URL. O(nodes).
     public var acceptedHosts: [String] {
-        let addresses =
-            [controller.listen, controller.advertise] + nodes.flatMap { [$0.listen, $0.advertise] }
-        let urls = [controller.publicURL] + nodes.map(\.publicURL)
+        let listeners = [controller?.listen] + nodes.map(\.control?.listen)
+        let addresses = listeners.compactMap { $0 } + controlAddresses + nodes.flatMap { [$0.listen, $0.advertise] }
+        let urls = consoleURLs + nodes.map(\.publicURL)
         return hosts + addresses.map(\.host) + urls.compactMap(NetworkAddress.host(ofURL:))
     }
+
+    /// Where nodes look for the controller: the separate process first, then the control ports. Never empty.
+    public var controlAddresses: [NetworkAddress] {
+        ([controller?.advertise] + nodes.map(\.control?.advertise)).compactMap { $0 }
+    }
+
+    /// The public URL of each of `controlAddresses`.
+    public var consoleURLs: [String] { ([controller?.publicURL] + nodes.map(\.control?.publicURL)).compactMap { $0 } }
 
     /// O(nodes).
     public func node(named name: String) -> NodeConfiguration? { nodes.first { $0.name == name } }
@@ -61,6 +70,15 @@ public struct ControllerConfiguration: Hashable, Sendable {
     public let log: LogConfiguration
 }
 
+/// The port on which a node serves the web console and the admin API.
+public struct ControlPortConfiguration: Hashable, Sendable {
+    public let listen: NetworkAddress
+    /// Where other nodes reach it.
+    public let advertise: NetworkAddress
+    /// Where browsers and clients reach it, without a trailing slash.
+    public let publicURL: String
+}
+
 /// One node's part.
 public struct NodeConfiguration: Hashable, Sendable {
     /// 1 to 63 characters of `a-z0-9-`.
@@ -75,6 +93,8 @@ public struct NodeConfiguration: Hashable, Sendable {
     public let peerAdvertise: NetworkAddress
     /// Where browsers and clients reach it, without a slash at the end. `http://` and `advertise` unless configured.
     public let publicURL: String
+    /// `nil` for a node that cannot host the controller.
+    public let control: ControlPortConfiguration?
     /// Replicas are kept in different zones where there are enough. Empty: a zone of its own.
     public let zone: String
     /// The node's share of replicas and leaders compared with other nodes, 1 to 10,000. 100 unless configured.

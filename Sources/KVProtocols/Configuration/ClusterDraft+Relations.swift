@@ -119,7 +119,7 @@ extension ClusterDraft {
 
     private var advertised: [Located<NetworkAddress>] {
         [controller?.advertise].compactMap { $0 }
-            + nodes.flatMap { [$0.server.advertise, $0.peerAdvertise].compactMap { $0 } }
+            + nodes.flatMap { [$0.server.advertise, $0.peerAdvertise, $0.control.advertise].compactMap { $0 } }
     }
 
     private var listeners: [Listener] {
@@ -128,8 +128,11 @@ extension ClusterDraft {
         }
         return [listener(controller?.listen, controller?.advertise)].compactMap { $0 }
             + nodes.flatMap { node in
-                [listener(node.server.listen, node.server.advertise), listener(node.peerListen, node.peerAdvertise)]
-                    .compactMap { $0 }
+                [
+                    listener(node.server.listen, node.server.advertise), listener(node.peerListen, node.peerAdvertise),
+                    listener(node.control.listen, node.control.advertise),
+                ]
+                .compactMap { $0 }
             }
     }
 }

@@ -15,6 +15,7 @@ struct ClusterDraft {
     private var verifyReads: Located<Bool>?
     private(set) var hosts: [String]?
     private(set) var controller: ServerDraft?
+    private var isEmbedded = false
     private(set) var nodes: [NodeDraft] = []
     private(set) var nodeCount: Int?
 
@@ -23,6 +24,7 @@ struct ClusterDraft {
         "name", "partitions", "replication", "heartbeat_ms", "fail_after_ms", "replace_after_ms", "bootstrap_wait_ms",
         "security_folder", "allow_insecure_network", "allow_volatile_storage", "verify_reads", "hosts",
     ]
+    static let controllerKeys = ["embedded"] + ServerDraft.keys
     static let replicationKeys = ["replicas", "write_quorum", "read_quorum"]
 
     static let maximumHosts = 256
@@ -35,13 +37,16 @@ struct ClusterDraft {
         let nodeList = ClusterDraft.nodeList(root, &problems)
         nodeCount = nodeList?.count
         readCluster(root, &problems)
-        let keys = ServerDraft.keys
-        if let fields = root.object("controller", known: keys, required: true, &problems) {
-            controller = ServerDraft(fields, scheme: scheme, factories: factories, &problems)
-        }
+        readController(root, factories: factories, &problems)
         for (index, node) in (nodeList ?? []).enumerated() {
             guard let fields = Fields(node, path: "$.nodes[\(index)]", known: NodeDraft.keys, log: &problems) else {
                 continue
+            }
+            if isEmbedded, fields.node("control_listen") == nil {
+                problems.report(
+                    fields.path(of: "control_listen"),
+                    "is required with an embedded controller; specify the HOST:PORT for the console and the admin API",
+                    at: fields.origin)
             }
             nodes.append(NodeDraft(fields, scheme: scheme, factories: factories, &problems))
         }
@@ -50,9 +55,8 @@ struct ClusterDraft {
     /// `nil` when a part was reported.
     var value: ClusterConfiguration? {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
-            let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let hosts, let controller,
-            let listen = controller.listen, let advertise = controller.advertise, let publicURL = controller.publicURL,
-            let backend = controller.backend.value, let log = controller.log
+            let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let hosts,
+            isEmbedded || controller?.controller != nil
         else { return nil }
         let nodes = nodes.compactMap(\.value)
         guard nodes.count == nodeCount else { return nil }
@@ -62,10 +66,24 @@ struct ClusterDraft {
             bootstrapWait: .milliseconds(bootstrapWait.value), allowInsecureNetwork: allowInsecureNetwork.value,
             securityFolder: securityFolder?.value, allowVolatileStorage: allowVolatileStorage.value,
             verifyReads: verifyReads.value, hosts: hosts,
-            controller: ControllerConfiguration(
-                listen: listen.value, advertise: advertise.value, publicURL: publicURL.value, backend: backend, log: log
-            ),
-            nodes: nodes)
+            controller: controller?.controller, nodes: nodes)
+    }
+
+    private mutating func readController(_ root: Fields, factories: [BackendFactory], _ problems: inout ProblemLog) {
+        guard let fields = root.object("controller", known: Self.controllerKeys, required: true, &problems),
+            let embedded = fields.boolean("embedded", default: false, &problems)
+        else { return }
+        isEmbedded = embedded.value
+        guard isEmbedded else {
+            controller = ServerDraft(fields, scheme: scheme, factories: factories, &problems)
+            return
+        }
+        for key in ServerDraft.keys {
+            guard let node = fields.node(key) else { continue }
+            problems.report(
+                fields.path(of: key), "does not apply to an embedded controller, which runs in the nodes; remove it",
+                at: node.origin)
+        }
     }
 
     /// The scheme of URLs that are not configured.

@@ -32,6 +32,10 @@ public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
+    private init(host: String, port: Int) { (self.host, self.port) = (host, port) }
+
+    func with(port: Int) -> NetworkAddress { NetworkAddress(host: host, port: port) }
+
     public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
     /// Whether only this machine can reach it.

@@ -6,15 +6,18 @@ struct NodeDraft {
     private(set) var server: ServerDraft
     private(set) var peerListen: Located<NetworkAddress>?
     private(set) var peerAdvertise: Located<NetworkAddress>?
+    let control: ControlPortDraft
     private(set) var zone: Located<String>?
     private(set) var weight: Located<Int>?
     private(set) var limits: LimitsConfiguration?
 
-    static let keys = ["name", "peer_listen", "peer_advertise", "zone", "weight", "limits"] + ServerDraft.keys
+    static let keys =
+        ["name", "peer_listen", "peer_advertise", "zone", "weight", "limits"] + ServerDraft.keys + ControlPortDraft.keys
 
     init(_ fields: Fields, scheme: String, factories: [BackendFactory], _ problems: inout ProblemLog) {
         name = ClusterDraft.name(fields, &problems)
         server = ServerDraft(fields, scheme: scheme, factories: factories, &problems)
+        control = ControlPortDraft(fields, node: server.advertise?.value, scheme: scheme, &problems)
         peerListen = ServerDraft.listenAddress("peer_listen", fields, &problems)
         peerAdvertise = ServerDraft.advertisedAddress(
             "peer_advertise", for: peerListen, "peer_listen", fields, &problems)
@@ -30,8 +33,8 @@ struct NodeDraft {
         else { return nil }
         return NodeConfiguration(
             name: name.value, listen: listen.value, peerListen: peerListen.value, advertise: advertise.value,
-            peerAdvertise: peerAdvertise.value, publicURL: publicURL.value, zone: zone.value, weight: weight.value,
-            backend: backend, limits: limits, log: log)
+            peerAdvertise: peerAdvertise.value, publicURL: publicURL.value, control: control.value, zone: zone.value,
+            weight: weight.value, backend: backend, limits: limits, log: log)
     }
 
     private static func zone(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {

@@ -14,6 +14,8 @@ public struct Overrides: Hashable, Sendable {
         case nodePeerListen = "KV_NODE_PEER_LISTEN"
         case nodeAdvertise = "KV_NODE_ADVERTISE"
         case nodePeerAdvertise = "KV_NODE_PEER_ADVERTISE"
+        case nodeControlListen = "KV_NODE_CONTROL_LISTEN"
+        case nodeControlAdvertise = "KV_NODE_CONTROL_ADVERTISE"
         case nodePublicURL = "KV_NODE_PUBLIC_URL"
         case nodeZone = "KV_NODE_ZONE"
         case nodeBackendType = "KV_NODE_BACKEND_TYPE"
@@ -89,7 +91,7 @@ extension Overrides {
             case .node(let path):
                 if let index { root.changeNodes(only: index) { $0.set(path[...], to: node) } }
             case .processes(let path):
-                if root.member("controller") != nil { root.set((["controller"] + path)[...], to: node) }
+                if root.hasSeparateController { root.set((["controller"] + path)[...], to: node) }
                 root.changeNodes { $0.set(path[...], to: node) }
             }
         }
@@ -119,6 +121,12 @@ extension Overrides {
 }
 
 extension JSONNode {
+    fileprivate var hasSeparateController: Bool {
+        guard let controller = member("controller") else { return false }
+        if case .boolean(true) = controller.member("embedded")?.value { return false }
+        return true
+    }
+
     /// Changes the elements of `nodes`, or one of them.
     fileprivate mutating func changeNodes(only index: Int? = nil, _ change: (inout JSONNode) -> Void) {
         guard var list = member("nodes"), case .array(var nodes) = list.value else { return }
@@ -148,6 +156,8 @@ extension Overrides.Setting {
         case .nodePeerListen: .node(["peer_listen"])
         case .nodeAdvertise: .node(["advertise"])
         case .nodePeerAdvertise: .node(["peer_advertise"])
+        case .nodeControlListen: .node(["control_listen"])
+        case .nodeControlAdvertise: .node(["control_advertise"])
         case .nodePublicURL: .node(["public_url"])
         case .nodeZone: .node(["zone"])
         case .nodeBackendType: .node(["backend", "type"])

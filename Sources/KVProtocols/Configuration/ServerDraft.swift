@@ -17,14 +17,25 @@ struct ServerDraft {
         origin = fields.origin
         listen = ServerDraft.listenAddress("listen", fields, &problems)
         advertise = ServerDraft.advertisedAddress("advertise", for: listen, "listen", fields, &problems)
-        publicURL = fields.parsed("public_url", expected: "http://HOST[:PORT] or https://HOST[:PORT]", &problems) {
-            ServerDraft.publicURL($0)
-        }
-        if publicURL == nil, fields.node("public_url") == nil {
-            publicURL = advertise.map { fields.filled("public_url", "\(scheme)://\($0.value)") }
-        }
+        publicURL = ServerDraft.url("public_url", for: advertise, scheme: scheme, fields, &problems)
         backend = BackendDraft(fields, factories: factories, &problems)
         log = ServerDraft.logging(fields, &problems)
+    }
+
+    /// These settings as those of a separate controller.
+    var controller: ControllerConfiguration? {
+        guard let listen, let advertise, let publicURL, let backend = backend.value, let log else { return nil }
+        return ControllerConfiguration(
+            listen: listen.value, advertise: advertise.value, publicURL: publicURL.value, backend: backend, log: log)
+    }
+
+    /// A base URL; that of `address` when absent.
+    static func url(
+        _ name: String, for address: Located<NetworkAddress>?, scheme: String, _ fields: Fields,
+        _ problems: inout ProblemLog
+    ) -> Located<String>? {
+        guard fields.node(name) != nil else { return address.map { fields.filled(name, "\(scheme)://\($0.value)") } }
+        return fields.parsed(name, expected: "http://HOST[:PORT] or https://HOST[:PORT]", &problems) { publicURL($0) }
     }
 
     /// A required `host:port`.

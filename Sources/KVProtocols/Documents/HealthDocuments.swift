@@ -44,6 +44,10 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var storable: Bool?
     /// Whether nothing is repaired before a person calls `kv recover`. Releases of level 5 don't send it.
     package var recoveryNeeded: Bool?
+    /// The node that runs the embedded controller. Absent with a separate controller, and while none is active.
+    package var active: String?
+    /// The nodes that replicate the embedded controller's state. It needs a majority of them.
+    package var controllerNodes: [String]?
     /// Absent when there are none.
     package var conditions: [ConditionDocument]?
 
@@ -58,7 +62,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions
+        case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions, active
+        case controllerNodes = "controller_nodes"
         case reasonCodes = "reason_codes"
         case reasonNodes = "reason_nodes"
         case workersCount = "workers_count"

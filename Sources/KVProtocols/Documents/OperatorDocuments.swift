@@ -132,6 +132,13 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     }
 }
 
+/// `POST /controller/retire`.
+package struct RetirementDocument: Codable, Hashable, Sendable {
+    package var retired = true
+
+    package init() {}
+}
+
 /// `POST /alarm/acknowledge`.
 package struct AcknowledgedDocument: Codable, Hashable, Sendable {
     package var acknowledged: [String]

@@ -9,6 +9,7 @@ package struct ReasonCode: DocumentWord {
     package static let controllerStorageFailed: ReasonCode = "controller_storage_failed"
     package static let controllerDiskFull: ReasonCode = "controller_disk_full"
     package static let controllerTokensStale: ReasonCode = "controller_tokens_stale"
+    package static let noController: ReasonCode = "no_controller"
     package static let noQuorum: ReasonCode = "no_quorum"
     package static let massFailure: ReasonCode = "mass_failure"
     package static let noLeader: ReasonCode = "no_leader"

@@ -73,7 +73,7 @@ struct BackendReplacement {
     }
 
     private func awaitOthers(tell: (String) -> Void, pause: () async throws -> Void) async throws {
-        let address = try ServerAddress("\(security.scheme)://\(cluster.controller.advertise)")
+        let address = try ServerAddress("\(security.scheme)://\(cluster.controlAddresses[0])")
         let transport = Transport(Access(encryption: security.certificates?.client, token: nil))
         try await BackendReplacement.awaitOthers(
             clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, address) }, tell: tell,

@@ -6,20 +6,26 @@ import KVHTTP
 package import KVProtocols
 import KVSecurity
 import KVStorage
-package import Logging
+import Logging
 import NIOCore
 
 /// Assembles the controller from its configuration.
 package struct ControllerProcess {
     let cluster: ClusterConfiguration
+    let configuration: ControllerConfiguration
     let logger: Logger
     let engines: [BackendFactory]
 
     /// - Parameter engines: those that the configuration may name.
-    package init(
-        cluster: ClusterConfiguration, logger: Logger, engines: [BackendFactory] = BackendRegistry.standard
-    ) {
-        (self.cluster, self.logger, self.engines) = (cluster, logger, engines)
+    /// - Throws: if the configuration has no separate controller.
+    package init(cluster: ClusterConfiguration, engines: [BackendFactory] = BackendRegistry.standard) throws {
+        guard let configuration = cluster.controller else {
+            throw Server.Failure(
+                description: "cannot start a separate controller: the configuration embeds it in the nodes. "
+                    + "Run `kv node` on each machine instead")
+        }
+        (self.cluster, self.configuration, self.engines) = (cluster, configuration, engines)
+        logger = ProcessLog.logger(configuration.log)
     }
 
     /// Serves until the process is told to stop.
@@ -34,12 +40,11 @@ package struct ControllerProcess {
                 """
                 the controller's data directory is corrupt. Move it away, restart the controller, and run `kv \
                 recover` to rebuild the cluster map from the nodes
-                """, cause: error.description, path: cluster.controller.backend.path)
+                """, cause: error.description, path: configuration.backend.path)
         }
     }
 
     private func start(stopOnEndOfInput: Bool) async throws {
-        let configuration = cluster.controller
         let security = try ServerSecurity(folder: cluster.securityFolder, name: "controller")
         let folder = try await StartRetry.whileFull(logger) {
             try DataFolder(path: configuration.backend.path, backendType: configuration.backend.type)
@@ -81,14 +86,14 @@ package struct ControllerProcess {
         _ controller: Controller, _ security: ServerSecurity, _ loops: any EventLoopGroup
     ) -> ControllerHTTPServer {
         ControllerHTTPServer(
-            service: controller, host: cluster.controller.listen.host, port: cluster.controller.listen.port,
+            service: controller, host: configuration.listen.host, port: configuration.listen.port,
             limits: HTTPServerLimits(
                 keepAlive: cluster.nodes.map(\.limits.keepAlive).max() ?? .seconds(120),
                 maximumConnections: ProcessLimits.connections(logger: logger)),
             hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
             maximumBodyLength: cluster.nodes.map(\.limits.maxBodyBytes).max() ?? 0,
             maximumStreams: cluster.nodes.map(\.limits.maxStreams).reduce(0, +), eventLoopGroup: loops, logger: logger,
-            onBound: { [logger, configuration = cluster.controller] _ in
+            onBound: { [logger, configuration] _ in
                 logger.notice(
                     "controller started",
                     metadata: ["address": "\(configuration.listen)", "url": "\(configuration.publicURL)"])

@@ -30,7 +30,8 @@ package struct FolderReport {
 
     /// The lines that `kv up` prints about the folders of a cluster before it starts anything.
     package static func lines(of cluster: ClusterConfiguration) -> [String] {
-        let places = [("controller", cluster.controller.backend)] + cluster.nodes.map { ($0.name, $0.backend) }
+        let controller = cluster.controller.map { [("controller", $0.backend)] } ?? []
+        let places = controller + cluster.nodes.map { ($0.name, $0.backend) }
         let reports = places.map { ($0.0, FolderReport(path: $0.1.path)) }
         let lines = reports.map { "  \($0): \($1.path) (\($1.state))" }
         guard reports.allSatisfy({ $1.isNew }) else { return lines }

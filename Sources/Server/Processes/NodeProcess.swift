@@ -116,7 +116,7 @@ package struct NodeProcess {
             settings: settings, folder: folder, backend: backend, storageSettings: storageSettings,
             controller: CorruptionReportingLink(
                 link: HTTPControllerLink(
-                    scheme: security.scheme, address: cluster.controller.advertise.description, client: client,
+                    scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
                     certificates: security.certificates, access: security.access), backend: backend),
             loop: loop, logger: logger
         ) { identity, onEvent in
@@ -136,7 +136,8 @@ package struct NodeProcess {
                 keepAlive: configuration.limits.keepAlive,
                 maximumConnections: ProcessLimits.connections(logger: logger)),
             hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
-            maximumBodyLength: configuration.limits.maxBodyBytes, controllerURL: cluster.controller.publicURL,
+            maximumBodyLength: configuration.limits.maxBodyBytes,
+            controllerURL: configuration.control?.publicURL ?? cluster.consoleURLs[0],
             eventLoopGroup: loops, logger: logger,
             onBound: { [logger, configuration] _ in
                 logger.notice(

@@ -55,8 +55,6 @@ public struct Server: Sendable {
     /// - Throws: the reason why it can't start, or stopped.
     public func runController() async throws {
         ProcessLimits.prepare()
-        try await ControllerProcess(
-            cluster: cluster, logger: ProcessLog.logger(cluster.controller.log), engines: engines
-        ).run(stopOnEndOfInput: false)
+        try await ControllerProcess(cluster: cluster, engines: engines).run(stopOnEndOfInput: false)
     }
 }

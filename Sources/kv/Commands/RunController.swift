@@ -24,7 +24,6 @@ struct RunController: AsyncParsableCommand {
         if let data { overrides.set(.controllerData, to: data, flag: "--data") }
         let cluster = try server.load(overrides)
         ProcessLimits.prepare()
-        try await ControllerProcess(cluster: cluster, logger: ProcessLog.logger(cluster.controller.log))
-            .run(stopOnEndOfInput: server.stopOnEndOfInput)
+        try await ControllerProcess(cluster: cluster).run(stopOnEndOfInput: server.stopOnEndOfInput)
     }
 }

@@ -57,7 +57,7 @@ struct Security: AsyncParsableCommand {
             Output.note(
                 """
                 \(folder.path) is ready. Configure clients with:
-                  export KV_URL=\(cluster.controller.publicURL) KV_CA=\(folder.path)/ca.crt KV_TOKEN=$(cat \
+                  export KV_URL=\(cluster.consoleURLs.joined(separator: ",")) KV_CA=\(folder.path)/ca.crt KV_TOKEN=$(cat \
                 \(folder.path)/admin.token)
                 Each machine needs ca.crt, tokens.json, and the .crt and .key of its own processes. Keep \
                 ca.key off these machines.
@@ -146,11 +146,14 @@ struct Security: AsyncParsableCommand {
 extension ClusterConfiguration {
     /// All processes, with the names under which they are reached.
     fileprivate var securityMembers: [SecurityFolder.Member] {
-        func member(_ name: String, _ address: NetworkAddress, _ url: String) -> SecurityFolder.Member {
-            let own = [address.host, URL(string: url)?.host].compactMap { $0 }
+        func member(_ name: String, _ addresses: [NetworkAddress?], _ urls: [String?]) -> SecurityFolder.Member {
+            let own = addresses.compactMap { $0?.host } + urls.compactMap { $0.flatMap(URL.init(string:))?.host }
             return SecurityFolder.Member(name: name, hosts: own + ["localhost", "127.0.0.1", "::1"] + hosts)
         }
-        return [member("controller", controller.advertise, controller.publicURL)]
-            + nodes.map { member($0.name, $0.advertise, $0.publicURL) }
+        let separate = controller.map { [member("controller", [$0.advertise], [$0.publicURL])] } ?? []
+        return separate
+            + nodes.map {
+                member($0.name, [$0.advertise, $0.control?.advertise], [$0.publicURL, $0.control?.publicURL])
+            }
     }
 }

@@ -28,7 +28,8 @@ struct Up: AsyncParsableCommand {
         let cluster = try source.load(overrides)
         let path = source.path(overrides)
         ProcessLimits.prepare()
-        let lock = try InstanceLock(path: ClusterSupervisor.beside(cluster.controller.backend.path, ".up"))
+        let backend = cluster.controller?.backend ?? cluster.nodes[0].backend
+        let lock = try InstanceLock(path: ClusterSupervisor.beside(backend.path, ".up"))
         defer { withExtendedLifetime(lock) {} }
         Output.note(
             """

@@ -8,7 +8,8 @@ final class ClusterSupervisor: Service {
     typealias Member = ProcessKeeper.Member
 
     let cluster: ClusterConfiguration
-    let controller: Member
+    /// `nil` if the controller is embedded.
+    let controller: Member?
     let nodes: [Member]
     private let executable: String
     private let restarts: Bool
@@ -24,15 +25,17 @@ final class ClusterSupervisor: Service {
         self.executable = executable
         self.restarts = restarts
         let common = ["--stop-on-end-of-input"] + (configurationPath.map { ["--config", $0] } ?? [])
-        controller = Member(
-            name: "controller", arguments: ["controller"] + common,
-            logPath: ClusterSupervisor.beside(cluster.controller.backend.path, ".log"))
+        controller = cluster.controller.map {
+            Member(
+                name: "controller", arguments: ["controller"] + common,
+                logPath: ClusterSupervisor.beside($0.backend.path, ".log"))
+        }
         nodes = cluster.nodes.map {
             Member(
                 name: $0.name, arguments: ["node", "--name", $0.name] + common,
                 logPath: ClusterSupervisor.beside($0.backend.path, ".log"))
         }
-        longestName = ([controller] + nodes).map(\.name.count).max() ?? 0
+        longestName = nodes.map(\.name.count).reduce(controller?.name.count ?? 0, max)
         watcher = try ClusterWatcher(cluster: cluster)
     }
 
@@ -47,6 +50,7 @@ final class ClusterSupervisor: Service {
     /// - Throws: `CommandFailure` when a process could not start before the cluster was healthy for the first time.
     func run() async throws {
         try await cancelWhenGracefulShutdown { [self] in
+            guard let controller else { return try await runNodes() }
             // The stream ends when no node runs any more: only then is the controller told to stop.
             let (nodesGone, gate) = AsyncStream<Never>.makeStream()
             try await withThrowingTaskGroup(of: Void.self) { group in

@@ -12,16 +12,18 @@ final class ClusterWatcher: Sendable {
     private static let quietStart = Duration.seconds(5)
 
     private let cluster: ClusterConfiguration
-    private let client: Endpoint
+    private let servers: [Endpoint]
     private let healthy = Atomic<Bool>(false)
 
     /// - Throws: `SecurityError`
     init(cluster: ClusterConfiguration) throws {
         self.cluster = cluster
-        let security = try ServerSecurity(folder: cluster.securityFolder, name: "controller")
-        client = Endpoint(
-            url: "\(security.scheme)://\(cluster.controller.advertise)", timeout: .seconds(2),
-            transport: .success(ClientSecurity.member(of: security)))
+        let name = cluster.controller == nil ? cluster.nodes[0].name : "controller"
+        let security = try ServerSecurity(folder: cluster.securityFolder, name: name)
+        let transport = ClientSecurity.member(of: security)
+        servers = cluster.controlAddresses.map {
+            Endpoint(url: "\(security.scheme)://\($0)", timeout: .seconds(2), transport: .success(transport))
+        }
     }
 
     /// Whether the cluster was healthy at any time.
@@ -72,7 +74,7 @@ final class ClusterWatcher: Sendable {
         }
         Output.note("cluster is healthy: \(health.nodes.up) of \(health.nodes.total) nodes are up")
         guard !healthy.exchange(true, ordering: .relaxed) else { return }
-        Output.note("open \(cluster.controller.publicURL) in a browser; Ctrl-C stops the cluster")
+        Output.note("open \(cluster.consoleURLs[0]) in a browser; Ctrl-C stops the cluster")
         for node in cluster.nodes { Output.note("  \(node.name): \(node.publicURL)") }
     }
 
@@ -83,11 +85,10 @@ final class ClusterWatcher: Sendable {
 
     /// The document at `path`; `nil` when the controller has none at the moment, which may change.
     private func answer<Document: Decodable>(_ path: String, as type: Document.Type) async -> Document? {
-        do {
-            return try await client.document(path, as: type)
-        } catch {
-            return nil
+        for server in servers {
+            do { return try await server.document(path, as: type) } catch { continue }
         }
+        return nil
     }
 
     private struct Empty: Decodable {}

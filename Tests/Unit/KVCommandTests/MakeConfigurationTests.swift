@@ -20,7 +20,7 @@ import Testing
         #expect(configuration.nodes.count == nodes)
         #expect(configuration.securityFolder == security)
         let addresses = configuration.nodes.flatMap { ["\($0.listen)", "\($0.peerListen)"] }
-        #expect(Set(addresses + ["\(configuration.controller.listen)"]).count == 2 * nodes + 1)
+        #expect(Set(addresses + configuration.controlAddresses.map(\.description)).count == 2 * nodes + 1)
     }
 
     @Test func `a file that exists is left alone`() async throws {

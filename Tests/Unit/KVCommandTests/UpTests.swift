@@ -47,7 +47,7 @@ import Testing
             text: ClusterConfiguration.standardText, source: "test", knownBackends: BackendRegistry.standard)
         let supervisor = try ClusterSupervisor(
             cluster: cluster, configurationPath: "c.json", executable: "/kv", restarts: true)
-        #expect(supervisor.controller.arguments == ["controller", "--stop-on-end-of-input", "--config", "c.json"])
+        #expect(supervisor.controller?.arguments == ["controller", "--stop-on-end-of-input", "--config", "c.json"])
         #expect(supervisor.nodes.map(\.name) == ["worker1", "worker2", "worker3", "worker4"])
         #expect(
             supervisor.nodes[1].arguments

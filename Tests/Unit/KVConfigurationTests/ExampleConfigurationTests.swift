@@ -35,13 +35,13 @@ import Testing
         let cluster = try load(name)
         #expect(cluster.nodes.map(\.backend.type) == backends)
         #expect(cluster.policy == .standard)
-        #expect(cluster.controller.listen.description == "127.0.0.1:8000")
+        #expect(cluster.controller?.listen.description == "127.0.0.1:8000")
         #expect(cluster.nodes.map(\.name) == (1...4).map { "worker\($0)" })
         #expect(cluster.nodes.map(\.listen.description) == (1...4).map { "127.0.0.1:800\($0)" })
         #expect(cluster.nodes.map(\.peerListen.description) == (1...4).map { "127.0.0.1:900\($0)" })
         // Each example has its own data directory, so that all of them can be started from one checkout.
         let data = name == "lmdb.json" ? "data" : "data/\(name.dropLast(".json".count))"
-        #expect(cluster.controller.backend.path == "\(data)/controller")
+        #expect(cluster.controller?.backend.path == "\(data)/controller")
         #expect(cluster.nodes.map(\.backend.path) == (1...4).map { "\(data)/worker\($0)" })
         #expect(!cluster.allowInsecureNetwork)
     }
@@ -50,7 +50,7 @@ import Testing
     func `containers reach each other by the names of their services`(_ name: String, security: String?) throws {
         let cluster = try load(name)
         #expect(cluster.securityFolder == security)
-        #expect(cluster.controller.advertise.description == "controller:8000")
+        #expect(cluster.controller?.advertise.description == "controller:8000")
         #expect(cluster.nodes.map(\.advertise.description) == (1...4).map { "worker\($0):800\($0)" })
         #expect(cluster.nodes.map(\.peerAdvertise.description) == (1...4).map { "worker\($0):900\($0)" })
         #expect(cluster.nodes.allSatisfy { $0.backend.type == "file" && $0.backend.path == "/data" })
@@ -76,7 +76,7 @@ import Testing
         #expect(try keys("properties", "cluster") == ClusterDraft.clusterKeys.sorted())
         #expect(
             try keys("properties", "cluster", "properties", "replication") == ClusterDraft.replicationKeys.sorted())
-        #expect(try keys("properties", "controller") == ServerDraft.keys.sorted())
+        #expect(try keys("properties", "controller") == ClusterDraft.controllerKeys.sorted())
         #expect(try keys("properties", "nodes", "items") == NodeDraft.keys.sorted())
         #expect(try keys("properties", "nodes", "items", "properties", "limits") == NodeDraft.limitKeys.sorted())
         #expect(try keys("$defs", "log") == ["format", "level"])

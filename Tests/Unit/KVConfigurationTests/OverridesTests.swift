@@ -13,7 +13,7 @@ import Testing
         #expect(cluster.nodes[1].advertise.description == "127.0.0.1:1111")
         #expect(cluster.nodes[1].backend.path == "/srv/kv")
         #expect(cluster.nodes[0].listen.description == "127.0.0.1:8001")
-        #expect(cluster.controller.log.level == .debug)
+        #expect(cluster.controller?.log.level == .debug)
         #expect(cluster.nodes.allSatisfy { $0.log.level == .debug })
 
         overrides.set(.nodeListen, to: "127.0.0.1:2222", flag: "--listen")
@@ -28,7 +28,7 @@ import Testing
             .nodeListen: "0.0.0.0:3", .nodePeerListen: "127.0.0.1:4", .nodeAdvertise: "127.0.0.1:5",
             .nodePeerAdvertise: "127.0.0.1:6", .nodePublicURL: "http://n.example", .nodeZone: "z",
             .nodeBackendType: "file", .nodeData: "n", .logLevel: "trace", .logFormat: "json",
-            .allowInsecureNetwork: "yes",
+            .allowInsecureNetwork: "yes", .nodeControlListen: "127.0.0.1:7", .nodeControlAdvertise: "127.0.0.1:8",
         ]
         #expect(values.count == Overrides.Setting.allCases.count)
         var environment = ["KV_NODE_NAME": "worker1", "KV_CONFIG": "other.json"]
@@ -36,12 +36,13 @@ import Testing
         let overrides = Overrides(environment: environment)
         #expect(overrides.file == "other.json")
         let cluster = try Fixture.load(Fixture.minimal, overrides)
-        let controller = cluster.controller
+        let controller = try #require(cluster.controller)
         let node = cluster.nodes[0]
         #expect([controller.listen.port, controller.advertise.port] == [1, 2])
         #expect(controller.publicURL == "http://c.example")
         #expect([controller.backend.type, controller.backend.path] == ["sqlite", "c"])
         #expect([node.listen, node.peerListen, node.advertise, node.peerAdvertise].map(\.port) == [3, 4, 5, 6])
+        #expect([node.control?.listen.port, node.control?.advertise.port] == [7, 8])
         #expect(node.publicURL == "http://n.example")
         #expect([node.zone, node.backend.type, node.backend.path] == ["z", "file", "n"])
         #expect(node.log == LogConfiguration(level: .trace, format: .json))

@@ -1,0 +1,24 @@
+/// A node's control port during validation. Parts that are `nil` are absent or were reported.
+struct ControlPortDraft {
+    private(set) var listen: Located<NetworkAddress>?
+    private(set) var advertise: Located<NetworkAddress>?
+    private var publicURL: Located<String>?
+
+    static let keys = ["control_listen", "control_advertise", "control_url"]
+
+    /// - Parameter node: the node's advertised address, whose host replaces a wildcard.
+    init(_ fields: Fields, node: NetworkAddress?, scheme: String, _ problems: inout ProblemLog) {
+        guard Self.keys.contains(where: { fields.node($0) != nil }) else { return }
+        listen = ServerDraft.listenAddress("control_listen", fields, &problems)
+        var reachable = listen
+        if let listen, listen.value.isWildcard, let node { reachable?.value = node.with(port: listen.value.port) }
+        advertise = ServerDraft.advertisedAddress(
+            "control_advertise", for: reachable, "control_listen", fields, &problems)
+        publicURL = ServerDraft.url("control_url", for: advertise, scheme: scheme, fields, &problems)
+    }
+
+    var value: ControlPortConfiguration? {
+        guard let listen, let advertise, let publicURL else { return nil }
+        return ControlPortConfiguration(listen: listen.value, advertise: advertise.value, publicURL: publicURL.value)
+    }
+}
