@@ -16,6 +16,10 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     public var nodes: [NodeInfo]
     /// Entry i belongs to partition i; the count is a power of two fixed for the life of the cluster.
     public var partitions: [Membership]
+    /// The membership of the system partition; `nil` with a separate controller.
+    package var system: Membership?
+    /// The controller's encoded state, only in a map that creates the system partition.
+    package var seed: String?
 
     public init(
         cluster: UInt64, name: String, epoch: UInt64, policy: ReplicationPolicy, nodes: [NodeInfo],
@@ -32,7 +36,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case cluster, name, epoch, policy, nodes, partitions, level
+        case cluster, name, epoch, policy, nodes, partitions, level, system, seed
         case formerPolicy = "former_policy"
     }
 
@@ -46,6 +50,8 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         partitions = try container.decode([Membership].self, forKey: .partitions)
         level = try container.decodeIfPresent(Int.self, forKey: .level) ?? ClusterLevel.oldest
         formerPolicy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .formerPolicy)
+        system = try container.decodeIfPresent(Membership.self, forKey: .system)
+        seed = try container.decodeIfPresent(String.self, forKey: .seed)
     }
 
     /// For a map of level 5, exactly the bytes that programs of that level write: later members are omitted.
@@ -59,6 +65,8 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         try container.encode(partitions, forKey: .partitions)
         if level > ClusterLevel.oldest { try container.encode(level, forKey: .level) }
         try container.encodeIfPresent(formerPolicy, forKey: .formerPolicy)
+        try container.encodeIfPresent(system, forKey: .system)
+        try container.encodeIfPresent(seed, forKey: .seed)
     }
 
     /// The policy that counts in memberships without quorum sizes of their own.
@@ -85,6 +93,8 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     public var zone: String
     /// Whether the node's replicas are being moved away.
     public var isDraining: Bool
+    /// `host:port` of its admin API, if it can run the embedded controller.
+    package var controlAddress: String?
 
     public init(
         id: NodeID, name: String, address: String, peerAddress: String, incarnation: UInt64, boot: UInt64,
@@ -104,5 +114,6 @@ public struct NodeInfo: Hashable, Sendable, Codable {
         case id, name, address, incarnation, boot, zone
         case peerAddress = "peer_address"
         case isDraining = "draining"
+        case controlAddress = "control_address"
     }
 }

@@ -54,6 +54,14 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var traffic: Traffic?
     /// The node's holdings, in reply to a `fence`.
     public var holdings: Holdings?
+    /// See `NodeInfo.controlAddress`.
+    package var controlAddress: String?
+    /// Set while the node leads the system partition.
+    package var system: Leading?
+    /// The fence of a recovery whose map the node has not received yet.
+    package var pendingFence: UInt64?
+    /// Identifies the controller settings in the node's configuration file.
+    package var settingsChecksum: UInt32?
     /// `health.reasons` repeats the messages, for controllers that predate this field.
     package var conditions: [NodeCondition]?
     /// Absent until the node detects corruption.
@@ -155,6 +163,10 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case weight, level, policy, unreachable, unnamed, holdings, traffic, unflushed, conditions, corruption
         case clusterName = "cluster_name"
         case setAside = "set_aside"
+        case system
+        case controlAddress = "control_address"
+        case pendingFence = "pending_fence"
+        case settingsChecksum = "settings_checksum"
         case certificateEnd = "certificate_end"
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"
@@ -197,6 +209,10 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     /// Set while a cluster is being recovered: the node must accept nothing of an epoch below this one from now on, and
     /// confirm at once that this is durable, with what it holds. 0 only asks what it holds.
     public var fence: UInt64?
+    /// The term of an embedded controller; `.zero` while it creates or recovers a cluster.
+    package var ballot: Ballot?
+    /// The sender has not judged the node: only `map` and `nextMilliseconds` apply.
+    package var isRelay: Bool?
     /// Live members that resolve this node's name but can't reach its peer address.
     public var missedBy: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.

@@ -59,7 +59,7 @@ extension ClusterMap {
         for node in nodes {
             for number in [UInt64(node.id.rawValue), node.incarnation, node.boot] { checksum.update(number) }
         }
-        for partition in partitions {
+        for partition in partitions + (system.map { [$0] } ?? []) {
             checksum.update(partition.epoch)
             take(partition.members)
             take(partition.previous)

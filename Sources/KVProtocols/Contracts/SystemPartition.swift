@@ -1,0 +1,66 @@
+/// A node's replica of the system partition, which stores the state of the embedded controller (docs/protocol.md).
+package protocol SystemPartition: Sendable {
+    /// Does not wait for the node's event loop.
+    var status: SystemStatus { get }
+
+    /// Blocks for a few seconds at most, so it must not be called on an event loop.
+    func run(_ request: SystemRequest) -> SystemResponse
+
+    /// Learns the sender's peer address. If all addresses change, the nodes must connect before a map can list them.
+    func notePeer(_ heartbeat: Heartbeat)
+}
+
+package struct SystemStatus: Sendable {
+    /// One leadership of the system partition.
+    package struct Term: Hashable, Sendable {
+        package let ballot: Ballot
+        /// The epoch of the membership.
+        package let epoch: UInt64
+
+        package init(ballot: Ballot, epoch: UInt64) { (self.ballot, self.epoch) = (ballot, epoch) }
+    }
+
+    /// The newest map that is durable on this node.
+    package var map: ClusterMap?
+    /// The node that is believed to run the controller. For routing only.
+    package var leader: NodeID?
+    /// Set while this node is the leader.
+    package var term: Term?
+    package var connected: Set<NodeID> = []
+
+    package init() {}
+
+    package var active: NodeInfo? { leader.flatMap { map?.node($0) } }
+}
+
+/// An operation on a record of the system partition. Records are numbered from 0, and requests are never forwarded.
+package enum SystemRequest: Sendable {
+    /// A linearizable read.
+    case read(Int)
+    /// Reads this replica, whose record may be stale or uncommitted.
+    case readLocally(Int)
+    /// Writes the record if it has this version.
+    case swap(Int, [UInt8], Version)
+    /// Writes the record if it is absent and this node leads under this ballot. A recovery makes all records absent
+    /// again, so absence alone would not fence an old controller.
+    case create(Int, [UInt8], Ballot)
+
+    package static let maximumRecords = 16
+    package static let maximumValueLength = 32 << 20
+}
+
+package enum SystemResponse: Equatable, Sendable {
+    case value([UInt8], Version)
+    case absent
+    /// The write is durable on a majority.
+    case written(Version)
+    /// Nothing was written: the condition failed, or this node does not lead a majority.
+    case rejected
+    /// The write may take effect now, later or never.
+    case unknown
+}
+
+extension PartitionID {
+    /// No slot maps to it, and no backend stores it.
+    package static let system = PartitionID(UInt16.max)
+}
