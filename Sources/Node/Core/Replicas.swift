@@ -11,6 +11,8 @@ final class Replicas {
         var reply: (UInt64, Outcome) -> Void = { _, _ in }
         var status: (Replica) -> Void = { _ in }
         var changes: (PartitionID) -> Void = { _ in }
+        /// Receives the inputs of `stepAll`, for the system partition.
+        var broadcast: (Input) -> Void = { _ in }
     }
 
     /// How long to wait for a first connection to a peer. A link that never existed can't break, so without this
@@ -163,6 +165,7 @@ final class Replicas {
 
     func stepAll(_ input: Input) {
         for replica in all { step(replica.partition, input) }
+        observers.broadcast(input)
     }
 
     /// Audits one page, or returns the reads that have to finish first.
