@@ -10,6 +10,7 @@ final class ClusterState {
         var identity: NodeIdentity
         var map: ClusterMap?
         var fence: UInt64 = 0
+        var system = SystemImage()
     }
 
     static let identityName = "identity"
@@ -18,6 +19,7 @@ final class ClusterState {
     private let context: CoreContext
     private(set) var identity: NodeIdentity
     private(set) var map: ClusterMap?
+    private var mapPosition: UInt64 = 0
     /// Memberships, maps and identities of a lower epoch are rejected: rule 11 of docs/protocol.md.
     private(set) var fence: UInt64
     private var fencePosition: UInt64 = 0
@@ -31,6 +33,7 @@ final class ClusterState {
     var me: NodeID { identity.node }
     var level: Int { map?.level ?? 0 }
     var isFenceDurable: Bool { context.storage.durable >= fencePosition }
+    var isMapDurable: Bool { context.storage.durable >= mapPosition }
 
     func name(of node: NodeID?) -> String? {
         guard let node else { return nil }
@@ -51,7 +54,7 @@ final class ClusterState {
         } catch {
             context.logger.error("failed to save the cluster map", metadata: ["error": "\(error)"])
         }
-        self.map = map
+        (self.map, mapPosition) = (map, context.storage.appended)
         takeIncarnation(from: map)
         return true
     }

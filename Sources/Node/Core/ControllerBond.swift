@@ -46,7 +46,12 @@ final class ControllerBond: Sendable {
         _ reply: HeartbeatReply, cluster: UInt64, epoch: UInt64, now: UInt64
     ) -> (isHeeded: Bool, news: String?) {
         state.withLock { state in
-            if let number = reply.controller { state.trust.hear(number, now: now) }
+            if let ballot = reply.ballot, ballot != .zero {
+                let isForeign = reply.cluster != cluster
+                guard isForeign || state.trust.follow(ballot, now: now) else { return (false, nil) }
+            } else if let number = reply.controller {
+                state.trust.hear(number, now: now)
+            }
             let objection = state.trust.objection(to: reply, cluster: cluster, epoch: epoch)
             let isNews = objection != state.objection
             state.objection = objection

@@ -19,6 +19,15 @@ struct ControllerTrust: Sendable {
     /// The numbers of the controllers that answered within that time, the latest last.
     private var heard: [(number: UInt64, at: UInt64)] = []
     private(set) var isContested = false
+    private var elected: (ballot: Ballot, at: UInt64)?
+
+    /// Returns whether an embedded controller is the newest one. Elections order these, so alternating responses are
+    /// not a conflict. Ballots are forgotten after a silence, because restoring the voters from copies lowers them.
+    mutating func follow(_ ballot: Ballot, now: UInt64) -> Bool {
+        if let elected, ballot < elected.ballot, now < elected.at + Self.silenceMilliseconds { return false }
+        (elected, heard, isContested) = ((ballot, now), [], false)
+        return true
+    }
 
     /// Records which controller answered. A new number is a restarted controller; a number that returns after another
     /// one means that two controllers are running.

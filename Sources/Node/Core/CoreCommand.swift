@@ -56,6 +56,7 @@ struct CoreReport: Sendable {
     var counters: CoreCounters
     var traffic: Traffic
     var storageHealth: StorageHealth
+    var system: Heartbeat.Leading?
 }
 
 /// Counters since the start of the process.

@@ -21,12 +21,12 @@ struct CoreReporter {
             leading: members.compactMap { Self.leading($0, statistics, replicas: members.count) },
             leaders: core.replicas.partitions.map(core.operations.leader), connected: core.peers.connected.sorted(),
             isLeaving: core.shutdown.hasBegun, operations: core.operations.count, counters: Self.counters(core),
-            traffic: core.operations.traffic, storageHealth: Self.storageHealth(core))
+            traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading)
     }
 
     /// The node's map and replicas, for a recovery of the cluster.
     static func holdings(of core: NodeCore) -> Holdings {
-        let partitions = core.replicas.partitions.compactMap { partition -> Holdings.Partition? in
+        var partitions = core.replicas.partitions.compactMap { partition -> Holdings.Partition? in
             let state = core.context.storage.state(of: partition)
             let hasRecords = core.context.storage.digest(of: partition) != PartitionDigest()
             let isQuarantined = core.auditor.quarantined.contains(partition)
@@ -36,6 +36,12 @@ struct CoreReporter {
                 hasRecords: hasRecords)
             if isQuarantined { held.isQuarantined = true }
             return held
+        }
+        if case let state = core.system.machine.state, state != .empty {
+            partitions.append(
+                Holdings.Partition(
+                    partition: .system, membership: state.membership, ballot: state.promised.counter,
+                    hasRecords: core.system.machine.isMember))
         }
         return Holdings(fence: core.cluster.fence, map: core.cluster.map, partitions: partitions)
     }

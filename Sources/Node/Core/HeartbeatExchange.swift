@@ -40,6 +40,9 @@ struct HeartbeatExchange: Sendable {
             leading: report.leading, version: settings.version, weight: settings.weight, level: ClusterLevel.newest,
             wallMilliseconds: clock.wallMilliseconds(), policy: settings.policy)
         heartbeat.clusterName = settings.clusterName
+        (heartbeat.controlAddress, heartbeat.settingsChecksum) = (settings.controlAddress, settings.settingsChecksum)
+        heartbeat.system = report.system
+        if report.fence > heartbeat.mapEpoch { heartbeat.pendingFence = report.fence }
         let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
         heartbeat.conditions = conditions.isEmpty ? nil : conditions
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
@@ -54,7 +57,10 @@ struct HeartbeatExchange: Sendable {
     /// Call within a turn of the core.
     func apply(_ reply: HeartbeatReply, to core: NodeCore) -> Step {
         let cluster = core.cluster
-        guard trusts(reply, core) else { return .ignored }
+        if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
+        // A separate controller that still responds runs on a copy of its directory from before its retirement.
+        guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
+        if let ballot = reply.ballot { core.system.note(responder: ballot.node) }
         // An operator's request to transfer leadership takes precedence over the backoff.
         if reply.isYielding == true { core.peers.resetBackoff() }
         if let fence = reply.fence {
@@ -90,6 +96,8 @@ struct HeartbeatExchange: Sendable {
             var identity = cluster.identity
             (identity.cluster, identity.node) = (reply.cluster, reply.node)
             core.adopt(identity)
+            // The next welcome may depend on this node's vote for a controller.
+            if reply.ballot != nil { cluster.note(refusal: nil) }
             return .newIdentity(identity)
         }
     }
@@ -98,7 +106,13 @@ struct HeartbeatExchange: Sendable {
     /// - Returns: the identity to show to the map's nodes, which a recovery may change; `nil` if the map is fenced.
     func install(_ map: ClusterMap, in core: NodeCore) -> NodeIdentity? {
         guard map.epoch >= core.cluster.fence else { return nil }
-        if core.cluster.adopt(map) { core.replicas.install(map) }
+        core.system.prepare(for: map)
+        if core.cluster.adopt(map) {
+            // A recovery has judged this node, and no controller can welcome it before it votes.
+            if map.system != nil, map.epoch == core.cluster.fence { core.cluster.note(refusal: nil) }
+            core.replicas.install(map)
+            core.system.install(map)
+        }
         return core.cluster.identity
     }
 

@@ -15,19 +15,26 @@ extension Node {
         case stopped
     }
 
+    /// For this many milliseconds, a missing controller is an ordinary election: heartbeats are retried early, and
+    /// nothing is logged.
+    private var electionMilliseconds: UInt64 { settings.controlAddress == nil ? 0 : 3_000 }
+
     /// Sends heartbeats to the controller until cancelled. The node works on while the controller is away.
     func heartbeats() async {
         var wasReachable = true
+        var answeredAt = Clocks.monotonicMilliseconds()
         while !Task.isCancelled {
             let started = Clocks.monotonicMilliseconds()
             var interval = settings.heartbeatMilliseconds
-            switch await beat(isFirstFailure: wasReachable) {
+            let isElecting = started < answeredAt + electionMilliseconds
+            switch await beat(isFirstFailure: wasReachable && !isElecting) {
             case .stopped: return
             case .again: continue
+            case .unreachable where isElecting: interval = min(interval, 100)
             case .unreachable: wasReachable = false
             case .answered(let next):
                 if !wasReachable { logger.notice("controller reconnected") }
-                wasReachable = true
+                (wasReachable, answeredAt) = (true, started)
                 interval = Self.interval(usual: settings.heartbeatMilliseconds, wanted: next)
             }
             let spent = Clocks.monotonicMilliseconds() - started
@@ -47,7 +54,7 @@ extension Node {
     /// When the controller is away the node goes on with what it knows, and its peers check its boot counter.
     func introduce() async {
         for _ in 0..<3 {
-            guard case .again = await beat(isFirstFailure: true) else { return }
+            guard case .again = await beat(isFirstFailure: electionMilliseconds == 0) else { return }
         }
     }
 
@@ -114,7 +121,7 @@ extension Node {
         }
         if let map = reply.map, let identity = await onCore({ self.exchange.install(map, in: $0) }) ?? nil {
             take(level: map.level)
-            network.update(peers: Self.peers(of: map, besides: reply.node))
+            systemAccess.updatePeers(from: map, besides: reply.node)
             if identity.incarnation != report.identity?.incarnation { network.update(identity: identity) }
         }
         return step == .accepted ? rest : .again

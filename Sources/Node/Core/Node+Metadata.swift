@@ -13,6 +13,6 @@ extension Node {
                 part += 1
             }
         }
-        return names
+        return names + (try SystemImage.metadataNames(in: backend))
     }
 }

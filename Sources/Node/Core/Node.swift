@@ -22,6 +22,7 @@ public final class Node: Sendable {
     let bond: ControllerBond
     let exchange: HeartbeatExchange
     let disk: DiskSize
+    let systemAccess: SystemAccess
     /// The level in the newest map.
     let knownLevel = Atomic(ClusterLevel.oldest)
 
@@ -60,25 +61,23 @@ public final class Node: Sendable {
         bond = ControllerBond(folder: folder, found: found)
         exchange = HeartbeatExchange(settings: settings, bond: bond, clock: .system, logger: logger)
         disk = DiskSize(of: folder.path)
+        let board = SystemStatusBoard(map: stored.map, clock: .system)
+        systemAccess = SystemAccess(core: core, board: board, network: network)
         if let map = stored.map {
             take(level: map.level)
-            network.update(peers: Self.peers(of: map, besides: stored.identity.node))
+            systemAccess.updatePeers(from: map, besides: stored.identity.node)
         }
         core.start { [rest] in
             NodeCore(
                 settings: settings, storage: storage, stored: stored, links: network,
                 logger: logger, diskProbe: DiskProbe(directory: "\(folder.path)/.kv", logger: logger),
-                onMoveProgress: { rest.hurry() })
+                board: board, onMoveProgress: { rest.hurry() })
         }
     }
 
     func take(level: Int) {
         knownLevel.store(level, ordering: .relaxed)
         network.update(level: level)
-    }
-
-    static func peers(of map: ClusterMap, besides node: NodeID) -> [PeerAddress] {
-        map.nodes.filter { $0.id != node }.compactMap { PeerAddress($0) }
     }
 
     /// Works until the surrounding task is cancelled, then stops cleanly: other members take over its leads, its

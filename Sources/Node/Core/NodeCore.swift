@@ -15,6 +15,7 @@ final class NodeCore {
     let cluster: ClusterState
     let peers: Peers
     let disk: DiskState
+    let system: SystemReplica
     let replicas: Replicas
     let inbox: PeerInbox
     let auditor: Auditor
@@ -33,12 +34,16 @@ final class NodeCore {
     /// - Parameter onMoveProgress: called when the controller should get a heartbeat soon.
     init(
         settings: NodeSettings, storage: NodeStorage, stored: ClusterState.Stored, links: any PeerLinks, logger: Logger,
-        clock: NodeClock = .system, diskProbe: DiskProbe? = nil, onMoveProgress: @escaping @Sendable () -> Void = {}
+        clock: NodeClock = .system, diskProbe: DiskProbe? = nil, board: SystemStatusBoard? = nil,
+        onMoveProgress: @escaping @Sendable () -> Void = {}
     ) {
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
         cluster = ClusterState(stored, context: context)
         peers = Peers(links: links, boot: stored.identity.boot)
         disk = DiskState(context: context, cluster: cluster, peers: peers, probe: diskProbe)
+        system = SystemReplica(
+            stored.system, board: board ?? SystemStatusBoard(map: stored.map, clock: clock), context: context,
+            cluster: cluster, peers: peers, onChange: onMoveProgress)
         replicas = Replicas(context: context, cluster: cluster, peers: peers)
         inbox = PeerInbox(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
         auditor = Auditor(context: context, replicas: replicas)
@@ -53,7 +58,8 @@ final class NodeCore {
             Replicas.Observers(
                 reply: { [unowned operations] in operations.finish($0, $1) },
                 status: { [unowned self] in if noteStatus(of: $0) { onMoveProgress() } },
-                changes: { [unowned requests] in requests.noteChanges(in: $0) }))
+                changes: { [unowned requests] in requests.noteChanges(in: $0) },
+                broadcast: system.observe))
     }
 
     // MARK: - Turns
@@ -77,10 +83,11 @@ final class NodeCore {
         replicas.giveUpUnmetPeers()
         operations.retryWaiting()
         auditor.advance(isCalm: operations.isCalm)
-        shutdown.advance()
+        shutdown.advance(awaitsController: system.awaitsSuccessor)
         context.storage.tick(nowMilliseconds: now)
         replicas.note(isDiskFull: disk.announce())
         replicas.endTurn()
+        system.endTurn()
         requests.tellWatches()
         context.storage.commit()
         peers.flush()
@@ -93,6 +100,7 @@ final class NodeCore {
         operations.deleteExpired()
         repairs.tick(replicas, isCalm: operations.isCalm, now: context.now)
         auditor.plan()
+        system.tick()
     }
 
     private func resumePrefetched() {
@@ -122,6 +130,7 @@ final class NodeCore {
         guard !isStopped else { return [] }
         let parts = [
             peers.checkInvariants(), replicas.checkInvariants(), inbox.checkInvariants(), operations.checkInvariants(),
+            system.checkInvariants(),
         ]
         return parts.flatMap { $0 } + (context.prefetcher.hasMisses ? ["prefetch misses were not taken"] : [])
     }
@@ -192,6 +201,8 @@ final class NodeCore {
 
     private func receive(_ message: PeerMessage, from node: NodeID) {
         switch message {
+        case .machine(PartitionID.system, let header, let message):
+            system.receive(message, header, from: node)
         case .machine(let partition, let header, let message):
             if case .accept = message { operations.noteClientTraffic() }
             inbox.receive(message, header, in: partition, from: node)
@@ -249,6 +260,7 @@ final class NodeCore {
         cluster.adopt(given)
         if isAnother {
             replicas.wipe()
+            system.wipe()
             inbox.discard(from: nil)
             auditor.forgetQuarantines()
             repairs = RepairLimiter(partitions: context.settings.partitions)
@@ -259,6 +271,7 @@ final class NodeCore {
     private func stop() -> StorageError? {
         replicas.stepAll(.resign)
         replicas.endTurn()
+        system.stop()
         operations.abandonAll()
         peers.flush()
         reads.end()

@@ -10,6 +10,10 @@ public struct NodeSettings: Sendable {
     /// The `host:port` that clients, the controller and peers are told.
     public var address: String
     public var peerAddress: String
+    /// `host:port` of the admin API, if this node can run the embedded controller.
+    package var controlAddress: String?
+    /// See `Heartbeat.settingsChecksum`.
+    package var settingsChecksum: UInt32?
     public var zone: String
     /// The node's share of replicas relative to other nodes; `nil` is the standard weight.
     public var weight: Int?

@@ -19,9 +19,10 @@ extension NodeStorage {
                     + "directory, or start this node under its old name")
         }
         identity.boot += 1
-        let stored = ClusterState.Stored(
+        var stored = ClusterState.Stored(
             identity: identity, map: try savedMap(partitions: settings.partitions),
             fence: try decoded(UInt64.self, ClusterState.fenceName) ?? 0)
+        stored.system = try SystemImage(from: self, isExpected: stored.map?.system != nil)
         saveNode(ClusterState.identityName, try Array(JSONEncoder.sorting.encode(identity)))
         commit()
         return stored

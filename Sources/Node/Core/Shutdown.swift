@@ -54,11 +54,12 @@ final class Shutdown {
         operations.close(with: .notLeader(leader: nil))
     }
 
-    func advance() {
+    /// - Parameter awaitsController: whether the embedded controller has yet to start on another node.
+    func advance(awaitsController: @autoclosure () -> Bool) {
         guard let begunAt, case let now = context.now, now >= checkedAt + Self.checkInterval else { return }
         checkedAt = now
         let isLate = now >= begunAt + Self.transferTimeout
-        if !whenLeft.isEmpty, isLate || isDispensable {
+        if !whenLeft.isEmpty, isLate || isDispensable && !awaitsController() {
             if isLate { context.logger.warning("leadership transfer timed out: requests may fail during the shutdown") }
             leftAt = leftAt ?? now
             for completion in whenLeft { completion() }

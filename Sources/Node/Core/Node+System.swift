@@ -1,0 +1,58 @@
+import Dispatch
+package import KVProtocols
+import KVTransport
+import Synchronization
+
+extension Node {
+    /// This node's replica of the system partition, for the embedded controller.
+    package var system: any SystemPartition { systemAccess }
+}
+
+/// Connects the controller's thread with the node's event loop and peer links.
+final class SystemAccess: SystemPartition {
+    private final class Waiter: Sendable {
+        let response = Mutex(SystemResponse.unknown)
+        let done = DispatchSemaphore(value: 0)
+
+        func finish(_ value: SystemResponse) {
+            response.withLock { $0 = value }
+            done.signal()
+        }
+    }
+
+    private let core: CoreLoop
+    private let board: SystemStatusBoard
+    private let network: PeerNetwork
+    private let addresses = Mutex(PeerAddressBook())
+
+    init(core: CoreLoop, board: SystemStatusBoard, network: PeerNetwork) {
+        (self.core, self.board, self.network) = (core, board, network)
+    }
+
+    var status: SystemStatus { board.status }
+
+    func run(_ request: SystemRequest) -> SystemResponse {
+        let waiter = Waiter()
+        let command = CoreCommand.perform { core in
+            guard let core else { return waiter.finish(.rejected) }
+            core.system.submit(request, completion: waiter.finish)
+        }
+        guard core.put(command) else { return .rejected }
+        // A blocked event loop cannot enforce the timeout.
+        _ = waiter.done.wait(timeout: .now() + .milliseconds(Int(SystemRequests.timeout) + 500))
+        return waiter.response.withLock { $0 }
+    }
+
+    func notePeer(_ heartbeat: Heartbeat) {
+        addresses.withLock { if $0.note(heartbeat) { dial($0) } }
+    }
+
+    func updatePeers(from map: ClusterMap, besides node: NodeID) {
+        addresses.withLock { book in
+            book.update(map, besides: node)
+            dial(book)
+        }
+    }
+
+    private func dial(_ book: PeerAddressBook) { network.update(peers: book.peers.compactMap { PeerAddress($0) }) }
+}

@@ -1,0 +1,130 @@
+import Foundation
+import KVProtocols
+import KVStorage
+
+/// The content of the system partition, and its format in the node's metadata.
+///
+/// A metadata value holds at most 1 MiB, so each record is stored in parts, under two alternating sets of names. The
+/// head lists the current sets and is journaled last, so a crash leaves the old record or the new one.
+struct SystemImage {
+    private struct Entry: Codable {
+        var number: Int
+        var set: Int
+        var parts: Int
+        var version: Version
+        var checksum: UInt32
+    }
+
+    private struct Head: Codable {
+        var state = PartitionState.empty
+        var newest = Version.zero
+        var entries: [Entry] = []
+    }
+
+    /// The key of each record number, in ascending order.
+    static let keys = (0..<SystemRequest.maximumRecords).map { Key(unchecked: [UInt8(ascii: "a") + UInt8($0)]) }
+    private static let headName = "system"
+    private static let partBytes = 512 << 10
+
+    private var head = Head()
+    private(set) var records: [Key: Record] = [:]
+
+    var state: PartitionState { head.state }
+    var newest: Version { head.newest }
+
+    init() {}
+
+    /// - Parameter isExpected: whether the node's map has a system partition. A missing head then means lost promises.
+    /// - Throws: `.damaged`, and the backend's errors.
+    init(from storage: NodeStorage, isExpected: Bool) throws(StorageError) {
+        guard let bytes = try storage.node(Self.headName) else {
+            if isExpected { throw Self.corrupt("its header is missing") }
+            return
+        }
+        let body = Array(bytes.dropLast(4))
+        guard Self.sealed(body) == bytes else { throw Self.corrupt("checksum mismatch in its header") }
+        do { head = try JSONDecoder().decode(Head.self, from: Data(body)) } catch { throw Self.corrupt("\(error)") }
+        for entry in head.entries {
+            guard Self.keys.indices ~= entry.number, 0...1_024 ~= entry.parts else {
+                throw Self.corrupt("its header is invalid")
+            }
+            var value: [UInt8] = []
+            for part in 0..<entry.parts { value += try storage.node(Self.name(entry.number, entry.set, part)) ?? [] }
+            let record = Record(version: entry.version, value: value, expiresAt: 0, checksum: entry.checksum)
+            guard record.isIntact(for: Self.keys[entry.number]) else {
+                throw Self.corrupt("checksum mismatch in record \(entry.number)")
+            }
+            records[Self.keys[entry.number]] = record
+        }
+    }
+
+    /// Whether the format can represent the record. The controller never deletes a record or sets a TTL.
+    static func canStore(_ record: Record, under key: Key) -> Bool {
+        keys.contains(key) && !record.isTombstone && record.expiresAt == 0
+    }
+
+    static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
+        guard try backend.metadata(.node, headName) != nil else { return [] }
+        var names = [headName]
+        for (number, set) in keys.indices.flatMap({ [($0, 0), ($0, 1)] }) {
+            var part = 0
+            while try backend.metadata(.node, name(number, set, part)) != nil {
+                names.append(name(number, set, part))
+                part += 1
+            }
+        }
+        return names
+    }
+
+    mutating func save(_ state: PartitionState, in storage: NodeStorage) {
+        head.state = state
+        saveHead(replacing: [], in: storage)
+    }
+
+    mutating func put(_ key: Key, _ record: Record, in storage: NodeStorage) {
+        guard let number = Self.keys.firstIndex(of: key), let value = record.value else {
+            preconditionFailure("SystemReplica admits only records that can be stored")
+        }
+        let old = head.entries.filter { $0.number == number }
+        var entry = Entry(
+            number: number, set: old.first?.set == 0 ? 1 : 0, parts: 0, version: record.version,
+            checksum: record.checksum)
+        for start in stride(from: 0, to: value.count, by: Self.partBytes) {
+            storage.saveNode(Self.name(number, entry.set, entry.parts), Array(value[start...].prefix(Self.partBytes)))
+            entry.parts += 1
+        }
+        head.entries = head.entries.filter { $0.number != number } + [entry]
+        (head.newest, records[key]) = (max(head.newest, record.version), record)
+        saveHead(replacing: old, in: storage)
+    }
+
+    mutating func wipe(keeping state: PartitionState, in storage: NodeStorage) {
+        let old = head.entries
+        (head.state, head.entries, records) = (state, [], [:])
+        saveHead(replacing: old, in: storage)
+    }
+
+    private func saveHead(replacing old: [Entry], in storage: NodeStorage) {
+        do {
+            storage.saveNode(Self.headName, Self.sealed(Array(try JSONEncoder.sorting.encode(head))))
+        } catch {
+            preconditionFailure("the header consists of integers, which JSON can always encode: \(error)")
+        }
+        for entry in old {
+            for part in 0..<entry.parts { storage.saveNode(Self.name(entry.number, entry.set, part), nil) }
+        }
+    }
+
+    private static func name(_ number: Int, _ set: Int, _ part: Int) -> String { "system_\(number)_\(set)_\(part)" }
+
+    private static func sealed(_ body: [UInt8]) -> [UInt8] {
+        body + withUnsafeBytes(of: CRC32C.checksum(body).littleEndian) { Array($0) }
+    }
+
+    private static func corrupt(_ cause: String) -> StorageError {
+        StorageError(
+            .damaged,
+            "this node's replica of the controller state is corrupt; restore the data directory or start with an "
+                + "empty one", cause: cause)
+    }
+}

@@ -1,0 +1,207 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+import KVTransport
+
+/// Runs the state machine of the system partition. It bypasses the limits for clients and the disk reserve, because an
+/// overloaded or full cluster needs its controller most.
+final class SystemReplica {
+    let board: SystemStatusBoard
+    private(set) var machine: PartitionMachine
+    private let context: CoreContext
+    private let cluster: ClusterState
+    private let peers: Peers
+    private let onChange: () -> Void
+    private var turn: Turn<SystemStore>
+    private var gate = DurabilityGate()
+    private var loopback: [Outgoing] = []
+    private var requests = SystemRequests()
+    private var isTouched = false
+    private var hasNews = false
+    private var status = SystemStatus()
+    private var publishedAt: UInt64 = 0
+    /// The source of the last heartbeat response. Nodes outside the partition have no other way to know the leader.
+    private var responder: (node: NodeID, until: UInt64)?
+
+    /// - Parameter onChange: called when the controller should get a heartbeat soon.
+    init(
+        _ image: SystemImage, board: SystemStatusBoard, context: CoreContext, cluster: ClusterState, peers: Peers,
+        onChange: @escaping () -> Void
+    ) {
+        (self.board, self.context, self.cluster, self.peers, self.onChange) = (board, context, cluster, peers, onChange)
+        let store = SystemStore(image, storage: context.storage)
+        turn = Turn(store)
+        machine = Self.makeMachine(store, context, cluster)
+        status.map = cluster.map
+        if let map = cluster.map { install(map) }
+    }
+
+    /// Unlike other partitions, this one stops at a recovery's fence, so that the old controller commits nothing more.
+    private var mayVote: Bool {
+        context.storage.failure == nil && cluster.refusal == nil && machine.state.membership.epoch >= cluster.fence
+    }
+
+    var leading: Heartbeat.Leading? {
+        guard mayVote, let ballot = machine.leadingBallot else { return nil }
+        return Heartbeat.Leading(
+            partition: .system, ballot: ballot, epoch: machine.state.membership.epoch, synced: machine.isSynced,
+            lagging: machine.lagging)
+    }
+
+    /// Whether a stopping node should wait, because its peers can elect a controller but have not done so yet.
+    var awaitsSuccessor: Bool {
+        guard mayVote, machine.isMember, machine.leader ?? cluster.me == cluster.me else { return false }
+        return machine.state.membership.canWork(with: peers.connected.subtracting(peers.leavers), policy: .standard)
+    }
+
+    // MARK: Inputs
+
+    /// Call before saving the map: at startup, a map with a system partition implies a stored replica.
+    func prepare(for map: ClusterMap) {
+        if map.system != nil, machine.state == .empty { turn.store.save(PartitionState.empty) }
+    }
+
+    func install(_ map: ClusterMap) {
+        if let membership = map.system { step(.membership(membership)) }
+    }
+
+    /// Starts over under the node's new identity.
+    func wipe() {
+        requests.abandonAll()
+        gate.dropMessages()
+        (loopback, responder) = ([], nil)
+        if machine.state != .empty { turn.store.wipe(keeping: .empty) }
+        machine = Self.makeMachine(turn.store, context, cluster)
+    }
+
+    /// Takes an input that all partitions receive.
+    func observe(_ input: Input) {
+        switch input {
+        case .peerLost, .peerBack, .leaving, .fence, .resign: step(input)
+        default: break
+        }
+    }
+
+    func receive(_ message: Message, _ header: Header, from node: NodeID) {
+        guard mayVote, admits(message), cluster.mayStore(level: ClusterLevel.embeddedController) else { return }
+        step(.message(from: node, header, message))
+    }
+
+    func tick() {
+        if mayVote, machine.state != .empty { step(.tick) }
+    }
+
+    func note(responder node: NodeID) {
+        responder = (node, context.now + 1_000 + 2 * context.settings.heartbeatMilliseconds)
+    }
+
+    /// Calls `completion` once, within `SystemRequests.timeout`.
+    func submit(_ request: SystemRequest, completion: @escaping (SystemResponse) -> Void) {
+        guard case .readLocally(let number) = request else {
+            return requests.add(request, now: context.now, completion: completion)
+        }
+        let record = turn.store.record(of: SystemImage.keys[number]).value
+        completion(record.map { .value($0.value ?? [], $0.version) } ?? .absent)
+    }
+
+    func endTurn() {
+        if !mayVote {
+            if machine.isLeading { step(.resign) }
+            requests.abandonAll()
+            gate.dropMessages()
+        } else if !requests.isEmpty {
+            for input in requests.takeInputs(leadingBallot: machine.leadingBallot, now: context.now) { step(input) }
+        }
+        releaseHeld()
+        while isTouched || !loopback.isEmpty {
+            while !loopback.isEmpty {
+                let outgoing = loopback.removeFirst()
+                step(.message(from: cluster.me, outgoing.header, outgoing.message))
+            }
+            step(.turnEnd)
+            isTouched = false
+            releaseHeld()
+        }
+        if hasNews || context.now >= publishedAt + 20 { publish() }
+    }
+
+    func stop() {
+        endTurn()
+        requests.abandonAll()
+    }
+
+    func checkInvariants() -> [String] {
+        (machine.checkInvariants() + (machine.isQuarantined ? ["it is quarantined"] : [])).map {
+            "system partition: \($0)"
+        }
+    }
+
+    // MARK: Stepping
+
+    private static func makeMachine(_ store: SystemStore, _ context: CoreContext, _ cluster: ClusterState)
+        -> PartitionMachine
+    {
+        var machine = PartitionMachine(
+            node: cluster.me, policy: .standard, settings: context.settings.machine,
+            seed: ~cluster.identity.incarnation &+ cluster.identity.boot, now: context.now, store: store)
+        machine.fence = cluster.fence
+        return machine
+    }
+
+    private func admits(_ message: Message) -> Bool {
+        // Records that the journal cannot take would accumulate in memory.
+        let hasSpace = !context.storage.isJournalRejected
+        switch message {
+        case .accept(let key, let record), .copy(let key, let record):
+            return hasSpace && SystemImage.canStore(record, under: key)
+        case .copyAll(_, let records):
+            return hasSpace && records.allSatisfy { SystemImage.canStore($0.record, under: $0.key) }
+        case .known(_, let key, let record?): return SystemImage.canStore(record, under: key)
+        case .register, .promised(_, .found), .tombstone, .purge: return false
+        // Returning leadership to a preferred node would only restart the controller.
+        case .wishToLead: return false
+        default: return true
+        }
+    }
+
+    private func step(_ input: Input) {
+        guard context.storage.failure == nil else { return }
+        turn.output.removeAll()
+        (turn.now, isTouched) = (context.now, true)
+        machine.step(input, in: &turn)
+        for outgoing in turn.output.now { dispatch(outgoing) }
+        for outgoing in turn.output.afterPersist {
+            gate.hold(
+                .init(position: context.storage.appended, partition: .system, outgoing: outgoing),
+                isDroppable: outgoing.to != cluster.me)
+        }
+        for reply in turn.output.replies { requests.finish(reply.id, reply.outcome, now: context.now) }
+        hasNews = hasNews || turn.output.statusChanged
+    }
+
+    private func releaseHeld() {
+        while let held = gate.release(upTo: context.storage.durable) { dispatch(held.outgoing) }
+    }
+
+    private func dispatch(_ outgoing: Outgoing) {
+        guard outgoing.to != cluster.me else { return loopback.append(outgoing) }
+        peers.post(.machine(.system, outgoing.header, outgoing.message), to: outgoing.to)
+    }
+
+    private var leader: NodeID? {
+        if machine.isMember, mayVote { return machine.leader }
+        guard let (node, until) = responder, context.now < until, peers.connected.contains(node) else { return nil }
+        return node
+    }
+
+    private func publish() {
+        let isUrgent = leader != status.leader || hasNews && machine.isLeading
+        if cluster.isMapDurable { status.map = cluster.map }
+        (status.leader, status.connected) = (leader, peers.connected)
+        let ballot = mayVote ? machine.leadingBallot : nil
+        status.term = ballot.map { SystemStatus.Term(ballot: $0, epoch: machine.state.membership.epoch) }
+        (hasNews, publishedAt) = (false, context.now)
+        board.publish(status, now: context.now)
+        if isUrgent { onChange() }
+    }
+}

@@ -1,0 +1,77 @@
+import KVProtocols
+import KVReplication
+
+/// The controller's requests that have no response yet. The controller sends one at a time. Times are in milliseconds.
+struct SystemRequests {
+    private struct Pending {
+        let id: UInt64
+        let request: SystemRequest
+        let begunAt: UInt64
+        /// `nil` while the state machine has the request.
+        var dueAt: UInt64?
+        let completion: (SystemResponse) -> Void
+    }
+
+    static let timeout: UInt64 = 4_000
+    /// Every membership change re-elects the leader, so a request waits this long for an election.
+    private static let electionTimeout: UInt64 = 500
+
+    private var pending: [Pending] = []
+    private var lastID: UInt64 = 0
+
+    var isEmpty: Bool { pending.isEmpty }
+
+    mutating func add(_ request: SystemRequest, now: UInt64, completion: @escaping (SystemResponse) -> Void) {
+        lastID += 1
+        pending.append(Pending(id: lastID, request: request, begunAt: now, dueAt: now, completion: completion))
+    }
+
+    /// The operations to start and to cancel.
+    mutating func takeInputs(leadingBallot: Ballot?, now: UInt64) -> [Input] {
+        var inputs: [Input] = []
+        for (index, entry) in pending.enumerated().reversed() {
+            guard let dueAt = entry.dueAt else {
+                if now >= entry.begunAt + Self.timeout { inputs.append(.cancel(id: entry.id)) }
+                continue
+            }
+            guard now >= dueAt else { continue }
+            if let operation = Self.operation(for: entry.request, leadingBallot: leadingBallot) {
+                pending[index].dueAt = nil
+                inputs.append(.operation(id: entry.id, operation, wallMilliseconds: 0))
+            } else {
+                pending.remove(at: index).completion(.rejected)
+            }
+        }
+        return inputs
+    }
+
+    mutating func finish(_ id: UInt64, _ outcome: Outcome, now: UInt64) {
+        guard let index = pending.firstIndex(where: { $0.id == id }) else { return }
+        let mayWait = now < pending[index].begunAt + Self.electionTimeout
+        let response: SystemResponse
+        switch outcome {
+        case .refused(.electing) where mayWait: return pending[index].dueAt = now + 5
+        case .value(let record): response = .value(record.value ?? [], record.version)
+        case .absent: response = .absent
+        case .written(let version, _, _, _): response = .written(version)
+        case .refused, .conditionFailed: response = .rejected
+        default: response = .unknown
+        }
+        pending.remove(at: index).completion(response)
+    }
+
+    mutating func abandonAll() {
+        while let entry = pending.popLast() { entry.completion(entry.dueAt == nil ? .unknown : .rejected) }
+    }
+
+    private static func operation(for request: SystemRequest, leadingBallot: Ballot?) -> Operation? {
+        switch request {
+        case .read(let number), .readLocally(let number):
+            .get(SystemImage.keys[number])
+        case .swap(let number, let value, let version):
+            .put(SystemImage.keys[number], value: value, expiresAt: 0, .version([version]))
+        case .create(let number, let value, let ballot):
+            ballot == leadingBallot ? .put(SystemImage.keys[number], value: value, expiresAt: 0, .absent) : nil
+        }
+    }
+}

@@ -1,0 +1,29 @@
+import KVProtocols
+import KVStorage
+import Synchronization
+
+/// Shares the status of the system partition with other threads.
+final class SystemStatusBoard: Sendable {
+    /// After this many milliseconds without an update, the event loop is blocked and another node is being elected.
+    private static let lifetime: UInt64 = 1_000
+
+    private let clock: NodeClock
+    private let latest: Mutex<(status: SystemStatus, at: UInt64)>
+
+    init(map: ClusterMap?, clock: NodeClock) {
+        var status = SystemStatus()
+        status.map = map
+        self.clock = clock
+        latest = Mutex((status, 0))
+    }
+
+    var status: SystemStatus {
+        let (status, updatedAt) = latest.withLock { $0 }
+        guard clock.monotonicMilliseconds() >= updatedAt + Self.lifetime else { return status }
+        var expired = status
+        (expired.term, expired.leader) = (nil, nil)
+        return expired
+    }
+
+    func publish(_ status: SystemStatus, now: UInt64) { latest.withLock { $0 = (status, now) } }
+}

@@ -1,0 +1,66 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+
+/// The system partition as its state machine sees it. All reads come from memory, so a slow or corrupt backend cannot
+/// affect the controller while the node runs.
+struct SystemStore: ReplicaStore {
+    private let storage: NodeStorage
+    private var image: SystemImage
+    private var savedAt: UInt64 = 0
+    private(set) var digest = PartitionDigest()
+
+    init(_ image: SystemImage, storage: NodeStorage) {
+        (self.image, self.storage) = (image, storage)
+        for (key, record) in image.records {
+            digest.update(key, from: nil, to: record.version, seed: storage.digestSeed)
+        }
+    }
+
+    var state: PartitionState { image.state }
+    var newest: Version { image.newest }
+    var isStateDurable: Bool { storage.durable >= savedAt }
+    var digestSeed: UInt64 { storage.digestSeed }
+    var hasTimeForScans: Bool { true }
+
+    func sum(ofBucket bucket: Int) -> UInt64 { digest.buckets[bucket] }
+    func version(of key: Key) -> Found<Version> { image.records[key].map { .found($0.version) } ?? .absent }
+    func record(of key: Key) -> Found<Record> { image.records[key].map { .found($0) } ?? .absent }
+    func lastChanges(limit: Int) -> [RecentVersions.Entry] { [] }
+    func walked(_ page: WalkPage, after: Key?) -> WalkPage { page }
+
+    func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage> {
+        let keys = SystemImage.keys.filter { key in after.map { $0 < key } ?? true }
+        let entries = keys.compactMap { key in image.records[key].map { WalkPage.Entry(key: key, version: $0.version) }
+        }
+        return .found(WalkPage(entries: entries, next: nil))
+    }
+
+    mutating func put(_ key: Key, _ record: Record, replacing: Found<Version>) {
+        digest.update(key, from: image.records[key]?.version, to: record.version, seed: storage.digestSeed)
+        image.put(key, record, in: storage)
+    }
+
+    mutating func save(_ state: PartitionState) {
+        image.save(state, in: storage)
+        savedAt = storage.appended
+    }
+
+    mutating func wipe() { wipe(keeping: state) }
+
+    mutating func wipe(keeping state: PartitionState) {
+        image.wipe(keeping: state, in: storage)
+        (digest, savedAt) = (PartitionDigest(), storage.appended)
+    }
+
+    // `SystemReplica` admits no transactions or tombstones, and records in memory always match their digest.
+
+    var register: Found<Register> { .absent }
+    var quarantine: Version? { nil }
+
+    func tombstones(after: Key?, limit: Int) -> WalkPage? { WalkPage(entries: [], next: nil) }
+    func purge(_ key: Key, replacing: Version) {}
+    func save(_ register: Register) {}
+    func save(quarantine: Version?) {}
+    func acceptLoss() {}
+}
