@@ -10,7 +10,7 @@ public actor Controller {
     private let core: ControllerCore
     private let clock: ControllerClock
     private var isStopping = false
-    private let executor = QueueExecutor(label: "kv.controller")
+    private let executor: QueueExecutor
 
     nonisolated public var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
@@ -23,9 +23,30 @@ public actor Controller {
         settings: ControllerSettings, backend: any StorageBackend, logger: Logger, clock: ControllerClock = .system
     ) throws(StorageError) {
         self.clock = clock
+        executor = QueueExecutor(label: "kv.controller")
         core = try ControllerCore(
             settings: settings, backend: backend, logger: logger, clock: clock, random: SystemRandomNumberGenerator())
     }
+
+    /// `@unchecked Sendable`: every actor that uses the core runs on this serial executor.
+    struct SharedCore: @unchecked Sendable {
+        let core: ControllerCore
+        let executor: QueueExecutor
+    }
+
+    init(_ shared: SharedCore) {
+        executor = shared.executor
+        clock = .system
+        core = shared.core
+    }
+
+    /// Whether `retire` has succeeded on this data directory.
+    package var isRetired: Bool { core.isRetired }
+
+    /// Permanently hands the state to the nodes, which then elect an embedded controller. Durable on return, but this
+    /// process must keep running until a node has received the new map. Repeating it is harmless.
+    /// - Throws: `ControllerError`: `.conflict` during an upgrade, or if a node is down or has no control address.
+    package func retire() throws(ControllerError) { try core.retire() }
 
     /// The newest published map; `nil` before the first one.
     public var clusterMap: ClusterMap? { core.clusterMap }
@@ -161,7 +182,7 @@ public actor Controller {
 
     /// The names of live nodes that clients should avoid while there are others: nodes that were told to stop, that
     /// reach no other node, whose disk hangs, or whose heartbeat is late. O(nodes).
-    public func doubtfulNodes() -> Set<String> { RoutingReport(view: core.view).doubtfulNodes() }
+    public func doubtfulNodes() -> Set<String> { core.isRetired ? [] : RoutingReport(view: core.view).doubtfulNodes() }
 
     /// Up to `limit` events (at most 1,000) with numbers above `after`, or the newest ones; oldest first.
     package func events(after: UInt64? = nil, limit: Int = 100) -> EventsDocument {

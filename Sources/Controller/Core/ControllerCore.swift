@@ -28,15 +28,25 @@ package final class ControllerCore {
     private var invariants = StateInvariants()
 
     /// - Parameter random: the source of cluster IDs, process IDs and recovery epochs. Seed each start differently.
-    package init(
+    package convenience init(
         settings: ControllerSettings, backend: any StorageBackend, logger: Logger, clock: ControllerClock,
+        random: any RandomNumberGenerator
+    ) throws(StorageError) {
+        try self.init(
+            settings: settings, persistence: ControllerStore(backend: backend), logger: logger, clock: clock,
+            random: random)
+    }
+
+    init(
+        settings local: ControllerSettings, persistence: any StatePersistence, logger: Logger, clock: ControllerClock,
         random: any RandomNumberGenerator
     ) throws(StorageError) {
         var random = random
         let cluster = UInt64.random(in: 1...UInt64(Int64.max), using: &random)
         let store = try StateStore(
-            ControllerStore(backend: backend), initial: ControllerState(cluster: cluster, name: settings.cluster),
+            persistence, initial: ControllerState(cluster: cluster, name: local.cluster),
             logger: logger, clock: clock)
+        let settings = store.state.settings?.applied(to: local) ?? local
         number = UInt64.random(in: 1...UInt64(Int64.max), using: &random)
         self.random = random
         self.clock = clock
@@ -51,8 +61,10 @@ package final class ControllerCore {
             store.events.log(.controllerStarted, .info, "The controller started with an empty state", code: .firstStart)
             return
         }
+        let place = if case .embedded(let node) = settings.mode { " on \(node)" } else { "" }
         store.events.log(
-            .controllerStarted, .info, "The controller of cluster \(store.state.name) started at map epoch \(map.epoch)"
+            .controllerStarted, .info,
+            "The controller of cluster \(store.state.name) started\(place) at map epoch \(map.epoch)"
         )
         if map.partitions.count != settings.partitions {
             logger.warning(
@@ -64,6 +76,8 @@ package final class ControllerCore {
     package var cluster: UInt64 { store.state.cluster }
     package var clusterMap: ClusterMap? { store.clusterMap }
     var view: ClusterView { monitor.view }
+    package var isRetired: Bool { store.isRetired }
+    var systemChanges: SystemChanges { SystemChanges(store: store, view: view) }
 
     private var drains: Drains { Drains(store: store, monitor: monitor, tracker: tracker) }
     private var changes: ClusterChanges { ClusterChanges(store: store, monitor: monitor) }
@@ -71,6 +85,10 @@ package final class ControllerCore {
     // MARK: Heartbeats and time
 
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+        guard !isRetired else {
+            guard let reply = MapRelay.reply(to: heartbeat, with: clusterMap) else { throw SystemChanges.retired }
+            return reply
+        }
         let now = clock.monotonic()
         var reply = try gatekeeper.screen(heartbeat, now: now) ?? replyToMember(heartbeat, now: now)
         reply.controller = number
@@ -100,6 +118,7 @@ package final class ControllerCore {
 
     /// Call every 100 ms with the time of the monotonic clock.
     package func tick(nowMilliseconds now: Int) {
+        guard !isRetired else { return }
         monitor.detectFailures(now: now)
         gatekeeper.bootstrap.makeFirstMap(view, store: store, now: now)
         // An outdated map says nothing about which keys are available.
@@ -123,6 +142,7 @@ package final class ControllerCore {
 
     private func planMoves(now: Int) {
         guard let input = plannerInput(now: now) else { return }
+        systemChanges.planMove(input)
         let steps = scheduler.planMoves(input)
         tracker.followWork(steps, before: input.partitions, waiting: scheduler.waiting, now: now)
     }
@@ -144,6 +164,7 @@ package final class ControllerCore {
     package func remove(_ name: String) throws(ControllerError) { try drains.remove(name) }
     package func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try changes.setPolicy(policy) }
     package func finishUpgrade() throws(ControllerError) { try changes.finishUpgrade() }
+    package func retire() throws(ControllerError) { try systemChanges.retire() }
 
     @discardableResult
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
@@ -152,6 +173,7 @@ package final class ControllerCore {
         _ = try view.currentMap()
         let node = try view.member(name)
         try Dispensability.require(.stop, node, view)
+        try SystemReport(view: view).requireQuorum(without: name)
         handovers.begin(node, view)
         planMoves(now: clock.monotonic())
     }
@@ -161,6 +183,7 @@ package final class ControllerCore {
 
     /// Starts a recovery. Keep delivering heartbeats, and call `pollRecovery` until it returns a result or throws.
     package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {
+        guard !isRetired else { throw SystemChanges.retired }
         try gatekeeper.beginRecovery(request)
     }
 
@@ -200,6 +223,7 @@ package final class ControllerCore {
 
     package func obstacle(toSparing name: String) -> String? {
         Dispensability.objection(toWiping: name, view, health: health(), rejections: gatekeeper.admission.rejections)
+            ?? SystemReport(view: view).objection(toLosing: name)
     }
 
     var nodesReport: NodesReport {
@@ -220,7 +244,8 @@ package final class ControllerCore {
     }
 
     func reachableNodes() -> [NodeEndpoint] {
-        RoutingReport(view: view).reachableNodes() + gatekeeper.recovery.servingStrangers(view)
+        guard !isRetired else { return view.orderedMembers.map { NodeEndpoint(name: $0.name, address: $0.address) } }
+        return RoutingReport(view: view).reachableNodes() + gatekeeper.recovery.servingStrangers(view)
     }
 
     func history(_ range: HistoryDocument.Range, of name: String?) throws(ControllerError) -> HistoryDocument {

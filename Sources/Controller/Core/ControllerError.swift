@@ -10,6 +10,10 @@ public struct ControllerError: Error, Hashable, Sendable, CustomStringConvertibl
         case notReady = "not_ready"
         /// The controller's own state can't be stored or trusted (503); nothing was changed.
         case unavailable
+        /// This process is not the active controller (503); nothing was changed.
+        case notActive = "not_active"
+        /// The change may or may not have been committed (504).
+        case outcomeUnknown = "unknown"
         /// The text is no key (400); nodes use the same word.
         case badKey = "bad_key"
     }

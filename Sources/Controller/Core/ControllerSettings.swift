@@ -22,6 +22,7 @@ public struct ControllerSettings: Hashable, Sendable {
     public var movesInFlight: Int
     /// The maximum number of those moves in which one node receives a copy, and in which it sends them.
     public var movesPerNode: Int
+    var mode = ControllerMode.separate
 
     public init(
         cluster: String, partitions: Int = 64, policy: ReplicationPolicy = .standard, nodes: [String],
@@ -43,4 +44,16 @@ public struct ControllerSettings: Hashable, Sendable {
 
     /// The maximum number of different nodes in the registry, which bounds it against any number of claimants.
     static let maximumNodes = 256
+}
+
+/// Where a controller runs, and for what.
+enum ControllerMode: Hashable, Sendable {
+    /// In its own process, with its state in a data directory.
+    case separate
+    /// In the leader of the system partition.
+    case embedded(node: String)
+    /// In the first node, until the first map exists.
+    case founding
+    /// In any node while the system partition has no leader. It can only recover the cluster.
+    case standIn
 }

@@ -19,7 +19,7 @@ struct Bootstrap {
             view.settings.nodes.isEmpty
             ? policy.replicas : max(min(policy.replicas, view.settings.nodes.count), view.settings.nodes.count / 2 + 1)
         let waited = now - max(firstContact, view.startedAt) >= view.settings.bootstrapWaitMilliseconds
-        guard isComplete || waited && present.count >= needed else { return }
+        guard isComplete || waited && present.count >= needed && view.settings.mode != .founding else { return }
         let nodes = present.map { node in
             PlacementNode(id: node.id, zone: node.zone, weight: node.weight ?? PlacementNode.standardWeight)
         }

@@ -64,7 +64,8 @@ struct Drains {
 
     func endDrains(_ map: ClusterMap, now: Int, onRemoval: (String) -> Void) {
         for record in store.state.members where record.isDraining && !(record.isDrained && !record.isRemoving) {
-            guard !map.partitions.contains(where: { $0.contains(record.id) }) else { continue }
+            guard !map.partitions.contains(where: { $0.contains(record.id) }), map.system?.contains(record.id) != true
+            else { continue }
             do {
                 try endDrain(of: record, now: now)
                 if record.isRemoving { onRemoval(record.name) }

@@ -31,6 +31,7 @@ struct Recovery {
     /// Why the stored state must not be used for decisions; `nil` when it can.
     func need(_ view: ClusterView) -> RecoveryNeed? {
         if let inquiry, inquiry.fence > 0 { return .underWay }
+        if view.settings.mode == .standIn { return .noController }
         if let conflict { return conflict }
         // A controller with members of its own knows that the others are strangers, and refuses them.
         guard !strangers.isEmpty, view.clusterMap == nil || view.reports.isEmpty else { return nil }
@@ -73,7 +74,7 @@ struct Recovery {
     /// reporting yet.
     private mutating func announceNeed(_ view: ClusterView, now: Int, events: EventRecorder) {
         let need = need(view)
-        guard need != .underWay else { return }
+        guard need != .underWay, need != .noController else { return }
         if let need, announced == nil {
             guard conflict != nil || now - (strangersSince ?? now) >= view.settings.heartbeatMilliseconds
             else { return }

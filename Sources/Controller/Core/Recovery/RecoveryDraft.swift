@@ -30,6 +30,12 @@ struct RecoveryDraft {
                     + "writes. Start the nodes that are down, or accept the loss with kv recover --yes "
                     + "--accept-loss.\(off)")
         }
+        guard request.acceptsLoss || answer.mustBeOff.isEmpty else {
+            throw ControllerError(
+                .conflict,
+                "A controller may still be running on \(answer.mustBeOff.joined(separator: ", ")). Make sure that "
+                    + "these nodes are stopped, then run kv recover --yes --accept-loss.")
+        }
     }
 
     /// Stores and publishes the recovered state. From here on the cluster works normally.
@@ -37,6 +43,7 @@ struct RecoveryDraft {
         -> RecoveryDocument
     {
         var next = ControllerState(cluster: map.cluster, name: map.name)
+        next.settings = store.state.settings
         next.nodes = records
         next.former = former
         next.policy = policy

@@ -15,12 +15,7 @@ struct RecoveryDrafter {
         let ordered = round.answers.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
         var maps = ordered.compactMap(\.holdings.map)
         if let own = view.clusterMap, view.state.cluster == cluster { maps.append(own) }
-        guard let newest = maps.max(by: { $0.epoch < $1.epoch }) else {
-            throw ControllerError(
-                .notReady,
-                "Cannot recover: none of the nodes that responded has a cluster map. Start the nodes that are "
-                    + "down.")
-        }
+        let newest = try newestMap(of: maps)
         let putBack = Set(
             ordered.filter { answer in
                 answer.isOlderThanKnown || request.restored.contains(answer.heartbeat.name)
@@ -49,6 +44,8 @@ struct RecoveryDrafter {
                 record.isRemoved = newest.node(node) == nil && !holders.contains(node)
                 return record
             } + kept.map { NodeRecord($0) }
+        let rivals = Self.fencesController(round, newest, restored: putBack) ? [] : silent.map(\.id)
+        let mustBeOff = Set(plan.absent + rivals).sorted()
         var map = newest
         map.epoch = epoch
         map.level = max(maps.map(\.level).max() ?? 0, ClusterLevel.quorums)
@@ -67,13 +64,40 @@ struct RecoveryDrafter {
                         mapEpoch: answer.heartbeat.mapEpoch, keys: answer.heartbeat.keys)
                 } + silent.map { RecoveryDocument.Node(name: $0.name, state: .silent) },
                 partitions: map.partitions.count, incomplete: plan.incomplete,
-                mustBeOff: plan.absent.map { id in maps.lazy.compactMap { $0.node(id)?.name }.first ?? view.name(of: id)
+                mustBeOff: mustBeOff.map { id in maps.lazy.compactMap { $0.node(id)?.name }.first ?? view.name(of: id)
                 }),
             map: map, records: records,
             former: silent.filter { _ in kept.isEmpty }.map { FormerNode(id: $0.id, name: $0.name) },
             policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? policySaid(in: newest),
             highest: ordered.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
             highestNode: numbers.map(\.rawValue).max() ?? 0)
+    }
+
+    private func newestMap(of maps: [ClusterMap]) throws(ControllerError) -> ClusterMap {
+        guard let newest = maps.max(by: { $0.epoch < $1.epoch }) else {
+            throw ControllerError(
+                .notReady,
+                "Cannot recover: none of the nodes that responded has a cluster map. Start the nodes that are "
+                    + "down.")
+        }
+        guard (newest.system == nil) == (view.settings.mode == .separate) else {
+            let place = newest.system == nil ? "its separate controller" : "the control address of a node"
+            throw ControllerError(.conflict, "Cannot recover this cluster from here. Send the request to \(place).")
+        }
+        return newest
+    }
+
+    /// Whether the responding nodes rule out an embedded controller among the silent ones.
+    private static func fencesController(_ round: Inquiry, _ map: ClusterMap, restored: Set<NodeID>) -> Bool {
+        guard let system = map.system else { return true }
+        let answers = round.answers.values
+        // An interrupted recovery may have created a system partition on other nodes.
+        if round.fence == 0, answers.contains(where: { $0.holdings.fence > map.epoch }) { return false }
+        let intact = answers.map(\.heartbeat.node).filter { !restored.contains($0) }
+        let reported = answers.flatMap(\.holdings.partitions).filter { $0.partition == .system }.map(\.membership)
+        return ([system] + reported.filter { $0.epoch > system.epoch }).allSatisfy {
+            $0.canWork(with: intact, policy: .standard)
+        }
     }
 
     /// The policy that a person must have set with `kv policy`, when the controller's own record of it is lost:

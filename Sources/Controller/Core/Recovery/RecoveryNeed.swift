@@ -9,6 +9,8 @@ enum RecoveryNeed: Hashable, Sendable {
     /// A recovery was begun, and these nodes now accept no other maps.
     case unfinished(nodes: [String])
     case underWay
+    /// The system partition has no leader.
+    case noController
 
     var reason: String {
         switch self {
@@ -29,6 +31,8 @@ enum RecoveryNeed: Hashable, Sendable {
         case .unfinished(let nodes):
             "A recovery was interrupted. Until it completes, no other changes are accepted by "
                 + "\(nodes.joined(separator: ", ")). Run kv recover again"
+        case .noController:
+            "No controller is active. Start the nodes that are down. If they are permanently lost, run kv recover"
         case .underWay:
             "A recovery is in progress (kv recover). Other changes are paused"
         }

@@ -21,7 +21,7 @@ struct HealthReport {
         let unled = changes.unledPartitions()
         let reasons = reasons(nodes, unavailable: unavailable, leaderless: unled.lost)
         let verdict: HealthDocument.Verdict =
-            if recovery.need(view) != nil || unavailable > 0 {
+            if recovery.need(view) != nil && view.settings.mode != .standIn || unavailable > 0 {
                 .failed
             } else if view.clusterMap == nil {
                 .starting
@@ -45,7 +45,11 @@ struct HealthReport {
     }
 
     private func reasons(_ nodes: [NodeDocument], unavailable: Int, leaderless: Int) -> [Reason] {
-        var reasons = recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
+        var reasons = SystemReport(view: view).reasons()
+        // A standby cannot tell whether the missing nodes will return.
+        if view.settings.mode != .standIn {
+            reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
+        }
         if let storageFailure {
             reasons.append(Reason(.controllerStorageFailed, "The controller cannot save its state: \(storageFailure)"))
         }
@@ -134,6 +138,7 @@ struct HealthReport {
     private func notes() -> [String] {
         [
             changes.changeNotes(), UpgradeStatus(view: view).notes(), PolicyStatus(view: view).notes(alarm: alarm),
+            SystemReport(view: view).notes(),
             nameNotes(), asideNotes(), certificateNotes(),
         ].flatMap { $0 }
     }

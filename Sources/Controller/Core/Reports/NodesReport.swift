@@ -83,17 +83,18 @@ struct NodesReport {
         case .up:
             state = view.clusterMap != nil && replicas == 0 ? .joining : .up
         }
+        let left = replicas + (view.clusterMap?.system?.contains(record.id) == true ? 1 : 0)
         if record.isDraining, status?.condition == .up {
             reasons.append(
-                replicas == 0
+                left == 0
                     ? Reason(.drained, "Drained: safe to stop.")
-                    : Reason(.draining, "Draining: \(replicas) \(replicas == 1 ? "replica" : "replicas") left to move.")
+                    : Reason(.draining, "Draining: \(left) \(left == 1 ? "replica" : "replicas") left to move.")
             )
         }
         if let refusal = rejections.displayed(record.name) { reasons.insert(Reason(.nodeRejected, refusal), at: 0) }
         var answer = NodeDocument(
             name: record.name, state: state, because: reasons, weight: record.weight ?? PlacementNode.standardWeight)
-        if record.isDraining, replicas == 0 { answer.drained = true }
+        if record.isDraining, left == 0 { answer.drained = true }
         answer.id = record.id.rawValue
         (answer.address, answer.peerAddress, answer.zone) = (record.address, record.peerAddress, record.zone)
         (answer.replicas, answer.leading) = (replicas, leading[record.id] ?? 0)

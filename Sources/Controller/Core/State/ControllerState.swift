@@ -13,6 +13,8 @@ struct ControllerState: Hashable, Sendable, Codable {
     var name: String
     /// The number that the next new member gets. Only grows, and is stored before a number is given.
     var nextNode: UInt32 = 1
+    /// Set with an embedded controller. They take precedence over the configuration file.
+    var settings: SharedSettings?
     /// In order of first contact.
     var nodes: [NodeRecord] = []
     /// Removed nodes that memberships still list, for their names.
@@ -49,6 +51,7 @@ extension ControllerState {
         cluster = try container.decode(UInt64.self, forKey: .cluster)
         name = try container.decode(String.self, forKey: .name)
         nextNode = try container.decode(UInt32.self, forKey: .nextNode)
+        settings = try container.decodeIfPresent(SharedSettings.self, forKey: .settings)
         nodes = try container.decode([NodeRecord].self, forKey: .nodes)
         former = try container.decode([FormerNode].self, forKey: .former)
         work = try container.decodeIfPresent([Work].self, forKey: .work) ?? []
@@ -67,6 +70,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var durable: UInt64
     var address: String
     var peerAddress: String
+    var controlAddress: String?
     var zone: String
     var isDraining = false
     /// Whether the end of draining was announced.
@@ -100,6 +104,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
         durable = heartbeat.durable
         address = heartbeat.address
         peerAddress = heartbeat.peerAddress
+        controlAddress = heartbeat.controlAddress
         zone = heartbeat.zone
         weight = heartbeat.weight
     }
@@ -113,14 +118,17 @@ struct NodeRecord: Hashable, Sendable, Codable {
         durable = 0
         address = info.address
         peerAddress = info.peerAddress
+        controlAddress = info.controlAddress
         zone = info.zone
         isDraining = info.isDraining
     }
 
     var info: NodeInfo {
-        NodeInfo(
+        var info = NodeInfo(
             id: id, name: name, address: address, peerAddress: peerAddress, incarnation: incarnation, boot: boot,
             zone: zone, isDraining: isDraining)
+        info.controlAddress = controlAddress
+        return info
     }
 }
 

@@ -8,6 +8,15 @@ protocol StatePersistence {
     mutating func save(_ state: ControllerState, map: ClusterMap?) throws(StorageError)
     /// Saves the changed segments of the log.
     func save(_ log: EventLog) throws(StorageError)
+    /// Saves the result of a recovery.
+    mutating func replace(_ state: ControllerState, map: ClusterMap) throws(StorageError)
+    /// Set once another controller may have taken over. It describes the outcome of the last write.
+    var revocation: ControllerError? { get }
+}
+
+extension StatePersistence {
+    mutating func replace(_ state: ControllerState, map: ClusterMap) throws(StorageError) { try save(state, map: map) }
+    var revocation: ControllerError? { nil }
 }
 
 /// Empty before the first start.

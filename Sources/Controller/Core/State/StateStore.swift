@@ -42,10 +42,14 @@ final class StateStore {
 
     var isReadOnly: Bool { veto() != nil }
 
+    /// Whether the state has moved from this data directory to the system partition.
+    var isRetired: Bool { clusterMap?.system != nil && persistence is ControllerStore }
+
     /// Changes the state and the map together. Both are durable before they take effect. A new map gets the next epoch.
-    /// - Throws: `ControllerError.unavailable`; nothing has changed in that case.
+    /// - Throws: `ControllerError`. Nothing has changed, unless the code is `.outcomeUnknown`.
     func commit(_ change: (inout ControllerState, inout ClusterMap?) -> Void) throws(ControllerError) {
         if let error = veto() { throw error }
+        guard !isRetired else { throw SystemChanges.retired }
         var (nextState, nextMap) = (state, clusterMap)
         change(&nextState, &nextMap)
         let isNewMap = nextMap != clusterMap
@@ -60,7 +64,9 @@ final class StateStore {
     }
 
     /// Installs the result of a recovery, even while commits are rejected. The map keeps its epoch.
-    func replace(_ state: ControllerState, map: ClusterMap) throws(ControllerError) { try publish(state, newMap: map) }
+    func replace(_ state: ControllerState, map: ClusterMap) throws(ControllerError) {
+        try publish(state, newMap: map, isRecovery: true)
+    }
 
     func saveIfDue(now: Int) {
         if now - lastEventsSaved >= 1000 { saveEvents(now: now) }
@@ -73,14 +79,20 @@ final class StateStore {
         if isDirty { saveState(now: now) }
     }
 
-    private func publish(_ next: ControllerState, newMap: ClusterMap?) throws(ControllerError) {
+    private func publish(_ next: ControllerState, newMap: ClusterMap?, isRecovery: Bool = false) throws(ControllerError)
+    {
         var next = next
         next.format = ControllerState.format(level: (newMap ?? clusterMap)?.level ?? ClusterLevel.oldest)
         do {
-            try persistence.save(next, map: newMap)
+            if isRecovery, let newMap {
+                try persistence.replace(next, map: newMap)
+            } else {
+                try persistence.save(next, map: newMap)
+            }
         } catch {
             noteFailure(error)
-            throw ControllerError(.unavailable, "The controller cannot save its state: \(error)")
+            throw persistence.revocation
+                ?? ControllerError(.unavailable, "The controller cannot save its state: \(error)")
         }
         if failure != nil {
             events.log(.alarmCleared, .info, "The controller can save its state again", code: .controllerStorageFailed)
@@ -110,6 +122,7 @@ final class StateStore {
     }
 
     private func noteFailure(_ error: StorageError) {
+        guard persistence.revocation == nil else { return }
         if failure == nil {
             events.log(
                 .alarmRaised, .error, "The controller cannot save its state, so re-replication is paused: \(error)",

@@ -1,0 +1,64 @@
+package import KVDocuments
+package import KVProtocols
+package import Logging
+
+/// The controller inside a node. It is active while the node leads the system partition.
+///
+/// It blocks its own queue while a write commits, because an `await` would let other calls see a state that is about to
+/// change.
+package actor EmbeddedController {
+    private let core: EmbeddedCore
+    private let executor = QueueExecutor(label: "kv.controller")
+
+    nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
+
+    /// - Parameter mayFound: whether this node creates the cluster if none of the configured nodes belongs to one.
+    package init(
+        name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger
+    ) {
+        core = EmbeddedCore(
+            name: name, settings: settings, mayFound: mayFound, system: system, logger: logger, clock: .system
+        ) { SystemRandomNumberGenerator() }
+    }
+
+    /// Runs until the task is cancelled.
+    package func run() async {
+        while true {
+            core.tick()
+            do { try await Task.sleep(for: .milliseconds(100)) } catch { return }
+        }
+    }
+
+    /// Saves the newest events. Call it before the node transfers its leadership.
+    package func flush() { core.active()?.flush() }
+
+    /// The controller, if it runs on this node. Use it for one request, and not for heartbeats, ticks or a recovery.
+    package func active() -> Controller? {
+        core.active().map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
+    }
+
+    /// A read-only controller for status requests while none is active; `nil` without a system partition.
+    package func standby() -> Controller? {
+        core.standby().map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
+    }
+
+    /// Takes every heartbeat that reaches this node. An inactive node relays its map, or founds the cluster.
+    /// - Throws: `.notActive` if the sender should try another node, and the errors of `Controller.heartbeat`.
+    package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+        try core.heartbeat(heartbeat)
+    }
+
+    /// Like `Controller.recover`, but also recreates the system partition. It needs no active controller.
+    package func recover(_ request: RecoveryRequest) async throws(ControllerError) -> RecoveryDocument {
+        try core.beginRecovery(request)
+        while true {
+            if let document = try core.pollRecovery() { return document }
+            do {
+                try await Task.sleep(for: .milliseconds(20))
+            } catch {
+                core.cancelRecovery()
+                throw ControllerError(.unavailable, "The recovery was interrupted. Run kv recover again.")
+            }
+        }
+    }
+}

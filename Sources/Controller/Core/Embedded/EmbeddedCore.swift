@@ -1,0 +1,225 @@
+package import KVDocuments
+package import KVProtocols
+package import Logging
+
+/// Decides which `ControllerCore`, if any, runs in a node. Synchronous and deterministic like that class, so that the
+/// cluster simulation runs it. `EmbeddedController` documents the operations.
+package final class EmbeddedCore {
+    private enum Role {
+        case idle
+        case founding(ControllerCore)
+        /// Survives a re-election of this node if the stored state is unchanged.
+        case leading(ControllerCore, SystemPersistence)
+    }
+
+    private let name: String
+    private let settings: ControllerSettings
+    private let system: any SystemPartition
+    private let logger: Logger
+    private let clock: ControllerClock
+    private let makeRandom: () -> any RandomNumberGenerator
+    private var role = Role.idle
+    private var founding: Founding
+    private var observer = Standby()
+    /// Takes precedence over the role, because the recovery's fence ends all leadership.
+    private var recovering: ControllerCore?
+    /// The result of founding or recovering, until this node has saved it.
+    private var seedMap: ClusterMap?
+    /// Lets a node without data recover the cluster of its peers.
+    private var peersCluster: UInt64?
+    private var loggedFailure: String?
+
+    package init(
+        name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger,
+        clock: ControllerClock, makeRandom: @escaping () -> any RandomNumberGenerator
+    ) {
+        (self.name, self.settings, self.system) = (name, settings, system)
+        (self.logger, self.clock, self.makeRandom) = (logger, clock, makeRandom)
+        founding = Founding(nodes: settings.nodes, isFounder: mayFound)
+    }
+
+    /// The core, while this node leads the system partition and has its current state.
+    package func active() -> ControllerCore? {
+        let status = system.status
+        if let map = status.map {
+            founding.end()
+            if map.epoch >= seedMap?.epoch ?? 0 { seedMap = nil }
+        }
+        switch role {
+        case .founding where !founding.isPossible: role = .idle
+        case .leading(_, let persistence):
+            if persistence.revocation != nil || status.term == nil && status.leader != nil { stepDown() }
+        default: break
+        }
+        guard let term = status.term, seedMap == nil else { return nil }
+        if case .leading(let core, let persistence) = role, persistence.term == term || confirm() { return core }
+        return takeOver(term)
+    }
+
+    package func standby() -> ControllerCore? { observer.core(for: system.status.map, make: makeStandby) }
+
+    /// Call every 100 ms.
+    package func tick() {
+        observer.tick(system.status, now: clock.monotonic(), make: makeStandby)
+        guard recovering == nil else { return }
+        do throws(ControllerError) {
+            if let core = active() {
+                core.tick(nowMilliseconds: clock.monotonic())
+                guard try core.systemChanges.adopt(SharedSettings(settings)) else { return }
+                logger.notice("cluster settings changed: restarting the controller")
+                core.flush()
+                stepDown()
+            } else if case .founding(let core) = role {
+                core.tick(nowMilliseconds: clock.monotonic())
+                guard core.clusterMap != nil else { return }
+                role = .idle
+                seedMap = try core.systemChanges.seedMap(on: settings.nodes)
+            }
+        } catch {
+            report(error)
+        }
+    }
+
+    package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+        founding.hear(heartbeat)
+        observer.hear(heartbeat)
+        if heartbeat.mapEpoch > 0 { peersCluster = heartbeat.cluster }
+        if let recovering {
+            // Its state may be stale, so it only sends the recovery's requests.
+            var reply = try recovering.heartbeat(heartbeat)
+            reply.ballot = .zero
+            return reply.fence == nil ? MapRelay.hold(heartbeat) : reply
+        }
+        if let core = active() { return try judge(heartbeat, by: core) }
+        let status = system.status
+        if status.leader == nil, status.map?.system != nil { system.notePeer(heartbeat) }
+        // A founder that forgot its first map in a crash could not tell the nodes without it to wait for it.
+        let isPrivate = founding.isPossible && heartbeat.name != name
+        if let reply = MapRelay.reply(to: heartbeat, with: isPrivate ? nil : seedMap ?? status.map) { return reply }
+        guard founding.isPossible else { throw .notActive }
+        return seedMap == nil ? try found(with: heartbeat) : MapRelay.hold(heartbeat)
+    }
+
+    // MARK: Leading
+
+    private func judge(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
+        // A newer map is an alarm only if no other controller has taken over.
+        guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirm() else { throw .notActive }
+        var reply = try core.heartbeat(heartbeat)
+        // The other verdicts make a node stop voting or give up its data, so they must not come from a stale state.
+        guard reply.verdict == .welcome || confirm(), case .leading(_, let persistence) = role else { throw .notActive }
+        reply.ballot = persistence.term.ballot
+        return reply
+    }
+
+    private func confirm() -> Bool {
+        guard case .leading(_, let persistence) = role, let term = system.status.term else { return false }
+        do {
+            try persistence.confirm(in: term)
+            return true
+        } catch {
+            stepDown()
+            return false
+        }
+    }
+
+    private func takeOver(_ term: SystemStatus.Term) -> ControllerCore? {
+        stepDown()
+        let persistence = SystemPersistence(system, term: term)
+        do {
+            let core = try makeCore(persistence, mode: .embedded(node: name))
+            (role, loggedFailure) = (.leading(core, persistence), nil)
+            return core
+        } catch {
+            // Losing an election is routine.
+            if persistence.revocation == nil { report(error) }
+            return nil
+        }
+    }
+
+    private func stepDown() {
+        guard case .leading(_, let persistence) = role else { return }
+        persistence.revoke()
+        role = .idle
+        logger.notice("controller stopped on this node")
+    }
+
+    // MARK: Founding
+
+    private func found(with heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+        if case .idle = role, founding.isDue { role = .founding(try makeCore(VolatileState(), mode: .founding)) }
+        guard case .founding(let core) = role else { throw founding.error }
+        var reply = try core.heartbeat(heartbeat)
+        (reply.ballot, reply.nextMilliseconds) = (.zero, 100)
+        return reply
+    }
+
+    // MARK: Recovery
+
+    package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {
+        let core: ControllerCore
+        if let running = recovering ?? active() { core = running } else { core = try makeStandIn() }
+        try core.beginRecovery(request)
+        recovering = core
+    }
+
+    /// - Returns: `nil` while the recovery waits for nodes.
+    package func pollRecovery() throws(ControllerError) -> RecoveryDocument? {
+        guard let core = recovering.take() else { throw ControllerError(.conflict, "No recovery is in progress.") }
+        guard let document = try core.pollRecovery() else {
+            recovering = core
+            return nil
+        }
+        guard document.done else { return document }
+        stepDown()
+        let responders = document.nodes.filter { $0.state != .silent }.map(\.name)
+        seedMap = try core.systemChanges.seedMap(on: responders, isRecovery: true)
+        return document
+    }
+
+    package func cancelRecovery() { recovering.take()?.cancelRecovery() }
+
+    /// A core that commits nothing but a recovery.
+    private func makeStandIn() throws(ControllerError) -> ControllerCore {
+        var state = VolatileState()
+        if let map = seedMap ?? system.status.map {
+            let record = system.run(.readLocally(SystemPersistence.headRecord))
+            do { state = try VolatileState(map, record: record) } catch {
+                throw ControllerError(.unavailable, "\(error)")
+            }
+        } else if let peersCluster {
+            state.content.state = ControllerState(cluster: peersCluster, name: settings.cluster)
+        } else {
+            throw ControllerError(.notReady, "Cannot recover: no node with data has sent a heartbeat. Start the nodes.")
+        }
+        return try makeCore(state, mode: .standIn)
+    }
+
+    private func makeStandby(_ map: ClusterMap) -> ControllerCore? {
+        do {
+            return try makeCore(VolatileState(map, record: .absent), mode: .standIn, logger: Standby.logger)
+        } catch {
+            report(ControllerError(.unavailable, "\(error)"))
+            return nil
+        }
+    }
+
+    private func makeCore(_ persistence: any StatePersistence, mode: ControllerMode, logger: Logger? = nil)
+        throws(ControllerError) -> ControllerCore
+    {
+        var settings = settings
+        settings.mode = mode
+        do {
+            return try ControllerCore(
+                settings: settings, persistence: persistence, logger: logger ?? self.logger, clock: clock,
+                random: makeRandom())
+        } catch {
+            throw ControllerError(.unavailable, "The controller cannot load its state: \(error)")
+        }
+    }
+
+    private func report(_ error: ControllerError) {
+        if loggedFailure != error.message { logger.error("controller failed", metadata: ["error": "\(error)"]) }
+        loggedFailure = error.message
+    }
+}

@@ -1,0 +1,28 @@
+import KVProtocols
+
+/// Responses of a process that is not the active controller. Electing a controller needs peer links, and links need a
+/// map, so published maps must be able to spread without a controller.
+enum MapRelay {
+    private static let retryMilliseconds = 50
+
+    /// `nil` unless the sender is a node of the map and has an older one.
+    static func reply(to heartbeat: Heartbeat, with map: ClusterMap?) -> HeartbeatReply? {
+        guard let map, map.system != nil, map.cluster == heartbeat.cluster, map.epoch > heartbeat.mapEpoch,
+            map.epoch >= heartbeat.pendingFence ?? 0, let node = map.node(heartbeat.node), node.name == heartbeat.name
+        else { return nil }
+        // A recovery assigns a new incarnation to a restored directory. The original machine lacks the fence.
+        let isSameDirectory = node.incarnation == heartbeat.incarnation && node.boot <= heartbeat.boot
+        guard isSameDirectory || heartbeat.pendingFence == map.epoch else { return nil }
+        var reply = hold(heartbeat)
+        reply.map = map
+        return reply
+    }
+
+    /// Changes nothing, but keeps the node's heartbeats coming to this process.
+    static func hold(_ heartbeat: Heartbeat) -> HeartbeatReply {
+        var reply = HeartbeatReply(
+            verdict: .welcome, cluster: heartbeat.cluster, node: heartbeat.node, nextMilliseconds: retryMilliseconds)
+        reply.isRelay = true
+        return reply
+    }
+}

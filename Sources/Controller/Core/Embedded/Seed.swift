@@ -1,0 +1,51 @@
+import Foundation
+import KVDocuments
+import KVProtocols
+
+/// The initial content of a system partition. It travels in the map that creates the partition, so the process that
+/// founded, retired or recovered is no longer needed once any node has that map.
+struct Seed: Codable {
+    private static let maximumEvents = 200
+
+    var state: ControllerState
+    var events: [ClusterEvent]
+
+    /// `nil` if the map has no seed.
+    init?(in map: ClusterMap) throws(StorageError) {
+        guard let text = map.seed else { return nil }
+        self = try StateCoding.decode(Array(text.utf8))
+    }
+
+    init(_ store: StateStore, settings: ControllerSettings) {
+        (state, events) = (store.state, Array(store.events.eventLog.events.suffix(Self.maximumEvents)))
+        state.settings = state.settings ?? SharedSettings(settings)
+    }
+
+    func attached(to map: ClusterMap, system: Membership) throws(ControllerError) -> ClusterMap {
+        var map = map
+        do {
+            (map.system, map.seed) = (system, String(decoding: try StateCoding.encode(self), as: UTF8.self))
+        } catch {
+            throw ControllerError(.unavailable, error.description)
+        }
+        return map
+    }
+}
+
+/// The JSON format of seeds and of the system partition's records.
+enum StateCoding {
+    static func encode(_ value: some Encodable) throws(StorageError) -> [UInt8] {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = .sortedKeys
+        do { return Array(try encoder.encode(value)) } catch {
+            throw StorageError(.invalid, "Cannot encode the controller's state: \(error)")
+        }
+    }
+
+    static func decode<Value: Decodable>(_ bytes: [UInt8]) throws(StorageError) -> Value {
+        do { return try JSONDecoder().decode(Value.self, from: Data(bytes)) } catch {
+            throw StorageError(
+                .damaged, "Cannot decode the controller's state; install the release that wrote it", cause: "\(error)")
+        }
+    }
+}

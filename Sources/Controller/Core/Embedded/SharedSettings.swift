@@ -1,0 +1,45 @@
+import KVProtocols
+
+/// The settings that an embedded controller keeps in its state. Otherwise each failover would apply the configuration
+/// file of another node.
+struct SharedSettings: Hashable, Sendable, Codable {
+    private let policy: ReplicationPolicy
+    private let nodes: [String]
+    private let heartbeat: Int
+    private let failAfter: Int
+    private let replaceAfter: Int
+    private let movesInFlight: Int
+    private let movesPerNode: Int
+
+    init(_ settings: ControllerSettings) {
+        (policy, nodes, heartbeat) = (settings.policy, settings.nodes, settings.heartbeatMilliseconds)
+        (failAfter, replaceAfter) = (settings.failAfterMilliseconds, settings.replaceAfterMilliseconds)
+        (movesInFlight, movesPerNode) = (settings.movesInFlight, settings.movesPerNode)
+    }
+
+    func applied(to local: ControllerSettings) -> ControllerSettings {
+        var settings = local
+        (settings.policy, settings.nodes, settings.heartbeatMilliseconds) = (policy, nodes, heartbeat)
+        (settings.failAfterMilliseconds, settings.replaceAfterMilliseconds) = (failAfter, replaceAfter)
+        (settings.movesInFlight, settings.movesPerNode) = (movesInFlight, movesPerNode)
+        return settings
+    }
+
+    var checksum: UInt32 {
+        let numbers = [
+            policy.replicas, policy.write, policy.read, heartbeat, failAfter, replaceAfter, movesInFlight, movesPerNode,
+        ]
+        return CRC32C.checksum(Array((numbers.map { String($0) } + nodes).joined(separator: "\n").utf8))
+    }
+
+    /// Whether every node that has a configuration file reports these settings.
+    func isUnanimous(_ view: ClusterView) -> Bool {
+        let reports = view.state.members.map { view.reports[$0.id] }
+        return reports.allSatisfy { $0 != nil } && Set(reports.compactMap { $0?.settingsChecksum }) == [checksum]
+    }
+}
+
+extension ControllerSettings {
+    /// Identifies the settings on which all configuration files must agree before an embedded controller applies them.
+    package var checksum: UInt32 { SharedSettings(self).checksum }
+}

@@ -1,0 +1,86 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+import Logging
+
+/// Creates the system partition, and commits changes to its membership and to the shared settings.
+struct SystemChanges {
+    static let retired = ControllerError(
+        .notActive, "This controller is retired. Send the request to the control address of any node.")
+
+    let store: StateStore
+    let view: ClusterView
+
+    /// The current map with a new system partition on some of these nodes.
+    func seedMap(on names: [String], isRecovery: Bool = false) throws(ControllerError) -> ClusterMap {
+        let map = try view.currentMap()
+        let hosts = view.orderedMembers.filter { names.contains($0.name) && $0.controlAddress != nil }
+        let staying = hosts.filter { !$0.isDraining }
+        let planner = SystemPlanner(
+            nodes: (staying.isEmpty ? hosts : staying).map { MovePlanner.Node(id: $0.id, zone: $0.zone) })
+        guard map.level >= ClusterLevel.embeddedController,
+            let system = planner.initial(recovery: isRecovery ? map.epoch : nil)
+        else {
+            throw ControllerError(
+                .conflict, "No node can run the controller. Start the nodes with this release and control_listen.")
+        }
+        return try Seed(store, settings: view.settings).attached(to: map, system: system)
+    }
+
+    func retire() throws(ControllerError) {
+        let map = try view.currentMap()
+        guard map.system == nil else { return }
+        guard map.level >= ClusterLevel.embeddedController else {
+            throw ControllerError(.conflict, "Cannot retire the controller during an upgrade. Run kv upgrade finish.")
+        }
+        try require("control_listen is not set on", "Set it and restart each node") { $0.controlAddress != nil }
+        try require("these nodes are down or unresponsive:", "Start or remove them") {
+            view.reports[$0.id] != nil && view.detector.isLive($0.id) && !view.isUnresponsive($0.id)
+        }
+        let seeded = try seedMap(on: view.state.members.map(\.name))
+        try store.commit { _, map in map = seeded }
+        store.events.logger.notice("controller retired: the nodes now elect the controller")
+    }
+
+    func planMove(_ input: MovePlanner.Input) {
+        guard let current = view.clusterMap?.system, !store.isReadOnly,
+            let leader = view.reports.values.compactMap(\.system).max(by: { $0.ballot < $1.ballot })
+        else { return }
+        let hosts = Set(view.state.members.filter { $0.controlAddress != nil }.map(\.id))
+        let nodes = input.nodes.filter { hosts.contains($0.id) }.map { node in
+            var node = node
+            if node.condition == .up, !isReady(node.id, leader: leader.ballot.node) { node.condition = .suspect }
+            return node
+        }
+        guard let next = SystemPlanner(nodes: nodes).step(from: current, leader: leader, isHalted: input.isHalted)
+        else { return }
+        do {
+            try store.commit { _, map in map?.system = next }
+            store.events.logger.notice(
+                "system partition \(next.isJoint ? "is moving" : "moved")",
+                metadata: ["nodes": "\(next.members.map(view.name).joined(separator: ", "))"])
+        } catch {
+            store.events.logger.debug("system partition move postponed", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    /// Stores the settings if all configuration files have them. Returns whether the stored ones changed.
+    func adopt(_ settings: SharedSettings) throws(ControllerError) -> Bool {
+        guard settings != store.state.settings, !store.isReadOnly, settings.isUnanimous(view) else { return false }
+        try store.commit { state, _ in state.settings = settings }
+        return true
+    }
+
+    /// A new replica that cannot vote could leave the cluster without a controller.
+    private func isReady(_ node: NodeID, leader: NodeID) -> Bool {
+        guard let report = view.reports[node], report.mapEpoch > 0, report.isStopping != true else { return false }
+        return report.unreachable?.contains(leader) != true && view.reports[leader]?.unreachable?.contains(node) != true
+    }
+
+    private func require(_ cause: String, _ fix: String, _ holds: (NodeRecord) -> Bool) throws(ControllerError) {
+        let names = view.orderedMembers.filter { !holds($0) }.map(\.name)
+        guard !names.isEmpty else { return }
+        throw ControllerError(
+            .conflict, "Cannot retire the controller: \(cause) \(names.joined(separator: ", ")). \(fix), then retry.")
+    }
+}

@@ -1,0 +1,153 @@
+import KVDocuments
+import KVProtocols
+
+/// The controller's state in the system partition.
+///
+/// State and map are one record, and every write is conditional on the version that was read. Two controllers can
+/// therefore never both commit a successor of one map. After any failure, this object rejects all further writes.
+final class SystemPersistence: StatePersistence {
+    struct Head: Codable, Equatable {
+        var state: ControllerState
+        var map: ClusterMap
+    }
+
+    private struct Position: Codable {
+        var node: NodeID
+        var durable: UInt64
+    }
+
+    static let headRecord = 0
+    private static let positionsRecord = 1
+    private static let eventRecords = 2..<2 + Int(EventLog.segments)
+    /// Saving the positions appends to the journals. Without a tolerance, an idle cluster would write forever.
+    private static let positionTolerance: UInt64 = 4
+
+    private(set) var revocation: ControllerError?
+    private(set) var term: SystemStatus.Term
+    private let system: any SystemPartition
+    private var records: [Int: (value: [UInt8], version: Version)] = [:]
+    private var saved: Head?
+
+    init(_ system: any SystemPartition, term: SystemStatus.Term) { (self.system, self.term) = (system, term) }
+
+    func load() throws(StorageError) -> StoredState {
+        for number in 0..<Self.eventRecords.upperBound { try read(number) }
+        var head: Head
+        if let record = records[Self.headRecord] {
+            head = try StateCoding.decode(record.value)
+        } else {
+            head = try writeSeed()
+        }
+        for position: Position in try list(Self.positionsRecord) {
+            guard let index = head.state.nodes.firstIndex(where: { $0.id == position.node }) else { continue }
+            head.state.nodes[index].durable = max(head.state.nodes[index].durable, position.durable)
+        }
+        var events: [ClusterEvent] = []
+        for number in Self.eventRecords { events += try list(number) as [ClusterEvent] }
+        saved = head
+        return StoredState(state: head.state, map: head.map, events: events)
+    }
+
+    /// Verifies with a majority that no other controller has written since this one did.
+    func confirm(in current: SystemStatus.Term) throws(StorageError) {
+        // Values are compared, because an election may rewrite a record under a new version.
+        for number in 0..<(current == term ? Self.headRecord + 1 : Self.eventRecords.upperBound) {
+            let known = records[number]?.value
+            try read(number)
+            guard records[number]?.value == known else { throw revoke() }
+        }
+        term = current
+    }
+
+    func save(_ state: ControllerState, map: ClusterMap?) throws(StorageError) {
+        guard revocation == nil, let saved else { throw revoke() }
+        let head = Head(state: state, map: map ?? saved.map)
+        if map != nil || Self.withoutPositions(state) != Self.withoutPositions(saved.state) {
+            try write(head, to: Self.headRecord)
+        } else if zip(state.nodes, saved.state.nodes).contains(where: Self.hasAdvanced) {
+            try write(state.nodes.map { Position(node: $0.id, durable: $0.durable) }, to: Self.positionsRecord)
+        } else {
+            // A change that has no effect on a stale state may have one on the current state.
+            return try confirm(in: term)
+        }
+        self.saved = head
+    }
+
+    func save(_ log: EventLog) throws(StorageError) {
+        for segment in log.dirty.sorted() { try save(segment, of: log) }
+    }
+
+    /// A recovered state seeds a new system partition. The old one is fenced.
+    func replace(_ state: ControllerState, map: ClusterMap) { revoke() }
+
+    @discardableResult
+    func revoke(_ error: ControllerError = .notActive) -> StorageError {
+        revocation = error
+        return StorageError(.closed, error.message)
+    }
+
+    private func save(_ segment: UInt64, of log: EventLog) throws(StorageError) {
+        try write(log.events(inSegment: segment), to: Self.eventRecords.lowerBound + Int(segment))
+    }
+
+    /// A seed is valid only for the membership that it was published with.
+    private func writeSeed() throws(StorageError) -> Head {
+        guard var map = system.status.map, map.system?.epoch == term.epoch, let seed = try Seed(in: map) else {
+            throw revoke()
+        }
+        let log = EventLog(stored: seed.events)
+        for segment in Set(seed.events.map { EventLog.segment(of: $0.id) }).sorted() { try save(segment, of: log) }
+        (map.seed, map.epoch) = (nil, map.epoch + 1)
+        let head = Head(state: seed.state, map: map)
+        try write(head, to: Self.headRecord)
+        return head
+    }
+
+    private func list<Element: Decodable>(_ number: Int) throws(StorageError) -> [Element] {
+        guard let record = records[number] else { return [] }
+        return try StateCoding.decode(record.value)
+    }
+
+    private func read(_ number: Int) throws(StorageError) {
+        guard revocation == nil else { throw revoke() }
+        switch system.run(.read(number)) {
+        case .value(let value, let version): records[number] = (value, version)
+        case .absent: records[number] = nil
+        case .written, .rejected, .unknown: throw revoke()
+        }
+    }
+
+    private func write(_ content: some Encodable, to number: Int) throws(StorageError) {
+        guard revocation == nil else { throw revoke() }
+        let value = try StateCoding.encode(content)
+        guard value.count <= SystemRequest.maximumValueLength else {
+            throw StorageError(.invalid, "it exceeds the limit of \(SystemRequest.maximumValueLength) bytes")
+        }
+        switch system.run(
+            records[number].map { .swap(number, value, $0.version) } ?? .create(number, value, term.ballot))
+        {
+        case .written(let version): records[number] = (value, version)
+        case .rejected: throw revoke()
+        case .unknown, .value, .absent: throw revoke(.outcomeUnknown)
+        }
+    }
+
+    private static func hasAdvanced(_ node: NodeRecord, since old: NodeRecord) -> Bool {
+        node.durable > old.durable && node.durable - old.durable > positionTolerance
+    }
+
+    private static func withoutPositions(_ state: ControllerState) -> ControllerState {
+        var state = state
+        for index in state.nodes.indices { state.nodes[index].durable = 0 }
+        return state
+    }
+}
+
+extension ControllerError {
+    static let notActive = ControllerError(
+        .notActive, "This node is not the active controller. Nothing was changed; retry shortly.")
+    static let outcomeUnknown = ControllerError(
+        .outcomeUnknown,
+        "The change may or may not have been applied: the controller lost its quorum while saving it. Check kv status "
+            + "before you retry.")
+}

@@ -1,0 +1,72 @@
+import KVPlacement
+import KVProtocols
+
+/// Chooses the replicas of the system partition: five, three or one, in as many zones as possible.
+///
+/// A move is never redirected or reverted. Committing that would need both quorums, and with both the move finishes.
+struct SystemPlanner {
+    /// The nodes that can run a controller. Only those that are `.up` become new replicas.
+    let nodes: [MovePlanner.Node]
+
+    /// The membership of a new partition; `nil` if there is no node for it.
+    /// - Parameter recovery: the epoch of a recovery. All replicas then start empty, with ballots above it.
+    func initial(recovery: UInt64? = nil) -> Membership? {
+        let members = target(from: [])
+        guard !members.isEmpty else { return nil }
+        guard let epoch = recovery else { return Membership(initial: members, quorum: Self.majority(of: members)) }
+        return Membership(
+            epoch: epoch, members: members, previous: members,
+            joined: members.map { Membership.Joined(node: $0, epoch: epoch) }, quorum: Self.majority(of: members),
+            previousQuorum: .recovery)
+    }
+
+    func step(from current: Membership, leader: Heartbeat.Leading, isHalted: Bool) -> Membership? {
+        guard leader.epoch == current.epoch, leader.synced else { return nil }
+        if current.isJoint { return current.finishingMove() }
+        // The leader comes first, so that a shrinking partition keeps its controller.
+        let isLeader = { (node: NodeID) in node == leader.ballot.node }
+        let members = target(from: current.members.filter(isLeader) + current.members.filter { !isLeader($0) })
+        guard !isHalted, !members.isEmpty, Set(members) != Set(current.members),
+            members.count(where: isLive) > members.count / 2
+        else { return nil }
+        return current.moving(to: members, quorum: Self.majority(of: members))
+    }
+
+    private func target(from current: [NodeID]) -> [NodeID] {
+        let usable = nodes.filter { !$0.isDraining && $0.condition != .lost }
+        let kept = current.compactMap { id in usable.first { $0.id == id } }
+        var pool = kept + usable.filter { $0.condition == .up && !current.contains($0.id) }
+        // A failed replica without a substitute stays: a single replica would be a single point of failure.
+        let fillers = current.filter { id in
+            !kept.contains { $0.id == id } && nodes.count(where: { !$0.isDraining }) >= 3
+        }
+        let size = pool.count >= 5 ? 5 : pool.count + fillers.count >= 3 ? 3 : 1
+        var chosen: [MovePlanner.Node] = []
+        func cost(_ index: Int) -> (Int, Int, Int, Int) {
+            let node = pool[index]
+            return (Self.overlap(node, chosen), current.contains(node.id) ? 0 : 1, isLive(node.id) ? 0 : 1, index)
+        }
+        while chosen.count < size, let best = pool.indices.min(by: { cost($0) < cost($1) }) {
+            chosen.append(pool.remove(at: best))
+        }
+        if kept.count == size, Self.crowding(kept) <= Self.crowding(chosen) { return kept.map(\.id) }
+        return chosen.map(\.id) + fillers.prefix(size - chosen.count)
+    }
+
+    private func isLive(_ id: NodeID) -> Bool { nodes.contains { $0.id == id && $0.condition.isLive } }
+
+    /// How many zone levels, such as `rack2` and `rack2/m7`, the node shares with the others.
+    private static func overlap(_ node: MovePlanner.Node, _ others: some Sequence<MovePlanner.Node>) -> Int {
+        others.reduce(0) { sum, other in
+            sum + zip(node.zone.split(separator: "/"), other.zone.split(separator: "/")).prefix { $0 == $1 }.count
+        }
+    }
+
+    private static func crowding(_ set: [MovePlanner.Node]) -> Int {
+        set.indices.reduce(0) { $0 + overlap(set[$1], set[..<$1]) }
+    }
+
+    private static func majority(of members: [NodeID]) -> Quorum {
+        Quorum(write: members.count / 2 + 1, read: members.count / 2 + 1)
+    }
+}

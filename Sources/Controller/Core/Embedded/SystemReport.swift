@@ -1,0 +1,51 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// The system partition's part of the cluster's health.
+struct SystemReport {
+    let view: ClusterView
+
+    func reasons() -> [Reason] {
+        guard let system = view.clusterMap?.system else { return [] }
+        if view.settings.mode == .standIn {
+            let missing = system.everyone.filter { !canVote($0) }.map(view.name)
+            let cause = missing.isEmpty ? "" : " (no heartbeat from \(missing.joined(separator: ", ")))"
+            let message =
+                "No controller is active\(cause). Re-replication is paused. Start or reconnect the missing nodes. If "
+                + "their data is permanently lost, or a recovery was interrupted, run kv recover"
+            return [Reason(.noController, message)]
+        }
+        // Nodes that are down have reasons of their own.
+        guard system.everyone.contains(where: { view.clusterMap?.node($0) == nil }) else { return [] }
+        return [Reason(.underReplicated, "The controller's state is under-replicated")]
+    }
+
+    func notes() -> [String] {
+        guard let stored = view.state.settings?.checksum else { return [] }
+        let names = view.state.members.filter { view.reports[$0.id]?.settingsChecksum ?? stored != stored }.map(\.name)
+        guard !names.isEmpty else { return [] }
+        return [
+            "The cluster settings or node list in the configuration of \(names.joined(separator: ", ")) differ from "
+                + "those in use. A change takes effect once all nodes have been restarted with it"
+        ]
+    }
+
+    /// Why the system partition needs the node; `nil` if a majority of working replicas remains without it.
+    func objection(toLosing name: String) -> String? {
+        guard let system = view.clusterMap?.system, let node = view.state.node(named: name)?.id, system.contains(node),
+            !system.canWork(with: system.everyone.filter { $0 != node && canVote($0) }, policy: .standard)
+        else { return nil }
+        return "the controller would have no quorum without \(name)"
+    }
+
+    /// A single replica may stop, because it could never be upgraded otherwise.
+    func requireQuorum(without name: String) throws(ControllerError) {
+        guard view.clusterMap?.system?.everyone.count != 1, let reason = objection(toLosing: name) else { return }
+        throw ControllerError(.conflict, "Cannot hand over: \(reason). Start or repair the other nodes first.")
+    }
+
+    private func canVote(_ node: NodeID) -> Bool {
+        view.reports[node] != nil && view.detector.isLive(node) && !view.isUnresponsive(node)
+    }
+}

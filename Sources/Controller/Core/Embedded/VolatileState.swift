@@ -1,0 +1,28 @@
+import KVDocuments
+import KVProtocols
+
+/// The starting point of a controller that founds or recovers a cluster. Its result becomes durable as a `Seed`.
+struct VolatileState: StatePersistence {
+    var content = StoredState()
+
+    func load() -> StoredState { content }
+    func save(_ state: ControllerState, map: ClusterMap?) {}
+    func save(_ log: EventLog) {}
+}
+
+extension VolatileState {
+    /// The state as far as this node knows it. The map of the local record is not used, because it may be uncommitted.
+    init(_ map: ClusterMap, record: SystemResponse) throws(StorageError) {
+        var state = ControllerState(cluster: map.cluster, name: map.name)
+        if let seed = try Seed(in: map) {
+            state = seed.state
+        } else if case .value(let bytes, _) = record {
+            state = try (StateCoding.decode(bytes) as SystemPersistence.Head).state
+        }
+        state.nodes = map.nodes.map { node in
+            state.members.first { $0.id == node.id && $0.incarnation == node.incarnation } ?? NodeRecord(node)
+        }
+        state.work = []
+        self.init(content: StoredState(state: state, map: map))
+    }
+}
