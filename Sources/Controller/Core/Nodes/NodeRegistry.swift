@@ -63,6 +63,7 @@ struct NodeRegistry {
         new.durable = max(old.durable, heartbeat.durable)
         new.address = heartbeat.address
         new.peerAddress = heartbeat.peerAddress
+        new.controlAddress = heartbeat.controlAddress
         new.zone = heartbeat.zone
         new.weight = heartbeat.weight
         if new.info != old.info, !store.isReadOnly {
