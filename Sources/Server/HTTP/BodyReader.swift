@@ -10,6 +10,7 @@ package final class BodyReader {
     private var iterator: RequestBody.AsyncIterator?
     private var isAtEnd: Bool
     private var length = 0
+    private var collected: ByteBuffer?
     /// The length that the client announced, in bytes; `nil` for a chunked body.
     package let announcedLength: Int?
 
@@ -25,7 +26,7 @@ package final class BodyReader {
     /// Whether the request has a body that was not read to its end.
     package var hasMore: Bool { !isAtEnd }
 
-    /// Reads the whole body.
+    /// Reads the whole body. Later calls return it again, so that a request can be retried at another controller.
     /// - Throws: 413 as soon as the body has, or announces, more than `limit` bytes; 408 when it arrives too slowly;
     ///   400 when the connection ends before the body does.
     package func collect(upTo limit: Int) async throws -> ByteBuffer {
@@ -35,7 +36,7 @@ package final class BodyReader {
             if announcedLength <= limits.maximumDiscardedLength { _ = try await discardRest() }
             throw Problem.bodyTooLarge(limit: limit)
         }
-        guard var body = try await next() else { return ByteBuffer() }
+        guard var body = try await next() ?? collected else { return ByteBuffer() }
         guard body.readableBytes <= limit else { throw Problem.bodyTooLarge(limit: limit) }
         while var part = try await next() {
             guard body.readableBytes + part.readableBytes <= limit else { throw Problem.bodyTooLarge(limit: limit) }
@@ -43,6 +44,7 @@ package final class BodyReader {
             let allowed = limits.bodyTimeout + .seconds(body.readableBytes >> 16)
             guard ContinuousClock.now - started < allowed else { throw Problem.bodyTooSlow }
         }
+        collected = body
         return body
     }
 

@@ -8,7 +8,7 @@ package struct Route: Sendable {
     private let pattern: StaticString
     private let isPrefix: Bool
     /// The `route` label in the metrics.
-    let label: String
+    package let label: String
     let access: RequiredAccess
     private let inputs: RouteInputs.Table
     /// Answers the simple requests among these without a task.
