@@ -47,6 +47,13 @@ struct ClusterEndpoints {
         return try JSON.response(await service.upgrade())
     }
 
+    func retire(_ request: RequestContext) async throws -> Response {
+        try request.allow(.post)
+        _ = try QueryParameters(request.query, known: [])
+        try await service.retire()
+        return try JSON.response(RetirementDocument())
+    }
+
     /// GET reports what a recovery would do; POST carries it out.
     func recover(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head, .post)

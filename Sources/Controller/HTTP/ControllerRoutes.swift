@@ -17,6 +17,7 @@ extension Routes {
             Route(path, label: label, access: access, inputs: inputs) { try await passThrough.respond($0, policy) }
         }
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
+        let forwarder = ControllerForwarder(service: service, passThrough: passThrough)
         let routes: [Route] = [
             passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single),
             passedOn("/replicas", .single),
@@ -42,21 +43,31 @@ extension Routes {
             Route(
                 "/upgrade/finish", label: "state", access: operating, inputs: [.post: []],
                 respond: cluster.finishUpgrade),
+            Route("/controller/retire", label: "state", access: .admin, inputs: [.post: []], respond: cluster.retire),
             // Planning a recovery blocks other recoveries, so GET needs the same permission as POST.
             Route("/recover", label: "state", access: .admin, inputs: [.get: [], .post: []], respond: cluster.recover),
             Route("/history", label: "state", access: operating, respond: cluster.history),
             passedOn("/watch", .stream, label: "streams", inputs: [.get: .lastEventID]),
-            Route(
-                "/events", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.events),
-            Route("/stream", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.state),
+            forwarder.forwarding(
+                Route(
+                    "/events", label: "streams", access: operating, inputs: [.get: .lastEventID],
+                    respond: streams.events)),
+            forwarder.forwarding(
+                Route(
+                    "/stream", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.state
+                )),
             Route("/", label: "page", access: operating, inputs: [.get: .ifNoneMatch], respond: WebPage.respond),
             .alive, .version, .whoAmI, .description,
             .get("/readyz", access: .nothing) { _ in try JSON.response(StatusDocument(status: "ready")) },
-            .get("/metrics") { ControllerFigures.response(await service.health(), $0.metrics) },
+            .get("/metrics") { request in
+                let health = await service.location() == .here ? await service.health() : nil
+                return ControllerFigures.response(health, request.metrics)
+            },
         ]
         let rest = Route(
             "/*", label: "other", access: operating, inputs: [.get: .ifNoneMatch], respond: WebPage.respond)
-        self.init(routes.map(\.withProblems), otherwise: rest.withProblems)
+        let located = routes.map { $0.label == "state" ? forwarder.forwarding($0) : $0 }
+        self.init(located.map(\.withProblems), otherwise: rest.withProblems)
     }
 }
 
@@ -75,6 +86,8 @@ extension Problem {
         case .unknownNode: self.init(.notFound, error.code.rawValue, error.message)
         case .conflict: self.init(.conflict, error.code.rawValue, error.message)
         case .badKey: self.init(.badRequest, error.code.rawValue, error.message)
+        case .notActive: self = .serviceUnavailable("unavailable", error.message)
+        case .outcomeUnknown: self.init(.gatewayTimeout, "outcome_unknown", error.message, outcome: .unknown)
         case .notReady, .unavailable: self = .serviceUnavailable(error.code.rawValue, error.message)
         }
     }
@@ -82,10 +95,18 @@ extension Problem {
 
 /// The controller's `/metrics`.
 enum ControllerFigures {
-    static func response(_ health: HealthDocument, _ metrics: RequestMetrics) -> Response {
+    /// - Parameter health: `nil` unless this is the active controller, so that the cluster is reported only once.
+    static func response(_ health: HealthDocument?, _ metrics: RequestMetrics) -> Response {
         var text = PrometheusText()
         text.family("kv_controller_info", "The controller and its version.", "gauge")
         text.sample("kv_controller_info", "version=\"\(KVVersion.current)\"", 1)
+        text.gauge("kv_controller_active", "1 if this process is the active controller.", health == nil ? 0 : 1)
+        if let health { write(health, to: &text) }
+        metrics.write(to: &text)
+        return text.response
+    }
+
+    private static func write(_ health: HealthDocument, to text: inout PrometheusText) {
         text.gauge("kv_map_epoch", "Epoch of the newest cluster map.", health.mapEpoch)
         text.gauge("kv_nodes", "Nodes in the cluster.", health.nodes.total)
         text.gauge("kv_nodes_up", "Nodes that are up.", health.nodes.up)
@@ -99,7 +120,5 @@ enum ControllerFigures {
             let (node, code) = (PrometheusText.escaped(condition.node), PrometheusText.escaped(condition.code))
             text.sample("kv_node_condition", "node=\"\(node)\",code=\"\(code)\"", 1)
         }
-        metrics.write(to: &text)
-        return text.response
     }
 }

@@ -7,10 +7,14 @@ package import KVProtocols
 ///
 /// All errors are of type `ControllerError`.
 package protocol ControllerService: Sendable {
+    func location() async -> ControllerLocation
+    /// Whether a request that finds no controller should wait for a takeover.
+    var expectsController: Bool { get }
+
     func health() async -> HealthDocument
     func nodes() async -> NodesDocument
     func node(_ name: String) async throws -> NodeDocument
-    func partitions() async -> PartitionsDocument
+    func partitions() async throws -> PartitionsDocument
     /// The health, nodes and partitions at one moment.
     func snapshot() async -> StateDocument
     func map() async throws -> MapDocument
@@ -36,12 +40,18 @@ package protocol ControllerService: Sendable {
     func acknowledgeAlarm() async throws -> [String]
     func policy() async throws -> PolicyDocument
     func setPolicy(_ policy: ReplicationPolicy) async throws
-    func upgrade() async -> UpgradeDocument
+    func upgrade() async throws -> UpgradeDocument
     func finishUpgrade() async throws
+    /// Moves a separate controller's state to the nodes. Repeating it is harmless.
+    func retire() async throws
     /// Learns the cluster from its nodes, or reports what the result would be. Takes seconds.
     func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument
     /// Handles a node's heartbeat. When this throws, the node asks again.
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply
+}
+
+extension ControllerService {
+    package var expectsController: Bool { false }
 }
 
 extension Controller: ControllerService {}

@@ -10,8 +10,9 @@ struct ForwardedTarget {
     /// Path and query without `node`, unless the read is local: then the node checks that it is the one meant.
     let uri: String
 
+    /// - Parameter selectsNode: whether `node` picks the destination, instead of being an ordinary parameter.
     /// - Throws: 400 for invalid escapes, and for a path that is not UTF-8.
-    init(_ request: RequestContext) throws(Problem) {
+    init(_ request: RequestContext, selectsNode: Bool = true) throws(Problem) {
         var node: String?
         var milliseconds = 5_000
         var isLocal = false
@@ -23,7 +24,7 @@ struct ForwardedTarget {
             else { throw ForwardedTarget.badEscape }
             let text = String(decoding: value, as: UTF8.self)
             switch String(decoding: name, as: UTF8.self) {
-            case "node" where node == nil && !text.isEmpty:
+            case "node" where selectsNode && node == nil && !text.isEmpty:
                 node = text
                 continue
             case "consistency": isLocal = text == "local"

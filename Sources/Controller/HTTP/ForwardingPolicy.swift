@@ -10,5 +10,6 @@ struct ForwardingPolicy: Sendable {
     static let single = ForwardingPolicy()
     static let batch = ForwardingPolicy(listsOperations: true, totalTime: .seconds(65))
     static let transaction = ForwardingPolicy(listsOperations: true)
+    static let recovery = ForwardingPolicy(totalTime: .seconds(65))
     static let stream = ForwardingPolicy(isStream: true)
 }

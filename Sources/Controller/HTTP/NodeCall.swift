@@ -13,15 +13,17 @@ struct NodeCall: Sendable {
 
     let method: HTTPRequest.Method
     /// Whether the request changes nothing, so that any number of nodes can be asked.
-    let isRead: Bool
+    private(set) var isRead: Bool
     /// Whether a batch or transaction has gets, which can make its response large.
     let hasGets: Bool
     private let uri: String
-    private let fields: [(name: String, value: String)]
+    private var fields: [(name: String, value: String)]
     private let body: ByteBuffer
     let deadline: NIODeadline
     let client: EventStreams.Client
     let isStream: Bool
+    /// For a request to the controller: whether it has moved since the request was made.
+    private(set) var isObsolete: (@Sendable () async -> Bool)?
 
     init(_ request: RequestContext, _ target: ForwardedTarget, _ body: ByteBuffer, _ policy: ForwardingPolicy) {
         isStream = policy.isStream
@@ -68,6 +70,26 @@ struct NodeCall: Sendable {
             return [lists.operations, lists.then, lists.otherwise].flatMap { $0 ?? [] }.map(\.op)
         } catch {
             return nil
+        }
+    }
+}
+
+extension NodeCall {
+    init(
+        _ request: RequestContext, _ body: ByteBuffer, forControllerAt location: ControllerLocation,
+        isObsolete: @escaping @Sendable () async -> Bool
+    ) throws {
+        let isRecovery = request.path == "/recover"
+        let followsEvents = request.path == "/events" && AcceptList(request.headers[.accept]).names("text/event-stream")
+        let policy: ForwardingPolicy =
+            isRecovery ? .recovery : followsEvents || request.path == "/stream" ? .stream : .single
+        self.init(request, try ForwardedTarget(request, selectsNode: false), body, policy)
+        self.isObsolete = isObsolete
+        if case .at = location {
+            fields.append((name: ControllerForwarder.marker, value: "true"))
+        } else if isRecovery {
+            // Slow reads go to several nodes, but concurrent recovery plans block each other.
+            isRead = false
         }
     }
 }

@@ -69,7 +69,7 @@ struct NodeCaller: Sendable {
                 response: Response(status: status, headers: headers, body: ResponseBody(byteBuffer: body)),
                 isOwnLimit: status == .serviceUnavailable && NodeCaller.isOwnLimit(body))
         }
-        if call.isStream, status == .ok { return Answer(response: try watch(answer, headers, for: call.client)) }
+        if call.isStream, status == .ok { return Answer(response: try watch(answer, headers, for: call)) }
         return Answer(
             response: Response(
                 status: status, headers: headers,
@@ -85,10 +85,11 @@ struct NodeCaller: Sendable {
     }
 
     /// An endless stream, in which the node sends something every second.
-    private func watch(_ answer: HTTPClientResponse, _ headers: HTTPFields, for client: EventStreams.Client) throws
-        -> Response
-    {
-        var response = try streams.stream(for: client) { [streams] writer in
+    private func watch(_ answer: HTTPClientResponse, _ headers: HTTPFields, for call: NodeCall) throws -> Response {
+        var response = try streams.stream(for: call.client) { [streams] writer in
+            if let isObsolete = call.isObsolete {
+                return try await StreamRelay.copy(answer.body, to: &writer) { await isObsolete() || streams.isOver }
+            }
             for try await part in answer.body {
                 if streams.isOver { return }
                 try await writer.write(part)

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import KVController
 internal import KVDocuments
 internal import KVHTTP
 internal import KVProtocols
@@ -68,6 +69,15 @@ struct NodeEndpoints {
                 "the heartbeat is for \"\(heartbeat.name)\", but the certificate belongs to \"\(request.grant.name)\"; use the node's own certificate"
             )
         }
-        return try JSON.response(await service.heartbeat(heartbeat))
+        do {
+            return try JSON.response(await service.heartbeat(heartbeat))
+        } catch let error as ControllerError where error.code == .notActive {
+            // Heartbeats are not forwarded, because the controller must see the sender's certificate.
+            switch await service.location() {
+            case .at(let address): throw Problem.misdirected(to: address)
+            case .retired(let nodes): throw Problem.misdirected(to: nodes.randomElement()?.address)
+            case .here, .unknown: throw Problem.misdirected(to: nil)
+            }
+        }
     }
 }

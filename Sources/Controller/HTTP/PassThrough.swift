@@ -48,6 +48,10 @@ final class PassThrough: Sendable {
         return response
     }
 
+    func ask(_ call: NodeCall, anyOf nodes: [NodeEndpoint]) async throws -> Response {
+        try await ask(call, doubts.sorted(nodes))
+    }
+
     /// The nodes to try, in order.
     private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
         let nodes = await service.reachableNodes()

@@ -73,10 +73,10 @@ struct BackendReplacement {
     }
 
     private func awaitOthers(tell: (String) -> Void, pause: () async throws -> Void) async throws {
-        let address = try ServerAddress("\(security.scheme)://\(cluster.controlAddresses[0])")
+        let addresses = try cluster.controlAddresses.map { try ServerAddress("\(security.scheme)://\($0)") }
         let transport = Transport(Access(encryption: security.certificates?.client, token: nil))
         try await BackendReplacement.awaitOthers(
-            clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, address) }, tell: tell,
+            clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, addresses) }, tell: tell,
             pause: pause)
     }
 
@@ -136,14 +136,19 @@ struct BackendReplacement {
     }
 
     /// Why the node can't give up its data yet, as the controller judges it; `nil` when it can.
-    private func obstacle(_ transport: Transport, _ address: ServerAddress) async -> String? {
+    private func obstacle(_ transport: Transport, _ addresses: [ServerAddress]) async -> String? {
         let target = "/nodes/\(configuration.name.percentEncoded)/dispensable"
-        do throws(Silence) {
-            return BackendReplacement.obstacle(
-                in: try await transport.send(.get, target, to: address, within: .seconds(2)))
-        } catch {
-            return "the controller is unreachable (\(error.reason))"
+        var failure = ""
+        // Every control port forwards the request to the active controller.
+        for address in addresses {
+            do throws(Silence) {
+                return BackendReplacement.obstacle(
+                    in: try await transport.send(.get, target, to: address, within: .seconds(2)))
+            } catch {
+                failure = error.reason
+            }
         }
+        return "the controller is unreachable (\(failure))"
     }
 
     static func obstacle(in answer: ServerAnswer) -> String? {

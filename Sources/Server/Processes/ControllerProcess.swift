@@ -56,7 +56,9 @@ package struct ControllerProcess {
         }
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         let controller = try await StartRetry.whileFull(logger) {
-            try Controller(settings: settings, backend: RelievedBackend(backend, folder.ballast), logger: logger)
+            try Controller(
+                settings: ControllerSettings(cluster), backend: RelievedBackend(backend, folder.ballast), logger: logger
+            )
         }
         try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in
             try await ServerProcess.run(
@@ -85,27 +87,11 @@ package struct ControllerProcess {
     private func makeServer(
         _ controller: Controller, _ security: ServerSecurity, _ loops: any EventLoopGroup
     ) -> ControllerHTTPServer {
-        ControllerHTTPServer(
-            service: controller, host: configuration.listen.host, port: configuration.listen.port,
-            limits: HTTPServerLimits(
-                keepAlive: cluster.nodes.map(\.limits.keepAlive).max() ?? .seconds(120),
-                maximumConnections: ProcessLimits.connections(logger: logger)),
-            hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
-            maximumBodyLength: cluster.nodes.map(\.limits.maxBodyBytes).max() ?? 0,
-            maximumStreams: cluster.nodes.map(\.limits.maxStreams).reduce(0, +), eventLoopGroup: loops, logger: logger,
-            onBound: { [logger, configuration] _ in
-                logger.notice(
-                    "controller started",
-                    metadata: ["address": "\(configuration.listen)", "url": "\(configuration.publicURL)"])
-            })
-    }
-
-    private var settings: ControllerSettings {
-        ControllerSettings(
-            cluster: cluster.name, partitions: cluster.partitions, policy: cluster.policy,
-            nodes: cluster.nodes.map(\.name), heartbeatMilliseconds: cluster.heartbeat.milliseconds,
-            failAfterMilliseconds: cluster.failAfter.milliseconds,
-            replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
-            bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
+        cluster.controlServer(controller, on: configuration.listen, security, loops, logger) {
+            [logger, configuration] in
+            logger.notice(
+                "controller started",
+                metadata: ["address": "\(configuration.listen)", "url": "\(configuration.publicURL)"])
+        }
     }
 }

@@ -1,6 +1,8 @@
 import AsyncHTTPClient
 import Foundation
 import KVClient
+import KVConfiguration
+import KVController
 import KVDocuments
 import KVNode
 import KVProtocols
@@ -26,10 +28,12 @@ struct HTTPControllerLink: ControllerLink {
     /// `http` or `https`.
     let scheme: String
     /// `host:port` of the controller.
-    let address: String
+    var address: String
     let client: HTTPClient
     let certificates: ClusterCertificates?
     let access: AccessControl?
+    /// The controller at `address`, if it is in this process. A node cannot always reach its own advertised address.
+    var local: EmbeddedController?
 
     /// Calls `body` with a client for one frequently used address, and shuts the client down afterwards, even after an
     /// error. The client has its own event loop, so that it can report a blocked core.
@@ -53,26 +57,42 @@ struct HTTPControllerLink: ControllerLink {
     }
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        var request = HTTPClientRequest(url: "\(scheme)://\(address)/internal/heartbeat")
-        request.method = .POST
-        request.tlsConfiguration = certificates?.renewedClient
-        request.headers.add(name: "content-type", value: "application/json")
         var heartbeat = heartbeat
         heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.end.timeIntervalSince1970)) }
         if let error = access?.reloadError {
             heartbeat.health.reasons.append("cannot reload its tokens, so revoked tokens stay valid: \(error)")
         }
+        guard let local else { return try await post(heartbeat) }
+        do {
+            return try await local.heartbeat(heartbeat)
+        } catch {
+            guard error.code == .notActive else { throw ControllerLinkError(address: address, reason: error.message) }
+            throw ControllerRedirect(address: nil)
+        }
+    }
+
+    private func post(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+        var request = HTTPClientRequest(url: "\(scheme)://\(address)/internal/heartbeat")
+        request.method = .POST
+        request.tlsConfiguration = certificates?.renewedClient
+        request.headers.add(name: "content-type", value: "application/json")
         request.body = .bytes(ByteBuffer(bytes: try JSONEncoder().encode(heartbeat)))
         let status: HTTPResponseStatus
         let body: ByteBuffer
+        let location: String?
         do {
             let response = try await client.execute(request, deadline: .now() + HTTPControllerLink.timeout)
             status = response.status
+            location = response.headers.first(name: "location")
             body = try await response.body.collect(upTo: HTTPControllerLink.maximumAnswerLength)
         } catch let error as CancellationError {
             throw error
         } catch {
             throw ControllerLinkError(address: address, reason: ControllerLinkError.reason(of: error))
+        }
+        if status == .misdirectedRequest {
+            throw ControllerRedirect(
+                address: location.flatMap { NetworkAddress(String($0.trimmingPrefix("//"))) }?.description)
         }
         guard status == .ok else {
             let detail = ProblemDocument(Array(body.readableBytesView)).map { ": \($0.summary)" } ?? ""

@@ -1,6 +1,7 @@
 import AsyncHTTPClient
 import KVBackends
 package import KVConfiguration
+import KVController
 import KVHTTP
 import KVNode
 import KVNodeHTTP
@@ -12,6 +13,7 @@ import KVTransport
 package import Logging
 import NIOCore
 import NIOPosix
+import ServiceLifecycle
 
 /// Assembles a node from its configuration.
 package struct NodeProcess {
@@ -84,8 +86,9 @@ package struct NodeProcess {
         _ httpLoops: any EventLoopGroup, _ stopOnEndOfInput: Bool
     ) async throws {
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
+            let control = ControlPlane(cluster: cluster, node: configuration)
             let node = try await opening {
-                try makeNode(folder, backend, security, client, coreLoop)
+                try makeNode(folder, backend, security, client, control, coreLoop)
             }
             if folder.ballast.isShort {
                 logger.warning(
@@ -97,27 +100,32 @@ package struct NodeProcess {
             }
             let service = KeyService(node: node, maximumWatches: configuration.limits.maxStreams, now: wallMilliseconds)
             let http = makeServer(service, security, httpLoops)
+            // The control port stops first, because it forwards key operations to the other port.
+            let listeners: [any Service] = [http] + control.attach(node.system, security: security, logger: logger)
             let recovery = CorruptionRecovery(replacement(security))
             let leave: @Sendable () async -> Void = {
                 http.windDown()
+                await control.flush()
                 await node.leave()
             }
             try await ServerProcess.run(
                 core: { try await recovery.supervise(backend, node: { try await node.run() }, leave: leave) },
-                listeners: [http], security: security, logger: logger, stopOnEndOfInput: stopOnEndOfInput, leave: leave)
+                listeners: listeners, security: security, logger: logger, stopOnEndOfInput: stopOnEndOfInput,
+                leave: leave)
         }
     }
 
     private func makeNode(
         _ folder: DataFolder, _ backend: MonitoredBackend, _ security: ServerSecurity, _ client: HTTPClient,
-        _ loop: any EventLoop
+        _ control: ControlPlane, _ loop: any EventLoop
     ) throws -> Node {
         try Node(
             settings: settings, folder: folder, backend: backend, storageSettings: storageSettings,
             controller: CorruptionReportingLink(
-                link: HTTPControllerLink(
-                    scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
-                    certificates: security.certificates, access: security.access), backend: backend),
+                link: control.link(
+                    HTTPControllerLink(
+                        scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
+                        certificates: security.certificates, access: security.access)), backend: backend),
             loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
@@ -159,6 +167,8 @@ package struct NodeProcess {
             maximumValueLength: configuration.limits.maxValueBytes,
             maximumOperations: configuration.limits.maxInflight, version: KVVersion.current)
         settings.verifiesReads = cluster.verifyReads
+        settings.controlAddress = configuration.control?.advertise.description
+        settings.settingsChecksum = ControllerSettings(cluster).checksum
         return settings
     }
 

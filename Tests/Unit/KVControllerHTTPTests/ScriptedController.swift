@@ -14,6 +14,8 @@ final class ScriptedController: ControllerService {
         var error: ControllerError?
         var age = 0
         var obstacle: String?
+        /// Each is reported once, except the last.
+        var locations: [ControllerLocation] = [.here]
     }
 
     let script = Mutex(Script())
@@ -26,6 +28,12 @@ final class ScriptedController: ControllerService {
     }
 
     // MARK: - State
+
+    var expectsController: Bool { true }
+
+    func location() async -> ControllerLocation {
+        script.withLock { $0.locations.count > 1 ? $0.locations.removeFirst() : $0.locations[0] }
+    }
 
     func health() async -> HealthDocument {
         var counts = PartitionCountsDocument()
@@ -123,6 +131,7 @@ final class ScriptedController: ControllerService {
     }
 
     func finishUpgrade() async throws { try ask("finish") }
+    func retire() async throws { try ask("retire") }
 
     func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
         let what = request.isRehearsal ? "rehearse" : "recover"

@@ -1,0 +1,109 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import KVController
+internal import KVHTTP
+internal import NIOCore
+
+/// Takes a request to the active controller, and holds it back during a takeover. A change is resent only if it
+/// certainly had no effect. Without a controller, the local endpoint responds from this node's own knowledge.
+struct ControllerForwarder: Sendable {
+    typealias Endpoint = @Sendable (RequestContext) async throws -> Response
+
+    /// Marks a request that a node has forwarded. Its receiver returns 421 instead of forwarding it again.
+    static let marker = "x-kv-forwarded"
+    private static let maximumBodyLength = 1 << 20
+    private static let pollInterval = Duration.milliseconds(50)
+
+    private struct ControllerMoved: Error {}
+
+    let service: any ControllerService
+    let passThrough: PassThrough
+
+    func forwarding(_ route: Route) -> Route { route.answering { try await respond($0, $1) } }
+
+    private func respond(_ request: RequestContext, _ local: Endpoint) async throws -> Response {
+        let isForwarded = request.headers.contains { $0.name.canonicalName == Self.marker }
+        let deadline = ContinuousClock.now + ControllerDirectory.takeoverTime
+        while true {
+            let location = await service.location()
+            if location == .here {
+                do {
+                    return ending(try await local(request), onLeaving: location)
+                } catch let error as ControllerError where error.code == .notActive {
+                    // Nothing was changed, so the next controller gets the request.
+                }
+            }
+            guard !isForwarded else { throw Problem.misdirected(to: nil) }
+            if let response = try await forward(request, to: location) { return response }
+            guard service.expectsController, ContinuousClock.now < deadline else {
+                // A stream must end if there is an address to retry, so it is tied to having none.
+                return ending(try await local(request), onLeaving: .unknown)
+            }
+            try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+
+    /// Closes a local stream when the controller moves, so that its client reconnects to the new one.
+    private func ending(_ response: Response, onLeaving location: ControllerLocation) -> Response {
+        guard response.body.contentLength == nil else { return response }
+        let body = response.body.map { part in
+            guard await service.location() == location else { throw ControllerMoved() }
+            return part
+        }
+        return Response(status: response.status, headers: response.headers, body: body)
+    }
+
+    /// - Returns: `nil` if the request had no effect and can be sent again.
+    private func forward(_ request: RequestContext, to location: ControllerLocation) async throws -> Response? {
+        do {
+            switch location {
+            case .here, .unknown: return nil
+            case .retired(let nodes): return try await passThrough.ask(call(request, location), anyOf: nodes)
+            case .at(let address):
+                let response = try await send(call(request, location), to: address)
+                // A former controller that is shutting down rejects requests without applying them.
+                if response?.status == .serviceUnavailable, await service.location() != location { return nil }
+                return response?.status == .misdirectedRequest ? nil : response
+            }
+        } catch var problem as Problem where problem.outcome == .unknown {
+            problem.detail = "the outcome is unknown: the controller did not respond. Check `kv status` before retrying"
+            throw problem
+        }
+    }
+
+    private func call(_ request: RequestContext, _ location: ControllerLocation) async throws -> NodeCall {
+        let body = try await request.body.collect(upTo: Self.maximumBodyLength)
+        return try NodeCall(request, body, forControllerAt: location) { await service.location() != location }
+    }
+
+    /// Abandons a read as soon as another controller is known, because a hung one accepts connections.
+    private func send(_ call: NodeCall, to address: String) async throws -> Response? {
+        try await withThrowingTaskGroup(of: Response?.self) { group in
+            defer { group.cancelAll() }
+            group.addTask {
+                do {
+                    return try await passThrough.ask(call, anyOf: [NodeEndpoint(name: address, address: address)])
+                } catch let problem as Problem where ["node_unreachable", "timeout"].contains(problem.code) {
+                    return nil
+                }
+            }
+            if call.isRead, let isObsolete = call.isObsolete {
+                group.addTask {
+                    repeat { try await Task.sleep(for: Self.pollInterval) } while await !isObsolete()
+                    return nil
+                }
+            }
+            return try await group.next() ?? nil
+        }
+    }
+}
+
+extension Problem {
+    /// Only other processes of the cluster receive this.
+    /// - Parameter address: the `host:port` to try next.
+    static func misdirected(to address: String?) -> Problem {
+        Problem(
+            .misdirectedRequest, "not_active", "this process is not the active controller", outcome: .notApplied,
+            headers: address.map { [.location: "//\($0)"] } ?? [:])
+    }
+}

@@ -1,0 +1,20 @@
+package import KVController
+internal import KVProtocols
+
+/// Where requests for the controller are handled.
+package enum ControllerLocation: Equatable, Sendable {
+    case here
+    /// Probably at this `host:port`.
+    case at(String)
+    case unknown
+    /// This process is a retired controller. Any of these control ports can find the active one.
+    case retired([NodeEndpoint])
+}
+
+extension Controller {
+    package func location() -> ControllerLocation {
+        guard isRetired, let map = clusterMap else { return .here }
+        return .retired(
+            map.nodes.compactMap { node in node.controlAddress.map { NodeEndpoint(name: node.name, address: $0) } })
+    }
+}

@@ -1,0 +1,128 @@
+package import KVController
+package import KVDocuments
+package import KVProtocols
+
+/// The service behind a node's control port: the active controller while this node runs it, and otherwise a read-only
+/// view from the node's saved map.
+package struct EmbeddedService: ControllerService {
+    private static let absence = "No controller is active. Start the processes that are down."
+
+    private let controller: EmbeddedController
+    private let directory: ControllerDirectory
+    private let cluster: String
+    private let own: NodeEndpoint
+
+    /// - Parameter own: this node, with the address for key operations.
+    package init(_ controller: EmbeddedController, directory: ControllerDirectory, cluster: String, own: NodeEndpoint) {
+        (self.controller, self.directory, self.cluster, self.own) = (controller, directory, cluster, own)
+    }
+
+    package var expectsController: Bool { directory.expectsController }
+
+    package func location() async -> ControllerLocation {
+        if directory.status.term != nil, await controller.active() != nil { return .here }
+        guard let address = directory.current, address != directory.own else { return .unknown }
+        return .at(address)
+    }
+
+    /// Key operations go to this node first, and never wait for the controller.
+    package func reachableNodes() -> [NodeEndpoint] {
+        let status = directory.status
+        let peers = (status.map?.nodes ?? []).filter { $0.name != own.name && status.connected.contains($0.id) }
+        return [own] + peers.map { NodeEndpoint(name: $0.name, address: $0.address, isDoubtful: true) }
+    }
+
+    private func active() async throws -> Controller {
+        guard let active = await controller.active() else { throw ControllerError(.notActive, Self.absence) }
+        return active
+    }
+
+    private func activeOrStandby() async -> Controller? {
+        if let active = await controller.active() { return active }
+        return await controller.standby()
+    }
+
+    private func readable() async throws -> Controller {
+        guard let readable = await activeOrStandby() else { throw ControllerError(.notActive, Self.absence) }
+        return readable
+    }
+
+    // MARK: Reads
+
+    package func snapshot() async -> StateDocument {
+        let active = await controller.active()
+        guard let source = active == nil ? await controller.standby() : active else { return emptyState }
+        var state = await source.snapshot()
+        let map = await source.clusterMap
+        state.health.controllerNodes = map?.system?.members.compactMap { map?.node($0)?.name }.sorted()
+        if active != nil { state.health.active = own.name }
+        return state
+    }
+
+    /// The node has no cluster map yet, or its separate controller is down.
+    private var emptyState: StateDocument {
+        let map = directory.status.map
+        let reason =
+            map == nil
+            ? "\(own.name) has no cluster map and has found no controller. Start the other nodes: a new cluster needs "
+                + "all of them. If most nodes of an existing cluster have lost their data, run kv recover."
+            : "\(own.name) cannot reach the controller, so the state of the cluster is unknown."
+        var health = HealthDocument(
+            verdict: map == nil ? .starting : .degraded, reasons: [reason], notes: [], cluster: cluster,
+            mapEpoch: map?.epoch ?? 0, nodes: .init(up: 0, down: 0, total: 0), partitions: PartitionCountsDocument(),
+            alarm: nil, storable: false, recoveryNeeded: false)
+        (health.reasonCodes, health.reasonNodes) = ([.noController], [nil])
+        health.clusterID = map.map { String($0.cluster) }
+        return StateDocument(
+            health: health, nodes: NodesDocument(nodes: []),
+            partitions: PartitionsDocument(summary: health.partitions, work: [], partitions: []))
+    }
+
+    package func health() async -> HealthDocument { await snapshot().health }
+    package func nodes() async -> NodesDocument { await activeOrStandby()?.nodes() ?? NodesDocument(nodes: []) }
+    package func node(_ name: String) async throws -> NodeDocument { try await readable().node(name) }
+    package func partitions() async throws -> PartitionsDocument { try await readable().partitions() }
+    package func map() async throws -> MapDocument { try await readable().map() }
+    package func map(key: String) async throws -> KeyMapDocument { try await readable().map(key: key) }
+    package func policy() async throws -> PolicyDocument { try await readable().policy() }
+    package func upgrade() async throws -> UpgradeDocument { try await readable().upgrade() }
+    package func drainPlan(_ name: String) async throws -> DrainPlanDocument { try await active().drainPlan(name) }
+
+    /// A standby's event numbers would collide with those of the next controller.
+    package func events(after: UInt64?, limit: Int) async -> EventsDocument {
+        await controller.active()?.events(after: after, limit: limit) ?? EventsDocument(events: [])
+    }
+
+    package func history(_ range: HistoryDocument.Range, of name: String?) async throws -> HistoryDocument {
+        try await readable().history(range, of: name)
+    }
+
+    /// A standby's knowledge must never allow a node to give up its data.
+    package func obstacle(toSparing name: String) async -> String? {
+        guard let active = await controller.active() else { return "no controller is active" }
+        return await active.obstacle(toSparing: name)
+    }
+
+    // MARK: Changes
+
+    package func drain(_ name: String) async throws { try await active().drain(name) }
+    package func undrain(_ name: String) async throws { try await active().undrain(name) }
+    package func remove(_ name: String) async throws { try await active().remove(name) }
+    package func handOver(_ name: String) async throws { try await active().handOver(name) }
+    package func acknowledgeAlarm() async throws -> [String] { try await active().acknowledgeAlarm() }
+    package func setPolicy(_ policy: ReplicationPolicy) async throws { try await active().setPolicy(policy) }
+    package func finishUpgrade() async throws { try await active().finishUpgrade() }
+
+    /// An active embedded controller shows that the switch has already happened.
+    package func retire() async throws { _ = try await active() }
+
+    package func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
+        // A recovery here would switch the cluster over while its separate controller is merely down.
+        guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.absence) }
+        return try await controller.recover(request)
+    }
+
+    package func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+        try await controller.heartbeat(heartbeat)
+    }
+}

@@ -1,0 +1,76 @@
+import KVConfiguration
+import KVController
+import KVControllerHTTP
+import KVHTTP
+import KVNode
+import KVProtocols
+import Logging
+import NIOCore
+import NIOPosix
+import ServiceLifecycle
+import Synchronization
+
+/// Connects a node to its controller. A node with a control port also hosts the embedded controller.
+final class ControlPlane: Sendable {
+    private let cluster: ClusterConfiguration
+    private let node: NodeConfiguration
+    private let directory: ControllerDirectory
+    private let hosted = Mutex<EmbeddedController?>(nil)
+
+    init(cluster: ClusterConfiguration, node: NodeConfiguration) {
+        (self.cluster, self.node) = (cluster, node)
+        directory = ControllerDirectory(
+            own: node.control?.advertise.description, separate: cluster.controller?.advertise.description,
+            configured: cluster.nodes.compactMap { $0.control?.advertise.description }, heartbeat: cluster.heartbeat)
+    }
+
+    /// - Parameter template: the link to use for every address.
+    func link(_ template: HTTPControllerLink) -> any ControllerLink {
+        FailoverControllerLink(directory: directory) { [self] address in
+            var link = template
+            link.address = address
+            if address == directory.own { link.local = hosted.withLock { $0 } }
+            return link
+        }
+    }
+
+    /// Call once, before the node runs.
+    /// - Returns: the control port, if there is one. It must keep running until the node has transferred leadership.
+    func attach(_ system: any SystemPartition, security: ServerSecurity, logger: Logger) -> [any Service] {
+        directory.attach(system)
+        guard let port = node.control else { return [] }
+        let controller = EmbeddedController(
+            name: node.name, settings: ControllerSettings(cluster),
+            mayFound: cluster.controller == nil && cluster.nodes.first?.name == node.name, system: system,
+            logger: logger)
+        hosted.withLock { $0 = controller }
+        let service = EmbeddedService(
+            controller, directory: directory, cluster: cluster.name,
+            own: NodeEndpoint(name: node.name, address: node.advertise.description))
+        return [
+            ControlPort(controller: controller) { [cluster] loops in
+                cluster.controlServer(service, on: port.listen, security, loops, logger) {
+                    logger.notice(
+                        "control port opened", metadata: ["address": "\(port.listen)", "url": "\(port.publicURL)"])
+                }
+            }
+        ]
+    }
+
+    /// Saves the latest events while this node can still do so.
+    func flush() async { await hosted.withLock { $0 }?.flush() }
+
+    /// Has its own event loop, so that the console and heartbeats do not compete with the node's core.
+    private struct ControlPort: Service {
+        let controller: EmbeddedController
+        let server: @Sendable (any EventLoopGroup) -> ControllerHTTPServer
+
+        func run() async throws {
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                defer { group.cancelAll() }
+                group.addTask { await controller.run() }
+                try await ServerProcess.withLoops(1) { try await server($0).run() }
+            }
+        }
+    }
+}

@@ -1,0 +1,36 @@
+import KVConfiguration
+import KVController
+import KVControllerHTTP
+import KVHTTP
+import Logging
+import NIOCore
+
+// The separate and the embedded controller take the same values from the configuration.
+
+extension ControllerSettings {
+    init(_ cluster: ClusterConfiguration) {
+        self.init(
+            cluster: cluster.name, partitions: cluster.partitions, policy: cluster.policy,
+            nodes: cluster.nodes.map(\.name), heartbeatMilliseconds: cluster.heartbeat.milliseconds,
+            failAfterMilliseconds: cluster.failAfter.milliseconds,
+            replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
+            bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
+    }
+}
+
+extension ClusterConfiguration {
+    func controlServer(
+        _ service: any ControllerService, on address: NetworkAddress, _ security: ServerSecurity,
+        _ loops: any EventLoopGroup, _ logger: Logger, onBound: @escaping @Sendable () -> Void
+    ) -> ControllerHTTPServer {
+        ControllerHTTPServer(
+            service: service, host: address.host, port: address.port,
+            limits: HTTPServerLimits(
+                keepAlive: nodes.map(\.limits.keepAlive).max() ?? .seconds(120),
+                maximumConnections: ProcessLimits.connections(logger: logger)),
+            hosts: AcceptedHosts(acceptedHosts), security: security,
+            maximumBodyLength: nodes.map(\.limits.maxBodyBytes).max() ?? 0,
+            maximumStreams: nodes.map(\.limits.maxStreams).reduce(0, +), eventLoopGroup: loops, logger: logger,
+            onBound: { _ in onBound() })
+    }
+}

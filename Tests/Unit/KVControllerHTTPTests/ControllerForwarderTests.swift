@@ -1,0 +1,59 @@
+import HTTPTypes
+import HummingbirdCore
+import KVController
+import KVControllerHTTP
+import NIOCore
+import Synchronization
+import Testing
+
+@Suite struct ControllerForwarderTests {
+    private struct Crash: Error {}
+
+    private let active = FakeNode("active") { _ in Response(status: .accepted) }
+
+    /// The server believes that the controller is at each of the nodes in turn, and stays with the last.
+    private func withForwarder(to nodes: [FakeNode], _ body: (Cluster) async throws -> Void) async throws {
+        try await withCluster(nodes: nodes) { cluster in
+            cluster.controller.script.withLock { script in script.locations = script.endpoints.map { .at($0.address) } }
+            try await body(cluster)
+        }
+    }
+
+    @Test func `a change that a former controller rejects goes to its successor`() async throws {
+        let former = FakeNode("former") { _ in Response(status: .misdirectedRequest) }
+        try await withForwarder(to: [former, active]) { (cluster: Cluster) async throws in
+            let headers = [("Authorization", "Bearer t")]
+            #expect(try await cluster.request(.put, "/policy?node=a", headers, body: "body").status == 202)
+        }
+        let seen = active.seen.withLock { $0 }
+        #expect(seen.map(\.body) == ["body"])
+        #expect(seen.first?.target == "/policy?node=a")
+        #expect(seen.first?.headers[.authorization] == "Bearer t")
+    }
+
+    @Test func `a change with an unknown outcome is not sent again`() async throws {
+        let crashing = FakeNode("crashing") { _ in
+            Response(status: .ok, body: ResponseBody(contentLength: 10) { _ in throw Crash() })
+        }
+        try await withForwarder(to: [crashing, active]) { (cluster: Cluster) async throws in
+            #expect(try await cluster.request(.post, "/nodes/a/drain").status == 504)
+        }
+        #expect(crashing.seen.withLock { $0.count } == 1)
+        #expect(active.seen.withLock { $0.isEmpty })
+    }
+
+    @Test func `a request is forwarded only once`() async throws {
+        try await withForwarder(to: [active]) { (cluster: Cluster) async throws in
+            #expect(try await cluster.request(.get, "/health", [("x-kv-forwarded", "true")]).status == 421)
+        }
+        #expect(active.seen.withLock { $0.isEmpty })
+    }
+
+    @Test func `only the active controller reports the cluster's metrics`() async throws {
+        try await withForwarder(to: [active]) { (cluster: Cluster) async throws in
+            let text = try await cluster.request(.get, "/metrics").body
+            #expect(text.contains("\nkv_controller_active 0\n"))
+            #expect(!text.contains("kv_partitions"))
+        }
+    }
+}
