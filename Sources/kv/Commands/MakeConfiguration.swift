@@ -12,14 +12,16 @@ struct MakeConfiguration: AsyncParsableCommand {
             By default, all nodes run on this machine. With --hosts, each host runs one node, and the cluster uses \
             TLS and authentication:
 
-              kv init --hosts 10.0.0.1 10.0.0.2 10.0.0.3
+              kv init --embedded-controller --hosts 10.0.0.1 10.0.0.2 10.0.0.3
             """)
 
     @Argument(help: "The file to write.", completion: .file(extensions: ["json"])) var file = "cluster.json"
     @Option(help: "The cluster's name.") var name = "demo"
     @Option(help: "The number of nodes on this machine. (default: 3)") var nodes: Int?
     @Option(help: "The storage backend: file, sqlite or lmdb.") var backend = "sqlite"
-    @Option(parsing: .upToNextOption, help: "The address of each machine. The first also runs the controller.")
+    @Option(
+        parsing: .upToNextOption,
+        help: "The address of each machine. The first also runs a separate controller, if any.")
     var hosts: [String] =
         []
     @Option(
@@ -27,6 +29,8 @@ struct MakeConfiguration: AsyncParsableCommand {
             "With --hosts, the directory for certificates and tokens on every machine.", valueName: "dir"),
         completion: .directory)
     var securityDir = "/etc/kv/security"
+    @Flag(help: "Run the controller inside the nodes, with automatic failover. Recommended for production.")
+    var embeddedController = false
 
     func validate() throws {
         // A relative path would depend on each process's working directory.
@@ -72,18 +76,17 @@ struct MakeConfiguration: AsyncParsableCommand {
             This needs write access to \(securityDir), and lists the files that each machine needs.
             Copy those files and \(file) to the machines, then run on each:
               kv node --config \(file) --name worker1     (worker2, ... on the other machines)
-            On \(hosts[0]), also run:
-              kv controller --config \(file)
-            """
+            """ + (embeddedController ? "" : "\nOn \(hosts[0]), also run:\n  kv controller --config \(file)")
     }
 
     var text: String {
-        func process(_ name: String, _ host: String, _ port: Int, peer: Int?) -> String {
+        func process(_ name: String, _ host: String, _ port: Int, peer: Int?, control: Int? = nil) -> String {
+            let controlListen = control.map { "\n      \"control_listen\": \"\(host):\($0)\"," } ?? ""
             let peerListen = peer.map { "\n      \"peer_listen\": \"\(host):\($0)\"," } ?? ""
             let own = peer == nil ? "" : "\n      \"name\": \"\(name)\","
             return """
                 {\(own)
-                      "listen": "\(host):\(port)",\(peerListen)
+                      "listen": "\(host):\(port)",\(peerListen)\(controlListen)
                       "backend": { "type": "\(backend)", "path": "\(hosts.isEmpty ? "data" : "/var/lib/kv")/\(name)" }
                     }
                 """
@@ -92,13 +95,18 @@ struct MakeConfiguration: AsyncParsableCommand {
         let members = (0..<count).map { index in
             let number = hosts.isEmpty ? index + 1 : 1
             return process(
-                "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[index], 8000 + number, peer: 9000 + number)
+                "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[index], 8000 + number, peer: 9000 + number,
+                control: embeddedController ? 8000 + 100 * (number - 1) : nil)
         }
+        let controller =
+            embeddedController
+            ? "{ \"embedded\": true }"
+            : process("controller", hosts.first ?? "127.0.0.1", 8000, peer: nil).replacing("\n  ", with: "\n")
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         return """
             {
               "cluster": { "name": "\(name)"\(security) },
-              "controller": \(process("controller", hosts.first ?? "127.0.0.1", 8000, peer: nil).replacing("\n  ", with: "\n")),
+              "controller": \(controller),
               "nodes": [
                 \(members.joined(separator: ",\n    "))
               ]

@@ -9,8 +9,8 @@ struct Recover: AsyncParsableCommand {
         abstract: "Rebuild the cluster map from the nodes after a data directory was lost.",
         discussion: """
             Prints a recovery plan; --yes applies it. Use this command if the controller's data directory is empty \
-            or outdated, or if nodes were restored from backups. Nodes keep serving requests during recovery. If \
-            it is interrupted, run it again.
+            or outdated, if an embedded controller has permanently lost its majority, or if nodes were restored from \
+            backups. Nodes keep serving requests during recovery. If it is interrupted, run it again.
             """)
 
     @OptionGroup var target: TargetOptions
@@ -78,16 +78,16 @@ struct Recover: AsyncParsableCommand {
                 recent writes may be lost and deleted keys may reappear in \(document.incomplete.count) of \
                 \(document.partitions) partitions; recovery keeps the newest remaining data
                 """)
-            if !document.mustBeOff.isEmpty {
-                let names = document.mustBeOff.map { Terminal.printable($0) }.joined(separator: ", ")
-                lines.append(
-                    "\(names) must be stopped. If a node still has its data, start it before recovering instead")
-            }
+        }
+        if !document.mustBeOff.isEmpty {
+            let names = document.mustBeOff.map { Terminal.printable($0) }.joined(separator: ", ")
+            lines.append("\(names) must be stopped. If a node still has its data, start it before recovering instead")
         }
         lines.append(
             "after recovery, only releases that support cluster level \(document.level) can run in this cluster")
         let options =
-            (document.incomplete.isEmpty ? "" : " --accept-loss") + restored.map { " --restored \($0)" }.joined()
+            (document.incomplete.isEmpty && document.mustBeOff.isEmpty ? "" : " --accept-loss")
+            + restored.map { " --restored \($0)" }.joined()
         return lines + ["to apply this plan: kv recover --yes\(options)"]
     }
 }

@@ -6,7 +6,7 @@ import KVServer
 struct RunController: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "controller", abstract: "Run the controller in the foreground.",
-        discussion: "SIGTERM or Ctrl-C shuts it down gracefully.")
+        discussion: "SIGTERM or Ctrl-C shuts it down gracefully.", subcommands: [RetireController.self])
 
     @OptionGroup var server: ServerOptions
 

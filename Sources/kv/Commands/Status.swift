@@ -47,6 +47,10 @@ struct Status: AsyncParsableCommand {
         Output.line(
             "partitions: \(partitions.total), ok \(partitions.ok), moving \(partitions.moving), under-replicated "
                 + "\(partitions.underReplicated), leaderless \(partitions.leaderless)")
+        if let replicas = health.controllerNodes {
+            let line = "controller: \(health.active ?? "none"), replicated on \(replicas.joined(separator: ", "))"
+            Output.line(Terminal.printable(line))
+        }
         nodes.table.print()
     }
 }

@@ -9,7 +9,7 @@ struct Upgrade: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Show and perform the steps of a rolling upgrade.",
         discussion: """
-            Upgrade the controller first, then one node at a time: run `kv upgrade next NODE`, stop the node and \
+            Upgrade a separate controller first, then one node at a time: run `kv upgrade next NODE`, stop the node and \
             start the new binary. You can roll back until you run `kv upgrade finish`. After that, the cluster \
             rejects the old release.
             """,

@@ -23,6 +23,15 @@ import Testing
         #expect(Set(addresses + configuration.controlAddresses.map(\.description)).count == 2 * nodes + 1)
     }
 
+    @Test(arguments: [["--nodes", "50"], ["--hosts", "10.0.0.1", "10.0.0.2"]])
+    func `an embedded controller gets a port on every node`(_ arguments: [String]) throws {
+        let command = try MakeConfiguration.parse(["--embedded-controller"] + arguments)
+        let configuration = try ClusterConfiguration.load(
+            text: command.text, source: "test", knownBackends: BackendRegistry.standard)
+        #expect(configuration.controller == nil)
+        #expect(configuration.controlAddresses.first?.port == 8000)
+    }
+
     @Test func `a file that exists is left alone`() async throws {
         let path = NSTemporaryDirectory() + "kv-init-\(UUID()).json"
         try "mine".write(toFile: path, atomically: true, encoding: .utf8)

@@ -1,0 +1,39 @@
+import ArgumentParser
+import KVClient
+import KVDocuments
+import KVServer
+
+/// `kv controller retire`
+struct RetireController: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "retire", abstract: "Switch a running cluster from its separate controller to the embedded one.",
+        discussion: """
+            Every node must be up and have a control_listen address. The command returns when a node has taken over. \
+            If it is interrupted, run it again. The switch cannot be undone.
+            """)
+
+    @ParentCommand var parent: RunController
+    @OptionGroup var target: TargetOptions
+
+    func run() async throws {
+        // Ignoring these options could retire the controller of another cluster than the user meant.
+        guard parent.server.configuration.config == nil, parent.listen == nil, parent.data == nil else {
+            throw ValidationError("--config, --listen and --data do not apply; select the cluster with --url or KV_URL")
+        }
+        let client = target.controller()
+        _ = try await client.request(.post, "/controller/retire")
+        let active: String = try await Retry(for: .seconds(60)).run(
+            explanation: { "\($0); keep the retired controller running, check `kv status` and run this command again" },
+            {
+                guard let active = try await client.document("/health", as: HealthDocument.self).active else {
+                    throw CommandFailure(.error, "no node has taken over yet", isTransient: true)
+                }
+                return active
+            })
+        Output.note(
+            """
+            the controller now runs on \(Terminal.printable(active)). Point clients at the nodes' control ports, stop \
+            the old controller, and set "controller": {"embedded": true} in the configuration
+            """)
+    }
+}
