@@ -5,7 +5,7 @@ import Synchronization
 @testable import KVSimulatedStorage
 @testable import KVSimulator
 
-/// Runs the real `ControllerCore`, and checks it after every call.
+/// Runs the separate controller, routes calls to the active one, and checks every published map.
 final class ControllerHost {
     static let name = "controller"
 
@@ -14,26 +14,48 @@ final class ControllerHost {
     private var core: ControllerCore?
     private let backend = FakeBackend()
     private let time: Timeline
-    private let settings: ControllerSettings
+    private var published: [UInt64: ClusterMap] = [:]
+    let scenario: Scenario
+    let settings: ControllerSettings
+    let clock: ControllerClock
+    private(set) var embedded: [EmbeddedHost] = []
+    /// Runs once, on the thread of the next embedded controller that writes its state.
+    var beforeNextCommit: ((EmbeddedHost) -> Void)?
 
     init(_ scenario: Scenario, time: Timeline) {
-        self.time = time
+        (self.scenario, self.time) = (scenario, time)
+        clock = ControllerClock(monotonic: { Int(time.now / 1_000) }, wall: { Int(time.wallMilliseconds) })
         settings = ControllerSettings(
             cluster: "simulated", partitions: scenario.partitions, nodes: scenario.names,
             heartbeatMilliseconds: Int(Scenario.heartbeatMilliseconds), failAfterMilliseconds: 1_300,
             replaceAfterMilliseconds: 700)
-        time.every(100_000) { [self] in call { $0.tick(nowMilliseconds: Int(time.now / 1_000)) } }
+        time.every(100_000) { [self] in callSeparate { $0.tick(nowMilliseconds: Int(time.now / 1_000)) } }
+    }
+
+    subscript(name: String) -> EmbeddedHost? { embedded.first { $0.process.name == name } }
+
+    var leader: EmbeddedHost? { embedded.first { $0.status.term != nil } }
+
+    func attach(_ process: NodeProcess) {
+        guard scenario.controlNames.contains(process.name) else { return }
+        let mayFound = !scenario.hasSeparateController && process.name == scenario.names[0]
+        embedded.append(EmbeddedHost(process, mayFound: mayFound, controller: self, time: time))
+    }
+
+    func detach(_ process: NodeProcess) {
+        self[process.name]?.stop()
+        embedded.removeAll { $0.process === process }
     }
 
     func start() {
-        guard core == nil else { return }
-        let clock = ControllerClock(
-            monotonic: { [time] in Int(time.now / 1_000) }, wall: { [time] in Int(time.wallMilliseconds) })
+        guard core == nil, scenario.hasSeparateController else { return }
         do {
             core = try ControllerCore(
                 settings: settings, backend: backend, logger: TraceLog.logger(Self.name, time: time), clock: clock,
                 random: Randomness(time.random.next()))
-            if core?.clusterMap != map { time.fail(.durability, "the controller lost a published map in a restart") }
+            if core?.isRetired != true, core?.clusterMap != map {
+                time.fail(.durability, "the controller lost a published map in a restart")
+            }
         } catch {
             time.fail(.durability, "the controller cannot start: \(error)")
         }
@@ -48,6 +70,12 @@ final class ControllerHost {
     /// Returns `nil` if the controller is down or rejects the call.
     @discardableResult
     func call<Value>(_ body: (ControllerCore) throws -> Value) -> Value? {
+        guard map?.system != nil else { return callSeparate(body) }
+        return leader?.call { try $0.active().map(body) }
+    }
+
+    @discardableResult
+    func callSeparate<Value>(_ body: (ControllerCore) throws -> Value) -> Value? {
         guard let core else { return nil }
         defer { check(core) }
         do {
@@ -58,9 +86,18 @@ final class ControllerHost {
         }
     }
 
-    private func check(_ core: ControllerCore) {
+    func check(_ core: ControllerCore) {
         for text in core.checkInvariants() { time.fail(.invariants, "controller: \(text)") }
-        guard let next = core.clusterMap, next.epoch != map?.epoch else { return }
+        core.clusterMap.map(record)
+    }
+
+    func record(_ next: ClusterMap) {
+        if let other = published.updateValue(next, forKey: next.epoch), other != next {
+            time.fail(.invariants, "there are two maps of epoch \(next.epoch)")
+        }
+        guard next.epoch > map?.epoch ?? 0 else { return }
+        if map?.system?.isJoint == true, next.system?.isJoint == false { time.count(.systemMoves) }
+        if let system = next.system { time.trace("map \(next.epoch): system \(Words.text(system))") }
         time.count(.moves, zip(map?.partitions ?? [], next.partitions).count { $0.isJoint && !$1.isJoint })
         time.hash.add(UInt64(next.checksum))
         time.trace("map \(next.epoch): \(next.partitions.map(Words.text)) \(next.nodes.map { "\($0.name)=\($0.id)" })")

@@ -9,13 +9,16 @@ import Synchronization
 final class FaultInjector {
     private(set) var isActive = true
     private(set) var draining: NodeHost?
+    let embedded: ControllerFaults
     private unowned let cluster: SimulatedCluster
     private let time: Timeline
     private var damaged: NodeHost?
     /// Processes that need a restart because a sync fails.
     private var doomed: [NodeProcess] = []
 
-    init(_ cluster: SimulatedCluster) { (self.cluster, time) = (cluster, cluster.time) }
+    init(_ cluster: SimulatedCluster) {
+        (self.cluster, time, embedded) = (cluster, cluster.time, ControllerFaults(cluster))
+    }
 
     func start() {
         after(time.random.below(2 * cluster.scenario.faultInterval)) { [self] in
@@ -31,6 +34,7 @@ final class FaultInjector {
     /// Ends all temporary faults.
     func stop() {
         (isActive, cluster.clients.afterNextWrite) = (false, nil)
+        cluster.controller.beforeNextCommit = nil
         cluster.network.heal()
         cluster.controller.setDiskFull(false)
         cluster.controller.start()
@@ -74,6 +78,15 @@ final class FaultInjector {
         case .controllerUnreachable:
             let ends = time.random.shuffled([host.name, ControllerHost.name])
             network.cut(from: ends[0], to: ends[1], for: duration)
+        case .activeCrash:
+            return embedded.activeHost.map {
+                inject(time.random.pick([.crash, .powerCut, .gracefulRestart, .isolation]), at: $0)
+            } ?? false
+        case .controllerLoss: return embedded.activeHost.map { inject(.nodeLoss, at: $0) } ?? false
+        case .interruptedCommit: return embedded.interruptCommit()
+        case .stalledCommit: return embedded.stallCommit()
+        case .retirement: return controller.callSeparate { try $0.retire() } != nil
+        case .recovery: return embedded.recover(on: controller[host.name])
         case .nodeLoss, .wipe:
             guard damaged == nil, fault == .wipe || spareNodes > 0, host !== draining else { return false }
             damaged = host

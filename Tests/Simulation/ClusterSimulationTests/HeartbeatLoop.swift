@@ -20,8 +20,20 @@ struct HeartbeatLoop: @unchecked Sendable {
             .report { report in
                 var heartbeat = process.exchange.heartbeat(from: report)
                 heartbeat.unreachable = process.endpoint.unreachable
-                send(heartbeat)
+                if controller.scenario.profile.hasControlPorts { search(heartbeat) } else { send(heartbeat) }
             })
+    }
+
+    private func search(_ heartbeat: Heartbeat) {
+        var heartbeat = heartbeat
+        let owed = process.exchange.bond.owed
+        if owed != nil { heartbeat.holdings = CoreReporter.holdings(of: process.core) }
+        ControllerSearch(heartbeat: heartbeat, process: process, controller: controller, network: network, time: time) {
+            reply in
+            guard let reply else { return rest(100) }
+            process.exchange.bond.delivered(owed)
+            process.put(.perform { if let core = $0 { apply(reply, to: core) } })
+        }.start()
     }
 
     private func send(_ heartbeat: Heartbeat) {
@@ -61,7 +73,10 @@ struct HeartbeatLoop: @unchecked Sendable {
         guard let map else { return next() }
         process.put(
             .perform { core in
-                if let core, process.exchange.install(map, in: core) != nil { process.endpoint.update(map) }
+                if let core, let identity = process.exchange.install(map, in: core) {
+                    process.endpoint.identity = identity
+                    process.endpoint.update(map)
+                }
                 next()
             })
     }

@@ -29,9 +29,11 @@ final class NodeHost: @unchecked Sendable {
             address: "\(name):1", peerAddress: "\(name):2", zone: "", backend: "fake",
             heartbeatMilliseconds: Scenario.heartbeatMilliseconds, version: "simulated")
         settings.verifiesReads = scenario.verifiesReads
+        if scenario.controlNames.contains(name) { settings.controlAddress = "\(name):3" }
         do {
             let process = try NodeProcess(settings, scenario: scenario, drive: drive, network: network, time: time)
             self.process = process
+            controller.attach(process)
             HeartbeatLoop(process: process, controller: controller, network: network, time: time).start()
         } catch let error as StorageError where error.code == .full {
             time.after(300_000, start)
@@ -43,6 +45,7 @@ final class NodeHost: @unchecked Sendable {
     func crash(losesPower: Bool = false, downFor duration: UInt64) {
         time.trace("\(name) stops for \(duration / 1_000) ms")
         if let process = process.take() {
+            controller.detach(process)
             process.kill(losesPower: losesPower)
         } else {
             drive.crash(losesPower: losesPower) {}

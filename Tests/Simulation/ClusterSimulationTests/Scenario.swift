@@ -9,15 +9,33 @@ enum ClusterFault: String, CaseIterable {
     case nodeLoss, wipe, drain
     case slowReads, hungReads, slowWrites, hungWrites, fullDisk, failedSync
     case garbledRecord, droppedRecord, revertedRecord
+    case activeCrash, interruptedCommit, stalledCommit, retirement, recovery, controllerLoss
+
+    /// The faults that need no embedded controller.
+    static let general = Array(allCases.prefix { $0 != .activeCrash })
 }
 
-/// Selects the faults of a run. `swarm` draws a subset of all faults for each seed.
+/// Selects the faults of a run. `swarm` and `embedded` draw a subset for each seed.
 enum ClusterProfile: String, CaseIterable {
     case swarm, crashes, restarts, network, controller, membership, disks, prefetch, corruption
+    case embedded, takeovers, founding, retirement, recovery, controllerLoss
+
+    var hasControlPorts: Bool { Self.allCases.drop { $0 != .embedded }.contains(self) }
 
     var faults: [ClusterFault] {
         switch self {
-        case .swarm: ClusterFault.allCases
+        case .swarm: ClusterFault.general
+        case .embedded:
+            ClusterFault.general.filter {
+                ![.controllerCrash, .controllerDiskFull, .controllerUnreachable].contains($0)
+            }
+                + [.activeCrash, .interruptedCommit]
+        case .takeovers: [.activeCrash, .interruptedCommit, .stalledCommit, .drain, .wipe, .nodeLoss]
+        case .founding: [.crash, .powerCut, .isolation, .slowWrites, .crashLoop]
+        case .retirement:
+            [.retirement, .retirement, .controllerCrash, .controllerDiskFull, .powerCut, .isolation, .drain]
+        case .recovery: [.recovery, .recovery, .activeCrash, .powerCut, .isolation, .drain]
+        case .controllerLoss: [.controllerLoss, .crash, .linkReset]
         case .crashes: [.crash, .powerCut, .blackout, .gracefulRestart, .slowWrites]
         case .restarts: [.crashLoop]
         case .network: [.oneWayPartition, .isolation, .linkReset]
@@ -36,6 +54,7 @@ struct Scenario {
     static let heartbeatMilliseconds: UInt64 = 400
 
     let names: [String]
+    let profile: ClusterProfile
     let partitions: Int
     let keys: [Key]
     let faults: [ClusterFault]
@@ -50,10 +69,12 @@ struct Scenario {
     let verifiesReads: Bool
 
     init(_ profile: ClusterProfile, random: inout KVSimulator.Random) {
-        names = (1...random.pick([3, 3, 4, 4, 5])).map { "n\($0)" }
+        self.profile = profile
+        names = (1...random.pick(profile == .controllerLoss ? [4, 5] : [3, 3, 4, 4, 5])).map { "n\($0)" }
         partitions = random.pick([1, 2, 2, 4])
         keys = (0..<random.pick([6, 10, 16])).map { Key(unchecked: Array("k\($0)".utf8)) }.sorted()
-        faults = profile == .swarm ? Array(random.shuffled(profile.faults).prefix(7)) : profile.faults
+        faults =
+            [.swarm, .embedded].contains(profile) ? Array(random.shuffled(profile.faults).prefix(7)) : profile.faults
         faultInterval = random.pick([400_000, 900_000])
         networkLatency = random.pick([200, 1_000, 5_000])
         syncLatency = random.pick([500, 4_000, 20_000])
@@ -65,6 +86,11 @@ struct Scenario {
         verifiesReads = faults.contains(.droppedRecord) || faults.contains(.revertedRecord) || random.chance(0.6)
     }
 
+    /// With two control ports the system partition has one replica, which can be lost without losing any key.
+    var controlNames: [String] {
+        profile.hasControlPorts ? Array(names.prefix(profile == .controllerLoss ? 2 : .max)) : []
+    }
+    var hasSeparateController: Bool { !profile.hasControlPorts || profile == .retirement }
     var hasSlowDisks: Bool { readLatency >= 1_000 }
     var partitionIDs: [PartitionID] { (0..<partitions).map { PartitionID(UInt16($0)) } }
 }

@@ -42,7 +42,7 @@ final class SimulatedCluster {
         time.trace("\(scenario)")
         controller.start()
         for host in hosts { host.start() }
-        require { problem(draining: nil) }
+        if scenario.profile != .founding { require { problem(draining: nil) } }
 
         let injector = FaultInjector(self)
         injector.start()
@@ -60,6 +60,8 @@ final class SimulatedCluster {
 
         require {
             removeLostNode()
+            if scenario.profile.hasControlPorts { injector.embedded.finishCommands(draining: injector.draining) }
+            if scenario.profile.hasControlPorts, controller.map?.system == nil { return "there is no system partition" }
             return missingResponse ?? problem(draining: injector.draining)
         }
         for isWriting in [false, true] {
@@ -111,8 +113,22 @@ final class SimulatedCluster {
         for (partition, membership) in zip(scenario.partitionIDs, map.partitions) {
             if let text = problem(in: partition, membership, processes) { return "partition \(partition) \(text)" }
         }
+        if map.system != nil, let text = problem(inSystem: map, processes) {
+            return "the system partition \(text)"
+        }
         guard let health = controller.call({ $0.health() }) else { return "the controller is down" }
         return health.verdict == .ok ? nil : "the health is \(health.verdict): \(health.reasons)"
+    }
+
+    private func problem(inSystem map: ClusterMap, _ processes: [NodeProcess]) -> String? {
+        guard let system = map.system, map.seed == nil else { return "has no state" }
+        if controller.embedded.contains(where: \.isRecovering) { return "is being recovered" }
+        let eligible = map.nodes.filter { !$0.isDraining && $0.controlAddress != nil }.map(\.id)
+        guard !system.isJoint, system.members.allSatisfy(eligible.contains),
+            system.members.count == [5, 3, 1].first(where: { $0 <= eligible.count })
+        else { return "has the replicas \(Words.text(system))" }
+        let leaders = processes.compactMap(\.core.system.leading)
+        return leaders.count == 1 && leaders[0].synced && leaders[0].lagging.isEmpty ? nil : "is not in sync"
     }
 
     private func problem(in partition: PartitionID, _ membership: Membership, _ processes: [NodeProcess]) -> String? {

@@ -41,17 +41,17 @@ final class Timeline: @unchecked Sendable {
     /// A duration near one of these numbers of milliseconds.
     func duration(_ milliseconds: UInt64...) -> UInt64 { random.around(random.pick(milliseconds) * 1_000) }
 
-    /// Stops early at the first violation.
-    func run(for duration: UInt64) {
+    /// Stops early at the first violation. An event may call this, to simulate a blocked thread.
+    func run(for duration: UInt64, until isDone: () -> Bool = { false }) {
         let (end, limit) = (now + duration, events + 200_000)
-        while violations.isEmpty, let next = queue.last, next.time <= end {
+        while violations.isEmpty, !isDone(), let next = queue.last, next.time <= end {
             queue.removeLast()
             (now, events) = (next.time, events + 1)
             hash.add(now)
             next.action()
             if events > limit { fail(.liveness, "events multiply without bound") }
         }
-        if violations.isEmpty { now = end }
+        if violations.isEmpty, !isDone() { now = max(now, end) }
     }
 
     /// Breaks the reference cycles through pending events.
@@ -73,4 +73,5 @@ final class Timeline: @unchecked Sendable {
 enum Activity: String, CaseIterable {
     case reads, writes, failedConditions, transactions, listings, watchedChanges, refusals, unknownOutcomes
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
+    case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
 }

@@ -1,0 +1,79 @@
+import KVProtocols
+
+@testable import KVController
+@testable import KVNode
+@testable import KVSimulatedStorage
+@testable import KVSimulator
+
+/// Runs the real `EmbeddedCore` of one process.
+///
+/// The controller blocks its thread on the system partition. Here a blocked call runs the timeline recursively until it
+/// has its response, so the rest of the cluster continues, including other controllers.
+final class EmbeddedHost: SystemPartition, @unchecked Sendable {
+    let process: NodeProcess
+    private(set) var isBusy = false
+    var isRecovering = false
+    private var core: EmbeddedCore?
+    private unowned let controller: ControllerHost
+    private let time: Timeline
+
+    init(_ process: NodeProcess, mayFound: Bool, controller: ControllerHost, time: Timeline) {
+        (self.process, self.controller, self.time) = (process, controller, time)
+        core = EmbeddedCore(
+            name: process.name, settings: controller.settings, mayFound: mayFound, system: self,
+            logger: TraceLog.logger("\(process.name) controller", time: time), clock: controller.clock
+        ) { Randomness(time.random.next()) }
+        tick()
+    }
+
+    var status: SystemStatus { process.core.system.board.status }
+
+    /// Simulated addresses never change.
+    func notePeer(_ heartbeat: Heartbeat) {}
+
+    func stop() { core = nil }
+
+    /// Returns `nil` if the process is down or busy, or rejects the call.
+    @discardableResult
+    func call<Value>(_ body: (EmbeddedCore) throws -> Value?) -> Value? {
+        guard let core, !isBusy else { return nil }
+        isBusy = true
+        defer { isBusy = false }
+        do {
+            let value = try body(core)
+            return process.isAlive ? value : nil
+        } catch {
+            time.trace("\(process.name) rejects a call: \(error)")
+            return nil
+        }
+    }
+
+    func run(_ request: SystemRequest) -> SystemResponse {
+        guard case .swap(SystemPersistence.headRecord, let value, _) = request else { return wait(for: request) }
+        controller.beforeNextCommit.take()?(self)
+        let response = wait(for: request)
+        switch response {
+        case .written: controller.record((try! StateCoding.decode(value) as SystemPersistence.Head).map)
+        case .unknown: time.count(.unknownCommits)
+        default: time.count(.rejectedCommits)
+        }
+        return response
+    }
+
+    private func wait(for request: SystemRequest) -> SystemResponse {
+        nonisolated(unsafe) var response: SystemResponse?
+        process.put(.perform { $0?.system.submit(request) { response = $0 } })
+        time.run(for: (SystemRequests.timeout + 500) * 1_000) { response != nil || !process.isAlive }
+        return response ?? .unknown
+    }
+
+    private func tick() {
+        process.after(100_000) { [self] in
+            tick()
+            call { core in
+                core.tick()
+                return isRecovering ? nil : core.active().map(controller.check)
+            }
+        }
+    }
+}
