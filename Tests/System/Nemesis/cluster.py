@@ -25,6 +25,9 @@ SMALL_DISK_BYTES = 40 << 20
 class Cluster:
     """`tools` says what this machine offers: see tools.Tools."""
 
+    separate = (CONTROLLER,)
+    """The servers that are not nodes."""
+
     def __init__(self, executable, folder, backend, net, tools, uses_proxy, small_disks, is_encrypted=False):
         self.executable, self.folder, self.net, self.tools = executable, folder, net, tools
         self.small_disks = small_disks
@@ -107,7 +110,7 @@ class Cluster:
     def start(self):
         if self.uses_proxy:
             self.start_proxy()
-        for name in (CONTROLLER, *NODES):
+        for name in (*self.separate, *NODES):
             if name not in self.away:
                 self.servers[name].start()
 
@@ -145,7 +148,10 @@ class Cluster:
             return
         if self.uses_proxy and CONTROLLER not in (source, target):
             self.spoil(source, target, "hole", 1 if change > 0 else 0)
-        elif change > 0:
+            # Heartbeats for an embedded controller bypass the proxy.
+            if self.separate:
+                return
+        if change > 0:
             self.net.drop(source, target)
         else:
             self.net.restore(source, target)
@@ -172,6 +178,10 @@ class Cluster:
     def ask(self, path, method="GET"):
         """The controller's JSON. Raises OSError."""
         return get_json(self.http[CONTROLLER], path, method=method)
+
+    def active(self):
+        """The server that runs the controller."""
+        return CONTROLLER
 
     def problem(self):
         """Why the cluster isn't whole, or None."""

@@ -1,7 +1,5 @@
 """What all faults share."""
 
-import cluster as clusters
-
 
 class Impossible(Exception):
     """The fault has no target now."""
@@ -42,4 +40,4 @@ class Fault:
 
 
 def everybody(cluster):
-    return [clusters.CONTROLLER, *cluster.present]
+    return [*cluster.separate, *cluster.present]

@@ -139,7 +139,7 @@ class RollBackUnseen(RollBack):
         self.server(self.deaf).start()
 
     def heal(self):
-        for name in (*self.cluster.present, CONTROLLER):
+        for name in (*self.cluster.present, *self.cluster.separate):
             self.server(name).start()
 
 

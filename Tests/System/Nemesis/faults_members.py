@@ -38,7 +38,7 @@ class Drain(Fault):
         try:
             self.cluster.ask(path, method)
         except OSError as error:
-            if isinstance(error, Rejected | NotSent):
+            if isinstance(error, Rejected | NotSent) and not has_status(error, 504):
                 raise Impossible(str(error)) from None
             self.is_sure = False
             return f", perhaps: {error}"

@@ -2,7 +2,6 @@
 
 import itertools
 
-from cluster import CONTROLLER
 from fault import Fault, everybody
 
 
@@ -43,7 +42,7 @@ class Split(Cut):
     def pairs(self):
         servers = everybody(self.cluster)
         self.rng.shuffle(servers)
-        half = self.rng.randrange(2, len(servers) - 1)
+        half = self.rng.randrange(2, max(3, len(servers) - 1))
         return (
             f"{' '.join(sorted(servers[:half]))} | {' '.join(sorted(servers[half:]))}",
             both_ways(servers[:half], servers[half:]),
@@ -86,10 +85,12 @@ class LoseController(Cut):
     name = "lose-controller"
 
     def pairs(self):
-        nodes = self.rng.sample(self.cluster.present, self.rng.randrange(1, len(self.cluster.present) + 1))
+        controller = self.cluster.active()
+        others = [name for name in self.cluster.present if name != controller]
+        nodes = self.rng.sample(others, self.rng.randrange(1, len(others) + 1))
         if self.rng.random() < 0.5:
-            return f"{' '.join(nodes)}: both ways", both_ways([CONTROLLER], nodes)
-        return f"{' '.join(nodes)}: answers", [(CONTROLLER, name) for name in nodes]
+            return f"{' '.join(nodes)}: both ways", both_ways([controller], nodes)
+        return f"{' '.join(nodes)}: answers", [(controller, name) for name in nodes]
 
 
 class Spoil(Fault):

@@ -1,6 +1,5 @@
 """Processes that are killed, stopped cleanly, or stand still."""
 
-from cluster import CONTROLLER
 from fault import Fault, Impossible, everybody
 
 
@@ -35,7 +34,7 @@ class KillController(Kill):
     name = "kill-controller"
 
     def choose(self):
-        return self.pick(among=[CONTROLLER])
+        return self.pick(among=[self.cluster.active()])
 
 
 class KillAll(Kill):

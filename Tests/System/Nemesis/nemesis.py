@@ -11,6 +11,7 @@ import faults_network
 import faults_process
 import faults_sharing
 from cluster import CONTROLLER, NODES
+from embedded import InterruptMove
 from fault import Impossible
 
 ALL = {
@@ -27,7 +28,7 @@ ALL = {
     )
 }
 DEFAULT = tuple(ALL)
-ALL |= {fault.name: fault for fault in faults_data.UNPROMISED}
+ALL |= {fault.name: fault for fault in (*faults_data.UNPROMISED, InterruptMove)}
 COMPANIONS = ("kill-several", "kill", "pause", "delay", "reset", "slow-sync", "full-disk")
 """What may go wrong while one node's data is being lost: nothing that keeps the controller from noticing the loss."""
 
