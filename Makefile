@@ -21,6 +21,7 @@ Tests/Simulation/Mutants/run --list | tail -n 3
 .ci/repeat-failures swift test --skip-build --no-parallel --skip KVClusterTests
 .ci/repeat-failures swift test --skip-build --filter KVClusterTests
 KV_EXECUTABLE=.build/debug/kv Tests/System/API/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Embedded/run
 Tests/System/Docs/settings
 KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run
@@ -179,6 +180,8 @@ mutants: ## Run mutation tests: insert known bugs and check that tests catch the
 nemesis: fault-dependencies ## Inject faults into real clusters; network partitions need root [SEED=1]
 	Tests/System/Nemesis/run --self-test
 	Tests/System/Nemesis/run --backend all --seconds 45 $(if $(SEED),--seed $(SEED))
+	Tests/System/Nemesis/run --embedded --seconds 90 $(if $(SEED),--seed $(SEED))
+	Tests/System/Embedded/run --long
 
 .PHONY: soak
 soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]

@@ -8,7 +8,7 @@ PATHS = {
     "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
     "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
-    "/nodes/{name}/hand-over", "/policy", "/upgrade", "/upgrade/finish", "/recover",
+    "/nodes/{name}/hand-over", "/policy", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire",
     "/nodes", "/partitions", "/map", "/events", "/stream", "/history", "/",
 }
 """What the servers' code tells apart."""
@@ -173,6 +173,7 @@ def cluster(ask):
     ask("PUT", "/policy", 413, "body_too_large", body=b" " * (5 << 10), headers=JSON)
     ask("GET", "/upgrade", 200)
     ask("POST", "/upgrade/finish", 200)
+    ask("POST", "/controller/retire", 409)
     ask("PUT", "/policy", 400, "bad_policy", body=b'{"replicas": 3, "writeQuorum": 3}', headers=JSON)
     ask("GET", "/recover", 200)
     ask("GET", "/recover?restored=worker1&accept_loss=true", 200)

@@ -148,6 +148,7 @@ export function sentence() {
     rest.push(
       `${plural(nodes.length, "node")}, ${plural(partitions.length, "partition")}, ${plural(wanted, "replica")} each.`,
     );
+  if (health.active) rest.push(`The controller runs on ${health.active}.`);
   const label = { failed: "Failed", starting: "Starting" }[health.verdict] ?? (degraded ? "Degraded" : "Healthy");
   return { tone: degraded ? "warn" : "ok", label, title, detail: rest.join(" ") };
 }
