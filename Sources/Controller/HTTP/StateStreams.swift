@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import KVController
 internal import KVDocuments
 internal import KVHTTP
 internal import NIOCore
@@ -93,6 +94,9 @@ final class StateStreams: Sendable {
         let query = try QueryParameters(request.query, known: ["after", "limit"])
         let limit = try query.integer("limit", in: 1...1_000)
         let after = try query.integer("after", in: 0...Int.max).map(UInt64.init)
+        guard await service.location() == .here else {
+            throw ControllerError(.notActive, "Events are unavailable because no controller is active. Run kv status.")
+        }
         guard AcceptList(request.headers[.accept]).names("text/event-stream") else {
             return try JSON.response(await service.events(after: start(request, after), limit: limit ?? 100))
         }

@@ -50,6 +50,9 @@ struct FailoverControllerLink: ControllerLink {
     }
 
     private func send(_ heartbeat: Heartbeat, to address: String) async -> Event {
+        var heartbeat = heartbeat
+        // The time spent searching must not look like clock skew.
+        heartbeat.wallMilliseconds = WallClock.milliseconds()
         do {
             return .finished(address, .success(try await link(address).heartbeat(heartbeat)))
         } catch {
