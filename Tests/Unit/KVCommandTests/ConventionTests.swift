@@ -108,7 +108,7 @@ import Testing
         let cluster = try ClusterConfiguration.load(
             text: ClusterConfiguration.standardText, source: "test", overrides: Overrides(),
             knownBackends: BackendRegistry.standard)
-        #expect(cluster.controller.publicURL == TargetOptions.standardURL)
+        #expect(cluster.controller?.publicURL == TargetOptions.standardURL)
         #expect(cluster.nodes.map(\.publicURL) == TargetOptions.standardNodes)
     }
 
