@@ -89,7 +89,8 @@ struct RecoveryDrafter {
 
     /// Whether the responding nodes rule out an embedded controller among the silent ones.
     private static func fencesController(_ round: Inquiry, _ map: ClusterMap, restored: Set<NodeID>) -> Bool {
-        guard let system = map.system else { return true }
+        // The lost controller may have retired, with only silent nodes receiving its last map.
+        guard let system = map.system else { return map.nodes.contains { $0.controlAddress == nil } }
         let answers = round.answers.values
         // An interrupted recovery may have created a system partition on other nodes.
         if round.fence == 0, answers.contains(where: { $0.holdings.fence > map.epoch }) { return false }
