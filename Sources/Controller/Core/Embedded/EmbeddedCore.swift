@@ -100,12 +100,19 @@ package final class EmbeddedCore {
         return seedMap == nil ? try found(with: heartbeat) : MapRelay.hold(heartbeat)
     }
 
+    /// Heartbeats queue up while a core starts, and their delay would be mistaken for clock skew.
+    private func deliver(_ heartbeat: Heartbeat, to core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
+        var heartbeat = heartbeat
+        if clock.monotonic() - core.view.startedAt < 2_000 { heartbeat.wallMilliseconds = nil }
+        return try core.heartbeat(heartbeat)
+    }
+
     // MARK: Leading
 
     private func judge(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
         // A newer map is an alarm only if no other controller has taken over.
         guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirm() else { throw .notActive }
-        var reply = try core.heartbeat(heartbeat)
+        var reply = try deliver(heartbeat, to: core)
         // The other verdicts make a node stop voting or give up its data, so they must not come from a stale state.
         guard reply.verdict == .welcome || confirm(), case .leading(_, let persistence) = role else { throw .notActive }
         reply.ballot = persistence.term.ballot
@@ -149,7 +156,7 @@ package final class EmbeddedCore {
     private func found(with heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         if case .idle = role, founding.isDue { role = .founding(try makeCore(VolatileState(), mode: .founding)) }
         guard case .founding(let core) = role else { throw founding.error }
-        var reply = try core.heartbeat(heartbeat)
+        var reply = try deliver(heartbeat, to: core)
         (reply.ballot, reply.nextMilliseconds) = (.zero, 100)
         return reply
     }
