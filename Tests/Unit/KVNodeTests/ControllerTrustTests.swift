@@ -54,4 +54,11 @@ import Testing
         position.welcomed()
         #expect(position.shown(250) == 250)
     }
+
+    @Test func lowerBallotsAreIgnoredUntilTheHigherOneIsSilent() {
+        var trust = ControllerTrust()
+        let responses: [(UInt64, UInt32, UInt64)] = [(1, 1, 0), (2, 2, 1), (3, 1, 2), (2, 2, 3), (2, 2, 5_002)]
+        let followed = responses.map { trust.follow(Ballot(counter: $0, node: NodeID($1)), now: $2) }
+        #expect(followed == [true, true, true, false, true])
+    }
 }

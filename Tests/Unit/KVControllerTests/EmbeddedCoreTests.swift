@@ -1,0 +1,166 @@
+import KVDocuments
+import KVProtocols
+import Testing
+
+@testable import KVController
+
+/// A system partition that every controller believes it leads. `@unchecked Sendable`: each test uses one thread.
+private final class SharedRecords: SystemPartition, @unchecked Sendable {
+    var status = SystemStatus()
+    var losesNextResponse = false
+    private(set) var writes: [Int] = []
+    private var records: [Int: (value: [UInt8], version: Version)] = [:]
+
+    func notePeer(_ heartbeat: Heartbeat) {}
+
+    func elect(_ counter: UInt64, epoch: UInt64 = 1) {
+        status.term = SystemStatus.Term(ballot: Ballot(counter: counter, node: NodeID(1)), epoch: epoch)
+    }
+
+    func run(_ request: SystemRequest) -> SystemResponse {
+        switch request {
+        case .read(let number), .readLocally(let number):
+            records[number].map { .value($0.value, $0.version) } ?? .absent
+        case .swap(let number, let value, let version): write(value, to: number, over: version)
+        case .create(let number, let value, _): write(value, to: number, over: nil)
+        }
+    }
+
+    private func write(_ value: [UInt8], to number: Int, over old: Version?) -> SystemResponse {
+        guard records[number]?.version == old else { return .rejected }
+        writes.append(number)
+        let version = Version(ballot: .zero, sequence: UInt64(writes.count))
+        records[number] = (value, version)
+        defer { losesNextResponse = false }
+        return losesNextResponse ? .unknown : .written(version)
+    }
+}
+
+@Suite struct EmbeddedCoreTests {
+    private let cluster: CoreCluster
+    private let system = SharedRecords()
+
+    init() throws {
+        cluster = try CoreCluster()
+        for index in four.indices { _ = try cluster.core.heartbeat(heartbeat(index)) }
+        try cluster.core.retire()
+        system.status.map = cluster.core.clusterMap
+        system.elect(1)
+    }
+
+    private func heartbeat(_ index: Int, _ change: (inout Heartbeat) -> Void = { _ in }) -> Heartbeat {
+        var heartbeat = cluster.heartbeat(index)
+        heartbeat.controlAddress = "\(heartbeat.name):3"
+        change(&heartbeat)
+        return heartbeat
+    }
+
+    private func node(_ settings: ControllerSettings? = nil, mayFound: Bool = false) -> EmbeddedCore {
+        EmbeddedCore(
+            name: four[0], settings: settings ?? cluster.fake.settings, mayFound: mayFound, system: system,
+            logger: FakeCluster.silent, clock: cluster.fake.clock.clock
+        ) { SystemRandomNumberGenerator() }
+    }
+
+    @Test func retiringNeedsControlAddressesAndIsFinal() throws {
+        let unprepared = try CoreCluster().core
+        #expect(throws: ControllerError.self) { try unprepared.retire() }
+        #expect(!unprepared.isRetired)
+        try cluster.core.retire()
+        #expect(throws: SystemChanges.retired) { try cluster.core.drain(four[0]) }
+        #expect(try cluster.core.heartbeat(heartbeat(0)).map == system.status.map)
+        #expect(throws: SystemChanges.retired) { try cluster.core.heartbeat(heartbeat(0) { $0.incarnation += 1 }) }
+    }
+
+    @Test func aSeedIsOnlyWrittenUnderItsOwnMembership() {
+        system.elect(2, epoch: 1_000_000)
+        #expect(node().active() == nil)
+        #expect(system.writes == [])
+    }
+
+    @Test func aStaleControllerCommitsAndRejectsNothing() throws {
+        let (writer, judge, bystander) = (node(), node(), node())
+        let stale = try #require(writer.active())
+        _ = (judge.active(), bystander.active())
+        let current = try #require(node().active())
+        try current.drain(four[0])
+        #expect(throws: ControllerError.notActive) { try stale.drain(four[1]) }
+        #expect(writer.active()?.clusterMap == current.clusterMap)
+        #expect(throws: ControllerError.notActive) { try judge.heartbeat(heartbeat(1) { $0.name = "stranger" }) }
+        let ahead = heartbeat(1) { $0.mapEpoch = current.clusterMap!.epoch }
+        #expect(throws: ControllerError.notActive) { try bystander.heartbeat(ahead) }
+        #expect(bystander.active()?.health().recoveryNeeded == false)
+    }
+
+    @Test func anUnknownOutcomeIsReportedAndThenRead() throws {
+        let host = node()
+        let core = try #require(host.active())
+        let before = core.clusterMap
+        system.losesNextResponse = true
+        #expect(throws: ControllerError.outcomeUnknown) { try core.drain(four[0]) }
+        #expect(core.clusterMap == before)
+        #expect(host.active()?.clusterMap?.node(named: four[0])?.isDraining == true)
+    }
+
+    @Test func aReelectionKeepsTheCoreAndATakeoverKeepsPositionsAndEvents() throws {
+        let host = node()
+        let core = try #require(host.active())
+        system.elect(2)
+        #expect(try host.heartbeat(heartbeat(1) { $0.durable = 1_000_000 }).ballot?.counter == 2)
+        #expect(host.active() === core)
+        core.flush()
+        #expect(system.writes.count { $0 == SystemPersistence.headRecord } == 1)
+        let successor = node()
+        #expect(try successor.heartbeat(heartbeat(1) { $0.durable = 999_999 }).verdict == .refused)
+        #expect(successor.active()?.events().events.contains { $0.kind == .clusterCreated } == true)
+    }
+
+    @Test func anOfferOfAnEarlierControllerIsReplaced() throws {
+        let first = node()
+        var wiped = heartbeat(3) { ($0.node, $0.incarnation, $0.mapEpoch) = (NodeID(0), 77, 0) }
+        var offers: [NodeID] = []
+        for host in [first, node()] {
+            _ = try host.heartbeat(wiped)
+            cluster.fake.clock.advance(10)
+            for index in 0..<3 { _ = try host.heartbeat(heartbeat(index)) }
+            wiped.node = try host.heartbeat(wiped).node
+            offers.append(wiped.node)
+        }
+        #expect(offers == [NodeID(5), NodeID(6)])
+    }
+
+    @Test func heartbeatsThatWaitedForATakeoverAreNotClockSkew() throws {
+        let host = node()
+        for isSkewed in [false, true] {
+            _ = try host.heartbeat(heartbeat(1) { $0.wallMilliseconds = 1 })
+            #expect(host.active()?.health().reasonCodes?.contains(.clockSkew) == isSkewed)
+            cluster.fake.clock.advance(2_000)
+        }
+    }
+
+    @Test func settingsChangeOnlyWhenAllFilesAgree() throws {
+        var changed = cluster.fake.settings
+        changed.failAfterMilliseconds += 1_000
+        let host = node(changed)
+        for agreeing in [3, 4] {
+            for index in four.indices {
+                let checksum = (index < agreeing ? changed : cluster.fake.settings).checksum
+                _ = try host.heartbeat(heartbeat(index) { $0.settingsChecksum = checksum })
+            }
+            host.tick()
+            #expect((host.active()?.view.settings.checksum == changed.checksum) == (agreeing == 4))
+        }
+    }
+
+    @Test(arguments: [false, true]) func foundingWaitsForEveryNode(lastHasMap: Bool) {
+        system.status = SystemStatus()
+        let host = node(mayFound: true)
+        let empty = four.indices.map { heartbeat($0) { ($0.node, $0.cluster, $0.mapEpoch) = (NodeID(0), 0, 0) } }
+        for beat in empty.dropLast() + empty.dropLast() {
+            cluster.fake.clock.advance(60_000)
+            #expect(throws: ControllerError.self) { try host.heartbeat(beat) }
+        }
+        _ = try? host.heartbeat(lastHasMap ? heartbeat(3) : empty[3])
+        #expect((try? host.heartbeat(empty[0]))?.verdict == (lastHasMap ? nil : .newIdentity))
+    }
+}
