@@ -1,5 +1,6 @@
 """Failover, maintenance and recovery with an embedded controller."""
 
+import http.client
 import pathlib
 
 from case import KEYS, Case
@@ -65,6 +66,20 @@ class Operation(Case):
         self.assertEqual(cluster.await_active(), "worker3")
         self.await_document(f"/kv/{KEYS[0]}", lambda entry: entry["value"] == KEYS[0])
         self.assert_intact()
+
+    def test_a_forwarded_stream_closes_when_the_controller_hangs(self):
+        cluster = self.start(self.create())
+        active = cluster.await_active()
+        other = next(name for name in cluster.nodes if name != active)
+        connection = http.client.HTTPConnection(*cluster.control[other], timeout=120)
+        self.addCleanup(connection.close)
+        connection.request("GET", "/stream")
+        stream = connection.getresponse()
+        self.assertEqual(stream.readline(), b"event: state\n")
+        self.assertIn(f'"active":"{active}"'.encode(), stream.readline())
+        cluster.servers[active].pause()
+        stream.read()
+        cluster.await_active()
 
     def test_all_addresses_change_at_once(self):
         cluster = self.start(self.create())
