@@ -24,18 +24,24 @@ final class PeerInbox {
     private let peers: Peers
     private let replicas: Replicas
     private let disk: DiskState
+    private let rollback: RollbackGuard
     private var deferred = PrefetchQueue<Deferred>()
     private var deferredBytes = 0
     private(set) var received: UInt64 = 0
     private(set) var misplaced: UInt64 = 0
     private(set) var dropped: UInt64 = 0
 
-    init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, disk: DiskState) {
+    init(
+        context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, disk: DiskState,
+        rollback: RollbackGuard
+    ) {
+        self.rollback = rollback
         (self.context, self.cluster, self.peers, self.replicas, self.disk) = (context, cluster, peers, replicas, disk)
     }
 
     func receive(_ message: Message, _ header: Header, in partition: PartitionID, from node: NodeID) {
         received += 1
+        guard rollback.allowsVotes(with: node) else { return }
         if case .wishToLead = message, !peers.allowsTransfer(to: node, now: context.now) { return }
         // Backends permanently reject records that they could not find again.
         let partitions = context.settings.partitions

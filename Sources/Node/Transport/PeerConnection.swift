@@ -113,6 +113,13 @@ final class PeerConnection: ChannelInboundHandler {
             hub.hello(try frame.withContent { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
         case (.welcome, .dialled, false):
             hub.welcome(try frame.withContent { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
+        case (.messages, .dialled, false):
+            var messages: [PeerMessage] = []
+            _ = try frame.withContent { bytes throws(PeerCodecError) in try PeerCodec.decode(bytes, into: &messages) }
+            guard messages.count == 1, case .journal(.remembered(let mark?)) = messages[0] else {
+                throw .malformed(.hello)
+            }
+            hub.reminded(of: mark, on: self)
         case (.turnedAway, .dialled, false):
             hub.refused(try frame.withContent { bytes throws(PeerCodecError) in PeerNotice.reason(bytes) }, on: self)
         default: throw .unknownTag(.frame, kind)

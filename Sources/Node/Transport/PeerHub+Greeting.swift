@@ -11,6 +11,7 @@ extension PeerHub {
             // Before both sides have the same map, unknown peers are normal.
             let isUsual = !hasIdentity || links[hello.identity.node] == nil
             reportTurnedAway(objection, level: isUsual ? .info : .warning)
+            sendMarkIfRolledBack(hello, on: connection)
             connection.close(saying: "node \(identity.name): \(objection)")
             return
         }
@@ -25,6 +26,29 @@ extension PeerHub {
             identity: identity, meant: hello.identity.node, generation: hello.generation, level: level)
         connection.say(answer.frame(.welcome, allocator: connection.channel.allocator))
         report(link)
+        // A restarted peer waits only briefly for this node's mark, so the link must not wait for the next redial.
+        if replaced == nil { dial(link) }
+    }
+
+    private func sendMarkIfRolledBack(_ hello: PeerHello, on connection: PeerConnection) {
+        guard hello.level >= ClusterLevel.journalMarks, let link = links[hello.identity.node], let mark = link.mark,
+            mark.belongs(to: hello.identity), hello.identity.boot < link.boot, isCertified(connection, as: link)
+        else { return }
+        var position = 0
+        let frame = PeerCodec.frame(
+            of: [.journal(.remembered(mark))], from: &position, allocator: connection.channel.allocator)
+        if let frame { connection.say(frame.buffer) }
+    }
+
+    /// Handles the mark that precedes a peer's rejection of this node's boot counter.
+    func reminded(of mark: JournalMark, on connection: PeerConnection) {
+        guard case .dialled(let node) = connection.role, let link = links[node], isCertified(connection, as: link)
+        else { return connection.close() }
+        onEvent(.received(from: node, [.journal(.remembered(mark))]))
+    }
+
+    private func isCertified(_ connection: PeerConnection, as link: PeerLink) -> Bool {
+        certificates == nil || connection.channel.certifiedNames().contains(link.address.name)
     }
 
     /// Handles the greeting of a peer that this node has dialled, and that accepts it.
@@ -84,7 +108,7 @@ extension PeerHub {
             return "\(who) expected node \(hello.meant), but this is node \(identity.node)"
         }
         guard let link = links[other.node] else { return "\(who) is not in this node's cluster map" }
-        guard certificates == nil || connection.channel.certifiedNames().contains(link.address.name) else {
+        guard isCertified(connection, as: link) else {
             return "\(who) presented a certificate that was not issued to \(link.address.name)"
         }
         guard other.incarnation == link.address.incarnation else {

@@ -13,6 +13,8 @@ final class PeerLink {
     var isReported = false
     /// The highest boot counter that the map or the peer itself has shown.
     var boot: UInt64
+    /// See `PeerLinks.remember`.
+    var mark: JournalMark?
     /// The number of the current dial; results of older ones are closed.
     var dialling: UInt64?
     var redial: Scheduled<Void>?

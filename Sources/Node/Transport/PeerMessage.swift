@@ -8,6 +8,37 @@ public enum PeerMessage: Sendable {
     /// A request from one node's shell to another's; answered once with the same id, or never.
     case request(id: UInt64, PeerRequest)
     case reply(id: UInt64, PeerReply)
+    /// Since level 8.
+    case journal(JournalMessage)
+}
+
+/// The messages by which nodes detect a rolled-back data directory.
+public enum JournalMessage: Hashable, Sendable {
+    /// Requests `remembered`.
+    case query
+    /// The last mark that the recipient announced to the sender, if any.
+    case remembered(JournalMark?)
+    /// The sender's journal is durable up to this mark.
+    case reached(JournalMark)
+}
+
+/// A durable position in a node's journal, and the process that reached it.
+public struct JournalMark: Hashable, Sendable, Codable {
+    public var node: NodeID
+    public var incarnation: UInt64
+    public var boot: UInt64
+    /// Random for each process, because a restored copy reuses boot counters.
+    public var nonce: UInt64
+    public var position: UInt64
+
+    public init(node: NodeID, incarnation: UInt64, boot: UInt64, nonce: UInt64, position: UInt64) {
+        (self.node, self.incarnation, self.boot, self.nonce, self.position) = (node, incarnation, boot, nonce, position)
+    }
+
+    /// A new ID or incarnation voids all earlier marks.
+    public func belongs(to identity: NodeIdentity) -> Bool {
+        node == identity.node && incarnation == identity.incarnation
+    }
 }
 
 /// A request to another node on behalf of a client.
@@ -76,8 +107,13 @@ public protocol PeerLinks: Sendable {
 
     /// Whether a queue to the peer is at least half full. The rest is kept for replication.
     func isCongested(_ node: NodeID) -> Bool
+
+    /// Sets the mark that a peer is sent if its greeting is rejected for a low boot counter. Without it, the peer would
+    /// not learn of its rollback, and could vote with nodes that know less.
+    func remember(_ mark: JournalMark)
 }
 
 extension PeerLinks {
     public func isCongested(_ node: NodeID) -> Bool { false }
+    public func remember(_ mark: JournalMark) {}
 }

@@ -88,6 +88,10 @@ public final class PeerNetwork: PeerLinks, Sendable {
         hub.loop.execute { [hub] in hub.setIdentity(identity) }
     }
 
+    public func remember(_ mark: JournalMark) {
+        hub.loop.execute { [hub] in hub.links[mark.node]?.mark = mark }
+    }
+
     public func isCongested(_ node: NodeID) -> Bool { directory.outbox(of: node)?.isHalfFull ?? false }
 
     /// Sends messages from any thread. Takes one lock and O(messages); the event loop is woken once for all messages

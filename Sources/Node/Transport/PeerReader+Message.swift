@@ -12,6 +12,9 @@ extension PeerReader {
         case _ where isRepeated: break
         case .requestOperation, .requestList, .requestReplica, .requestWatch, .requestDetour: return try request(tag)
         case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesTogether: return try reply(tag)
+        case .journalQuery: return .journal(.query)
+        case .journalRemembered: return .journal(.remembered(try flag() ? try journalMark() : nil))
+        case .journalReached: return .journal(.reached(try journalMark()))
         default: break
         }
         let context = try context(isRepeated: isRepeated)
@@ -115,7 +118,7 @@ extension PeerReader {
         case .installSized: return .install(try sizedMembership())
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
-            .known,
+            .known, .journalQuery, .journalRemembered, .journalReached,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
             .requestDetour, .replyOutcome, .replyList,
             .replyReplica, .replyChanges, .replyChangesTogether:

@@ -23,6 +23,7 @@ extension PeerSink {
         case .machine(let partition, let header, let message): put(partition, header, message)
         case .request(let id, let request): put(id, request)
         case .reply(let id, let reply): put(id, reply)
+        case .journal(let message): put(journal: message)
         }
     }
 

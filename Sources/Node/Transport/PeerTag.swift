@@ -52,6 +52,10 @@ enum PeerTag: UInt8 {
     case requestDetour = 72
     // Level 7: the transaction of each change follows it.
     case replyChangesTogether = 73
+    // Level 8.
+    case journalQuery = 86
+    case journalRemembered = 87
+    case journalReached = 88
 
     /// Added to the tag of a message whose partition and header equal those of the previous one in the frame.
     static let isRepeated: UInt8 = 0x80

@@ -1,0 +1,43 @@
+import KVProtocols
+import KVTransport
+
+/// The latest starts of a data directory, which show whether a journal position belongs to its past.
+///
+/// The current position alone would not do: each start writes to the journal, so a restored copy eventually passes any
+/// position that a peer remembers.
+struct JournalHistory: Codable, Equatable {
+    private struct Start: Codable, Equatable {
+        var boot: UInt64
+        var nonce: UInt64
+        var found: UInt64
+    }
+
+    static let maximumStarts = 64
+
+    /// Oldest first. Starts below cluster level 8 are missing.
+    private var starts: [Start] = []
+    /// A mark that a peer remembered and this directory does not contain.
+    var lost: JournalMark?
+
+    /// - Parameter found: the journal's position before this start wrote anything.
+    mutating func recordStart(boot: UInt64, nonce: UInt64, found: UInt64) {
+        starts = Array(starts.filter { $0.boot < boot }.suffix(Self.maximumStarts - 1))
+        starts.append(Start(boot: boot, nonce: nonce, found: found))
+    }
+
+    /// A position of the current start.
+    func mark(_ position: UInt64, of identity: NodeIdentity) -> JournalMark? {
+        starts.last.map {
+            JournalMark(
+                node: identity.node, incarnation: identity.incarnation, boot: $0.boot, nonce: $0.nonce,
+                position: position)
+        }
+    }
+
+    /// Returns `false` only if journal entries up to the mark have certainly been lost.
+    func contains(_ mark: JournalMark, durable: UInt64) -> Bool {
+        if starts.contains(where: { $0.boot == mark.boot && $0.nonce != mark.nonce }) { return false }
+        if let next = starts.first(where: { $0.boot > mark.boot }) { return mark.position <= next.found }
+        return mark.boot == starts.last?.boot && mark.position <= durable
+    }
+}

@@ -1,0 +1,43 @@
+import Foundation
+import KVProtocols
+import KVStorage
+import KVTransport
+import Logging
+
+/// Remembers the journal position that each peer announced last: one mark for each node in the cluster map.
+struct PeerMarks {
+    static let name = "peer_marks"
+    private static let saveInterval: UInt64 = 2_000
+
+    private var marks: [NodeID: JournalMark]
+    private var isDirty = false
+    private var saveAt: UInt64 = 0
+
+    init(_ stored: [JournalMark]) { marks = Dictionary(stored.map { ($0.node, $0) }) { $1 } }
+
+    subscript(node: NodeID) -> JournalMark? { marks[node] }
+
+    mutating func remember(_ mark: JournalMark) {
+        if marks.updateValue(mark, forKey: mark.node) != mark { isDirty = true }
+    }
+
+    /// Saves nothing while the storage is degraded, because the last free space is needed for deletes.
+    mutating func save(in context: CoreContext, map: ClusterMap?, immediately: Bool) {
+        guard isDirty, immediately || context.now >= saveAt, context.storage.degradation == nil, let map else { return }
+        let nodes = Set(map.nodes.map(\.id))
+        marks = marks.filter { nodes.contains($0.key) }
+        (isDirty, saveAt) = (false, context.now + Self.saveInterval)
+        context.save(marks.values.sorted { $0.node < $1.node }, as: Self.name)
+    }
+}
+
+extension CoreContext {
+    /// Stages a value of the node's metadata as JSON.
+    func save(_ value: some Encodable, as name: String) {
+        do {
+            storage.saveNode(name, try Array(JSONEncoder.sorting.encode(value)))
+        } catch {
+            logger.error("failed to save node metadata", metadata: ["name": "\(name)", "error": "\(error)"])
+        }
+    }
+}

@@ -1,0 +1,124 @@
+import KVProtocols
+import KVStorage
+import KVTransport
+import Logging
+
+/// Detects without a controller that this node's data directory was restored from an older copy.
+///
+/// Nodes announce their journal positions to each other. On each new link, a node is sent the position that the peer
+/// remembers, and looks for it in its own history. If it is missing, the node stops voting until the controller has
+/// given it a new ID or incarnation.
+final class RollbackGuard {
+    static let historyName = "journal_history"
+    /// In milliseconds.
+    private static let announceInterval: UInt64 = 1_000
+    private static let queryInterval: UInt64 = 250
+
+    private let context: CoreContext
+    private let cluster: ClusterState
+    private let peers: Peers
+    private var history: JournalHistory
+    private var marks: PeerMarks
+    private var gate: StartGate
+    /// The journal position at which this start was saved.
+    private var startPosition: UInt64?
+    /// The last journal entry other than a save of the peers' marks. If those saves were announced, each would cause
+    /// another one on every peer, and an idle cluster would never stop writing.
+    private var latestChange: UInt64 = 0
+    private var seenPosition: UInt64 = 0
+    private var announced: [NodeID: (mark: JournalMark, at: UInt64)] = [:]
+    private var exchangeAt: UInt64 = 0
+
+    init(_ stored: ClusterState.Stored, context: CoreContext, cluster: ClusterState, peers: Peers) {
+        (self.context, self.cluster, self.peers) = (context, cluster, peers)
+        (history, marks) = (stored.history, PeerMarks(stored.peerMarks))
+        let others = stored.map?.nodes.map(\.id).filter { $0 != cluster.me }
+        gate = StartGate(peers: cluster.level >= ClusterLevel.journalMarks ? others : nil, now: context.now)
+        for mark in stored.peerMarks { peers.links.remember(mark) }
+        saveStart()
+    }
+
+    private var isEnabled: Bool { cluster.level >= ClusterLevel.journalMarks }
+    var allowsElections: Bool { gate.allowsElections(now: context.now) }
+    func allowsVotes(with peer: NodeID) -> Bool { gate.allowsVotes(with: peer, now: context.now) }
+    func welcome() { gate.welcome() }
+
+    /// Call before anything else is sent to the peer, which drops replication messages until it has the mark.
+    func connect(_ peer: NodeID) {
+        announced[peer] = nil
+        guard isEnabled else { return }
+        peers.post(.journal(.remembered(marks[peer])), to: peer)
+        if !gate.isAccepted(by: peer) { peers.post(.journal(.query), to: peer) }
+    }
+
+    /// Returns whether the message has revealed a rollback.
+    func receive(_ message: JournalMessage, from peer: NodeID) -> Bool {
+        switch message {
+        case .query:
+            peers.post(.journal(.remembered(marks[peer])), to: peer)
+        case .reached(let mark):
+            guard mark.node == peer else { break }
+            marks.remember(mark)
+            peers.links.remember(mark)
+        case .remembered(let mark?)
+        where mark.belongs(to: cluster.identity) && !history.contains(mark, durable: context.storage.durable):
+            guard !cluster.isRolledBack else { break }
+            reject(lost: mark, witness: peer)
+            return true
+        case .remembered:
+            gate.accept(by: peer, now: context.now)
+        }
+        return false
+    }
+
+    func tick() {
+        guard context.now >= exchangeAt, isEnabled else { return }
+        exchangeAt = context.now + Self.queryInterval
+        saveStart()
+        if context.storage.appended != seenPosition { latestChange = context.storage.appended }
+        marks.save(in: context, map: cluster.map, immediately: false)
+        seenPosition = context.storage.appended
+        // A rejected node must not overwrite the evidence against it.
+        if cluster.refusal == nil { exchange() }
+    }
+
+    func stop() {
+        if isEnabled { marks.save(in: context, map: cluster.map, immediately: true) }
+    }
+
+    private func exchange() {
+        let (durable, now) = (context.storage.durable, context.now)
+        for peer in peers.connected.filter({ !gate.isAccepted(by: $0) }).sorted() {
+            peers.post(.journal(.query), to: peer)
+        }
+        guard let startPosition, durable >= startPosition,
+            let mark = history.mark(min(latestChange, durable), of: cluster.identity)
+        else { return }
+        let due = peers.connected.filter { peer in
+            announced[peer].map { $0.mark != mark && now >= $0.at + Self.announceInterval } ?? true
+        }
+        for peer in due.sorted() where gate.isAccepted(by: peer) && allowsVotes(with: peer) {
+            announced[peer] = (mark, now)
+            peers.post(.journal(.reached(mark)), to: peer)
+        }
+    }
+
+    private func saveStart() {
+        guard startPosition == nil, isEnabled else { return }
+        context.save(history, as: Self.historyName)
+        startPosition = context.storage.appended
+    }
+
+    /// The finding is saved even in a copy from before level 8: the peer's message proves that the level was raised.
+    private func reject(lost mark: JournalMark, witness: NodeID) {
+        history.lost = mark
+        cluster.note(lost: mark)
+        context.save(history, as: Self.historyName)
+        context.logger.error(
+            "\(ClusterState.rollbackReason)",
+            metadata: [
+                "kv.peer": "\(cluster.name(of: witness) ?? witness.description)", "lost_boot": "\(mark.boot)",
+                "lost_position": "\(mark.position)",
+            ])
+    }
+}

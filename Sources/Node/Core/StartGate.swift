@@ -1,0 +1,40 @@
+import KVProtocols
+
+/// Keeps a restarted node from voting until its peers have had a chance to reveal a rollback. Times are in
+/// milliseconds.
+struct StartGate {
+    /// How long to wait for the remaining peers. Those that are running connect within a few round trips.
+    static let wait: UInt64 = 250
+
+    private let startedAt: UInt64
+    /// A node that starts without a map has cast no votes, and below level 8 peers keep no marks.
+    private let isExempt: Bool
+    private var pending: Set<NodeID>
+    private var accepted: Set<NodeID> = []
+    private var firstAcceptedAt: UInt64?
+    private var isWelcome = false
+
+    /// - Parameter peers: those of the stored map; `nil` if the node need not be checked.
+    init(peers: [NodeID]?, now: UInt64) { (startedAt, isExempt, pending) = (now, peers == nil, Set(peers ?? [])) }
+
+    mutating func accept(by peer: NodeID, now: UInt64) {
+        accepted.insert(peer)
+        pending.remove(peer)
+        firstAcceptedAt = firstAcceptedAt ?? now
+    }
+
+    /// The controller has compared the journal position.
+    mutating func welcome() { isWelcome = true }
+
+    func isAccepted(by peer: NodeID) -> Bool { accepted.contains(peer) }
+
+    /// Whether the node may start elections, which it can win alone if a quorum is a single replica.
+    func allowsElections(now: UInt64) -> Bool { isWelcome || pending.isEmpty || now >= startedAt + Self.wait }
+
+    /// The wait starts with the first response, so that it cannot run out while the node has no network.
+    func allowsVotes(with peer: NodeID, now: UInt64) -> Bool {
+        if isExempt { return true }
+        guard accepted.contains(peer), let firstAcceptedAt else { return false }
+        return isWelcome || pending.isEmpty || now >= firstAcceptedAt + Self.wait
+    }
+}

@@ -1,0 +1,32 @@
+internal import KVProtocols
+
+/// The tag is followed by nothing (`query`), a mark (`reached`), or a flag and an optional mark (`remembered`). A mark
+/// is the node as u32, then incarnation, boot, nonce and position as u64.
+extension PeerSink {
+    mutating func put(journal message: JournalMessage) {
+        switch message {
+        case .query:
+            put(PeerTag.journalQuery.rawValue)
+        case .remembered(let mark):
+            put(PeerTag.journalRemembered.rawValue)
+            put(UInt8(mark == nil ? 0 : 1))
+            if let mark { put(mark: mark) }
+        case .reached(let mark):
+            put(PeerTag.journalReached.rawValue)
+            put(mark: mark)
+        }
+    }
+
+    private mutating func put(mark: JournalMark) {
+        put(mark.node.rawValue)
+        for number in [mark.incarnation, mark.boot, mark.nonce, mark.position] { put(number) }
+    }
+}
+
+extension PeerReader {
+    mutating func journalMark() throws(PeerCodecError) -> JournalMark {
+        JournalMark(
+            node: NodeID(try number(UInt32.self)), incarnation: try number(UInt64.self), boot: try number(UInt64.self),
+            nonce: try number(UInt64.self), position: try number(UInt64.self))
+    }
+}

@@ -1,0 +1,78 @@
+import KVProtocols
+import KVTransport
+import Testing
+
+@testable import KVNode
+
+@Suite struct RollbackTests {
+    private let (first, second) = (NodeID(2), NodeID(3))
+
+    private func mark(boot: UInt64, nonce: UInt64? = nil, _ position: UInt64) -> JournalMark {
+        JournalMark(node: NodeID(1), incarnation: 5, boot: boot, nonce: nonce ?? boot, position: position)
+    }
+
+    /// Boot n starts at position 100 n.
+    private func history(_ boots: some Sequence<UInt64>) -> JournalHistory {
+        boots.reduce(into: JournalHistory()) { $0.recordStart(boot: $1, nonce: $1, found: 100 * $1) }
+    }
+
+    @Test func restartsDoNotHideLostEntries() {
+        #expect(history(1...9).contains(mark(boot: 1, 200), durable: 950))
+        #expect(!history(1...9).contains(mark(boot: 1, 201), durable: 950))
+    }
+
+    @Test func aReusedOrHigherBootCounterIsARollback() {
+        for lost in [mark(boot: 2, nonce: 7, 201), mark(boot: 3, nonce: 7, 301), mark(boot: 4, 1)] {
+            #expect(!history(1...3).contains(lost, durable: 350))
+        }
+    }
+
+    /// This happens when a virtual machine is reverted together with its memory.
+    @Test func theCurrentProcessCanBeBehindItsOwnMark() {
+        #expect(history(1...3).contains(mark(boot: 3, 350), durable: 350))
+        #expect(!history(1...3).contains(mark(boot: 3, 351), durable: 350))
+    }
+
+    @Test func unrecordedAndForgottenStartsAreNotRollbacks() {
+        #expect(history([1, 4]).contains(mark(boot: 2, 300), durable: 400))
+        #expect(history(1...100) == history(37...100))
+        #expect(history(1...100).contains(mark(boot: 1, 200), durable: 10_000))
+    }
+
+    @Test func aNewIDOrIncarnationVoidsAMark() {
+        func identity(_ node: UInt32, _ incarnation: UInt64) -> NodeIdentity {
+            NodeIdentity(cluster: 7, node: NodeID(node), name: "a", incarnation: incarnation, boot: 9)
+        }
+        #expect(
+            [identity(1, 5), identity(2, 5), identity(1, 6)].map(mark(boot: 1, 1).belongs) == [true, false, false])
+    }
+
+    @Test func aNodeVotesOnceAllPeersHaveAcceptedIt() {
+        var gate = StartGate(peers: [first, second], now: 0)
+        gate.accept(by: first, now: 1)
+        #expect(!gate.allowsVotes(with: first, now: 1) && !gate.allowsElections(now: 1))
+        gate.accept(by: second, now: 2)
+        #expect(gate.allowsVotes(with: first, now: 2) && gate.allowsElections(now: 2))
+    }
+
+    @Test func theWaitForSilentPeersStartsWithTheFirstResponse() {
+        var gate = StartGate(peers: [first, second], now: 0)
+        #expect(gate.allowsElections(now: StartGate.wait))
+        gate.accept(by: first, now: 9_000)
+        #expect(!gate.allowsVotes(with: first, now: 8_999 + StartGate.wait))
+        #expect(gate.allowsVotes(with: first, now: 9_000 + StartGate.wait))
+        #expect(!gate.allowsVotes(with: second, now: 99_000))
+    }
+
+    @Test func aWelcomeEndsTheWaitButEachPeerIsStillAsked() {
+        var gate = StartGate(peers: [first, second], now: 0)
+        gate.welcome()
+        gate.accept(by: first, now: 0)
+        #expect(gate.allowsVotes(with: first, now: 0) && !gate.allowsVotes(with: second, now: 0))
+    }
+
+    @Test func newNodesAndOlderLevelsDoNotWait() {
+        let gate = StartGate(peers: nil, now: 0)
+        #expect(gate.allowsElections(now: 0) && gate.allowsVotes(with: first, now: 0))
+    }
+}

@@ -1,0 +1,53 @@
+import KVProtocols
+import KVTransport
+import NIOCore
+import NIOPosix
+import Testing
+
+@Suite(.timeLimit(.minutes(1))) struct JournalMessageTests {
+    private let mark = JournalMark(node: NodeID(1), incarnation: 1, boot: 6, nonce: 8, position: 9)
+
+    private func journal(_ messages: some Sequence<PeerMessage>) -> [JournalMessage] {
+        messages.compactMap { if case .journal(let message) = $0 { message } else { nil } }
+    }
+
+    private func decode(_ bytes: [UInt8]) throws -> [JournalMessage] {
+        var messages: [PeerMessage] = []
+        _ = try bytes.withUnsafeBytes { try PeerCodec.decode($0, into: &messages) }
+        return journal(messages)
+    }
+
+    @Test func `the layouts are fixed, and truncated messages are rejected`() throws {
+        var body: [UInt8] = [1, 0, 0, 0]
+        for number in [1, 6, 8, 9] as [UInt8] { body += [number, 0, 0, 0, 0, 0, 0, 0] }
+        let layouts: [(JournalMessage, [UInt8])] = [
+            (.query, [86]), (.remembered(nil), [87, 0]), (.remembered(mark), [87, 1] + body),
+            (.reached(mark), [88] + body),
+        ]
+        for (message, bytes) in layouts {
+            #expect(Array(try frame([.journal(message)]).readableBytesView.dropFirst(5)) == bytes)
+            #expect(try decode(bytes) == [message])
+            for length in 1..<bytes.count {
+                #expect(throws: PeerCodecError.truncated) { try decode(Array(bytes.prefix(length))) }
+            }
+        }
+    }
+
+    @Test(arguments: [7, 8]) func `a node with a low boot counter gets its mark from level 8 on`(level: Int)
+        async throws
+    {
+        try await withGroup { group in
+            let (restored, witness) = (TestNode(1, boot: 5, group: group), TestNode(2, group: group))
+            witness.network.update(peers: [TestNode.unreachable(1, boot: 6)])
+            witness.network.remember(mark)
+            restored.network.update(level: level)
+            restored.network.update(peers: [witness.address(port: try await witness.network.start())])
+            _ = try await restored.network.start()
+            await restored.log.turnedAway("rolled back")
+            let received = journal(await restored.log.messages(0, from: 2).joined())
+            #expect(received.first == (level == 8 ? .remembered(mark) : nil))
+            await restored.network.shutdown()
+            await witness.network.shutdown()
+        }
+    }
+}
