@@ -19,6 +19,10 @@ public enum ClusterLevel {
     public static let transactions = 7
     /// The first level at which a second replica confirms versions, and backends hold a manifest of all partitions.
     public static let verification = 8
+    /// The first level at which nodes remember each other's journal positions.
+    package static let journalMarks = 8
+    /// The first level at which connections without messages carry fewer pings.
+    package static let quietLinks = 8
     /// The first level at which an increment can set the expiry of the key that it creates.
     public static let expiringIncrements = 8
     /// The first level at which transactions carry a read limit, and full replicas accept those that only delete.

@@ -15,6 +15,8 @@ package struct NodeCondition: Hashable, Sendable, Codable {
         package static let replicaQuarantined = Code(rawValue: "replica_quarantined")
         /// The node discards its whole backend as soon as its peers are complete.
         package static let backendCorrupt = Code(rawValue: "backend_corrupt")
+        /// A peer remembers journal entries that the node has lost. Only heartbeats carry this code.
+        package static let rolledBack = Code(rawValue: "rolled_back")
 
         package static let known = [
             diskStalled, flushStalled, eventLoopBlocked, isolated, replicaQuarantined, backendCorrupt,
@@ -47,4 +49,8 @@ package struct CorruptionReport: Hashable, Sendable, Codable {
     package init(quarantined: Set<PartitionID> = [], quarantines: UInt64 = 0, mismatches: UInt64 = 0) {
         (self.quarantined, self.quarantines, self.mismatches) = (quarantined, quarantines, mismatches)
     }
+}
+
+extension Heartbeat {
+    package var isRolledBack: Bool { conditions?.contains { $0.code == .rolledBack } ?? false }
 }

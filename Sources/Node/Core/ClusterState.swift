@@ -1,6 +1,7 @@
 import Foundation
 import KVProtocols
 import KVStorage
+import KVTransport
 import Logging
 
 /// This node's identity, its cluster map and its recovery fence: learned from the controller, stored with the data.
@@ -10,10 +11,15 @@ final class ClusterState {
         var identity: NodeIdentity
         var map: ClusterMap?
         var fence: UInt64 = 0
+        var history = JournalHistory()
+        var peerMarks: [JournalMark] = []
     }
 
     static let identityName = "identity"
     static let fenceName = "fence"
+    static let rollbackReason =
+        "this node has stopped serving: its data directory was rolled back, and a peer remembers a later state. "
+        + "Restore its latest data directory, or let the controller rebuild it; if that is not possible, run `kv recover`"
 
     private let context: CoreContext
     private(set) var identity: NodeIdentity
@@ -21,23 +27,28 @@ final class ClusterState {
     /// Memberships, maps and identities of a lower epoch are rejected: rule 11 of docs/protocol.md.
     private(set) var fence: UInt64
     private var fencePosition: UInt64 = 0
-    /// Why the controller rejected this node, which then has no vote.
-    private(set) var refusal: String?
+    private(set) var controllerRefusal: String?
+    private var lostMark: JournalMark?
 
     init(_ stored: Stored, context: CoreContext) {
         (self.context, identity, map, fence) = (context, stored.identity, stored.map, stored.fence)
+        lostMark = stored.history.lost
     }
 
     var me: NodeID { identity.node }
     var level: Int { map?.level ?? 0 }
     var isFenceDurable: Bool { context.storage.durable >= fencePosition }
+    var isRolledBack: Bool { lostMark?.belongs(to: identity) == true }
+    /// Why the controller or a peer rejected this node, which then has no vote.
+    var refusal: String? { controllerRefusal ?? (isRolledBack ? Self.rollbackReason : nil) }
 
     func name(of node: NodeID?) -> String? {
         guard let node else { return nil }
         return node == me ? context.settings.name : map?.node(node)?.name
     }
 
-    func note(refusal: String?) { self.refusal = refusal }
+    func note(refusal: String?) { controllerRefusal = refusal }
+    func note(lost mark: JournalMark) { lostMark = mark }
 
     /// Returns whether the map replaced the current one.
     func adopt(_ map: ClusterMap) -> Bool {

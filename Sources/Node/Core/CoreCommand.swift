@@ -38,6 +38,7 @@ struct CoreReport: Sendable {
     var failure: StorageError?
     var degradation: StorageError?
     var refusal: String?
+    var isRolledBack = false
     var statistics: StorageStatistics?
     var overlayBytes: Int
     /// The number of damaged records that wait for an intact copy; below, the number of those replaced.

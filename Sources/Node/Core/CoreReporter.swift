@@ -13,7 +13,8 @@ struct CoreReporter {
         let statistics = statistics(core.context)
         return CoreReport(
             identity: cluster.identity, map: cluster.map, fence: cluster.fence, durable: storage.durable,
-            failure: storage.failure, degradation: storage.degradationBesidesHang, refusal: cluster.refusal,
+            failure: storage.failure, degradation: storage.degradationBesidesHang,
+            refusal: cluster.controllerRefusal, isRolledBack: cluster.isRolledBack,
             statistics: statistics, overlayBytes: storage.overlayBytes,
             damaged: all.reduce(0) { $0 + max($1.store.damaged.keys.count, $1.machine.damagedCount) },
             replacedDamaged: all.reduce(0) { $0 + $1.store.replacedDamaged }, lastScrub: core.auditor.lastScrub,

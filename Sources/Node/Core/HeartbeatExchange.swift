@@ -42,6 +42,9 @@ struct HeartbeatExchange: Sendable {
         heartbeat.clusterName = settings.clusterName
         let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
         heartbeat.conditions = conditions.isEmpty ? nil : conditions
+        if report.isRolledBack {
+            heartbeat.conditions = conditions + [NodeCondition(.rolledBack, "its data directory was rolled back")]
+        }
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
         if report.isLeaving { heartbeat.isStopping = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
@@ -71,7 +74,10 @@ struct HeartbeatExchange: Sendable {
         case .welcome:
             bond.welcomed()
             // A controller that lost its state, or runs on an old copy, does not know why this node was rejected.
-            if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true { cluster.note(refusal: nil) }
+            if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true {
+                cluster.note(refusal: nil)
+                core.rollback.welcome()
+            }
             return .accepted
         case .refused:
             if cluster.refusal != reply.reason {

@@ -13,6 +13,6 @@ extension Node {
                 part += 1
             }
         }
-        return names
+        return names + [RollbackGuard.historyName, PeerMarks.name]
     }
 }

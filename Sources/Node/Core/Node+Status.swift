@@ -45,6 +45,7 @@ extension Node {
         }
         if report.isLeaving { add("stopping", "the node is stopping and transferring leadership") }
         if let refusal = report.refusal { add("node_rejected", "the controller rejected this node: \(refusal)") }
+        if report.isRolledBack, report.refusal == nil { add("node_rejected", ClusterState.rollbackReason) }
         if report.map == nil { add("no_map", "no cluster map yet: waiting for the controller") }
         reasons += linkReasons(report)
         if report.leaderless > 0 { add("no_leader", "no known leader for \(partitions(report.leaderless))") }

@@ -14,6 +14,7 @@ final class NodeCore {
     let context: CoreContext
     let cluster: ClusterState
     let peers: Peers
+    let rollback: RollbackGuard
     let disk: DiskState
     let replicas: Replicas
     let inbox: PeerInbox
@@ -38,9 +39,11 @@ final class NodeCore {
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
         cluster = ClusterState(stored, context: context)
         peers = Peers(links: links, boot: stored.identity.boot)
+        rollback = RollbackGuard(stored, context: context, cluster: cluster, peers: peers)
         disk = DiskState(context: context, cluster: cluster, peers: peers, probe: diskProbe)
         replicas = Replicas(context: context, cluster: cluster, peers: peers)
-        inbox = PeerInbox(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
+        inbox = PeerInbox(
+            context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk, rollback: rollback)
         auditor = Auditor(context: context, replicas: replicas)
         operations = OperationRunner(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
         shutdown = Shutdown(
@@ -89,7 +92,8 @@ final class NodeCore {
     private func tickMachines() {
         lastMachineTick = context.now
         disk.tick()
-        guard cluster.refusal == nil else { return }
+        rollback.tick()
+        guard cluster.refusal == nil, rollback.allowsElections else { return }
         operations.deleteExpired()
         repairs.tick(replicas, isCalm: operations.isCalm, now: context.now)
         auditor.plan()
@@ -173,6 +177,7 @@ final class NodeCore {
                     "peer is flapping: leadership transfer to it is delayed",
                     metadata: ["kv.peer": "\(cluster.name(of: node) ?? node.description)", "delay_ms": "\(delay)"])
             }
+            rollback.connect(node)
             replicas.stepAll(.peerBack(node))
             shutdown.publishLeavers()
             if shutdown.hasBegun { peers.post(Notice.leaving.message, to: node) }
@@ -197,6 +202,8 @@ final class NodeCore {
             inbox.receive(message, header, in: partition, from: node)
         case .request(let id, let request):
             requests.serve(request, id: id, from: node)
+        case .journal(let message):
+            if rollback.receive(message, from: node) { replicas.stepAll(.resign) }
         case .reply(Notice.id, let reply):
             guard let notice = Notice(reply) else { return }
             guard notice != .full else { return disk.noteFull(node) }
@@ -264,6 +271,7 @@ final class NodeCore {
         reads.end()
         requests.end()
         shutdown.end()
+        rollback.stop()
         isStopped = true
         defer { replicas.cancelDurabilityWaits() }
         do {

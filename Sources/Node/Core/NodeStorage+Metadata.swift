@@ -2,10 +2,11 @@ import Foundation
 import KVProtocols
 import KVReplication
 import KVStorage
+import KVTransport
 
 extension NodeStorage {
     /// Loads the node's metadata and commits a higher boot counter, which must be durable before any peer sees it.
-    /// - Parameter newIncarnation: a random number above 0, used if the data directory is new.
+    /// - Parameter newIncarnation: a random number above 0. It identifies this start, and a new data directory.
     /// - Throws: `.foreign` for another node's directory, `.damaged`, and the backend's errors.
     func boot(_ settings: NodeSettings, newIncarnation: UInt64) throws -> ClusterState.Stored {
         try checkMetadata(partitions: settings.partitions)
@@ -19,9 +20,12 @@ extension NodeStorage {
                     + "directory, or start this node under its old name")
         }
         identity.boot += 1
-        let stored = ClusterState.Stored(
+        var stored = ClusterState.Stored(
             identity: identity, map: try savedMap(partitions: settings.partitions),
             fence: try decoded(UInt64.self, ClusterState.fenceName) ?? 0)
+        stored.peerMarks = try decoded([JournalMark].self, PeerMarks.name) ?? []
+        stored.history = try decoded(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
+        stored.history.recordStart(boot: identity.boot, nonce: newIncarnation, found: durable)
         saveNode(ClusterState.identityName, try Array(JSONEncoder.sorting.encode(identity)))
         commit()
         return stored

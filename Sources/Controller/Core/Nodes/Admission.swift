@@ -143,6 +143,7 @@ struct Admission {
             return "its data directory was rolled back from journal position \(known.durable) to "
                 + "\(heartbeat.durable)"
         }
+        if heartbeat.isRolledBack { return "its data directory was rolled back: a peer remembers a later state" }
         return nil
     }
 

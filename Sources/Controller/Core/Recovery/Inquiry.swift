@@ -5,7 +5,7 @@ struct Inquiry {
     struct Answer: Sendable {
         var heartbeat: Heartbeat
         var holdings: Holdings
-        /// Whether the controller has seen a newer state of the same folder.
+        /// Whether the controller or a peer has seen a newer state of the same folder.
         var isOlderThanKnown: Bool
     }
 
@@ -29,7 +29,7 @@ struct Inquiry {
                     && (heartbeat.boot < known.boot || heartbeat.durable < known.durable)
             }
             answers[heartbeat.name] = Answer(
-                heartbeat: heartbeat, holdings: holdings, isOlderThanKnown: isOlder ?? false)
+                heartbeat: heartbeat, holdings: holdings, isOlderThanKnown: isOlder == true || heartbeat.isRolledBack)
             return nil
         }
         guard answers[heartbeat.name] == nil else { return nil }
