@@ -20,6 +20,7 @@ final class Drive: @unchecked Sendable {
     private(set) var disk = SimulatedDisk()
     private(set) var backend: FakeBackend
     private(set) var wasCorrupted = false
+    private(set) var wasRestored = false
     /// The time that the current call of `measuring` has spent in backend reads.
     private(set) var spent: UInt64?
     private let time: Timeline
@@ -60,6 +61,13 @@ final class Drive: @unchecked Sendable {
         var randomness = Randomness(time.random.next())
         mount(losesPower ? image.crashed(&randomness) : image)
         backend = backend.reopened()
+    }
+
+    func backUp() -> (DiskImage, FakeBackend) { (disk.state.withLock { $0.image }, backend.reopened()) }
+
+    func restore(_ backup: (DiskImage, FakeBackend)) {
+        mount(backup.0)
+        (backend, wasRestored) = (backup.1, true)
     }
 
     /// Returns whether there was a record to corrupt.

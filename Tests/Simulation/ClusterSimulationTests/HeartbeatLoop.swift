@@ -45,6 +45,7 @@ struct HeartbeatLoop: @unchecked Sendable {
         switch process.exchange.apply(reply, to: core) {
         case .ignored: rest(reply.nextMilliseconds)
         case .wait(let milliseconds): rest(milliseconds)
+        case .succeeded where process.drive.wasRestored: process.after(0, process.discardData)
         case .succeeded: time.fail(.durability, "\(process.name) was told to discard its data: \(reply.reason)")
         case .accepted: install(reply.map) { rest(reply.nextMilliseconds) }
         case .newIdentity(let identity):

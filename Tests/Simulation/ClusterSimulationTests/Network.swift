@@ -43,6 +43,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         var outgoing: Connection?
         var incoming: Connection?
         var isReported = false
+        var mark: JournalMark?
 
         init(_ owner: Endpoint, _ peer: NodeInfo) { (self.owner, self.peer) = (owner, peer) }
     }
@@ -53,6 +54,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     var onEvent: (PeerEvent) -> Void = { _ in }
     /// The transport shares the core's event loop, so a blocked core sends no keepalives.
     var blockedUntil: UInt64 = 0
+    private(set) var hasVoted = false
     private let time: Timeline
     private let network: Network
     private var links: [Link] = []
@@ -117,10 +119,16 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         time.after(due - time.now) { Self.deliver(connection) }
     }
 
+    func remember(_ mark: JournalMark) { links.first { $0.peer.id == mark.node }?.mark = mark }
+
     private func record(_ message: PeerMessage, to node: NodeID) {
         switch message {
         case .machine(let partition, let header, let message):
             time.hash.add(message)
+            switch message {
+            case .preVoteGranted, .prepare, .promised, .accepted, .confirmed, .verified: hasVoted = true
+            default: break
+            }
             if case .accept(_, let record) = message, let value = record.value {
                 network.proposedValues.insert(value)
             }
@@ -153,6 +161,11 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     private func dial(_ link: Link) {
         guard let other = network.listeners[link.peer.name], isReachable(other) else { return }
         guard let back = other.greet(identity), greet(other.identity) === link else {
+            if let back = other.links.first(where: { $0.peer.id == identity.node }), identity.boot < back.peer.boot,
+                let mark = back.mark
+            {
+                onEvent(.received(from: link.peer.id, [.journal(.remembered(mark))]))
+            }
             return time.count(.rejectedGreetings)
         }
         let connection = Connection()

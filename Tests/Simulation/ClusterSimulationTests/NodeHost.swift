@@ -32,6 +32,7 @@ final class NodeHost: @unchecked Sendable {
         do {
             let process = try NodeProcess(settings, scenario: scenario, drive: drive, network: network, time: time)
             self.process = process
+            process.discardData = { [weak self] in self?.wipe(downFor: 0) }
             HeartbeatLoop(process: process, controller: controller, network: network, time: time).start()
         } catch let error as StorageError where error.code == .full {
             time.after(300_000, start)

@@ -20,6 +20,8 @@ final class NodeProcess: @unchecked Sendable {
     let drive: Drive
     /// The core wants the next heartbeat early.
     var isHurried = false
+    /// Restarts the node with an empty data directory.
+    var discardData: () -> Void = {}
     private(set) var isAlive = true
     private let time: Timeline
     private var mailbox: [CoreCommand] = []
@@ -116,6 +118,9 @@ final class NodeProcess: @unchecked Sendable {
         for text in core.checkInvariants() { time.fail(.invariants, "\(name): \(text)") }
         if core.auditor.quarantines > 0, !drive.wasCorrupted {
             time.fail(.digests, "\(name) quarantined a replica although its backend is intact")
+        }
+        if core.cluster.isRolledBack, !drive.wasRestored {
+            time.fail(.invariants, "\(name) was rejected as rolled back although its directory was never restored")
         }
         if storage.appended > storage.durable { wake(storage.journal) }
         if storage.view.isFlushing, storage.pendingJob == nil { wake(storage.flusher) }

@@ -14,11 +14,14 @@ enum ClusterFault: String, CaseIterable {
 /// Selects the faults of a run. `swarm` draws a subset of all faults for each seed.
 enum ClusterProfile: String, CaseIterable {
     case swarm, crashes, restarts, network, controller, membership, disks, prefetch, corruption
+    /// Ends with a `RollbackFault`.
+    case rollback
 
     var faults: [ClusterFault] {
         switch self {
         case .swarm: ClusterFault.allCases
         case .crashes: [.crash, .powerCut, .blackout, .gracefulRestart, .slowWrites]
+        case .rollback: [.crash, .powerCut, .linkReset]
         case .restarts: [.crashLoop]
         case .network: [.oneWayPartition, .isolation, .linkReset]
         case .controller: [.controllerCrash, .controllerDiskFull, .controllerUnreachable, .drain, .crash, .wipe]

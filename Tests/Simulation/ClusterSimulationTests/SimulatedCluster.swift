@@ -34,11 +34,11 @@ final class SimulatedCluster {
 
     static func run(seed: UInt64, profile: ClusterProfile, isTracing: Bool = false) -> Timeline {
         let time = Timeline(seed: seed, isTracing: isTracing)
-        SimulatedCluster(profile, time: time).run()
+        SimulatedCluster(profile, time: time).run(profile)
         return time
     }
 
-    private func run() {
+    private func run(_ profile: ClusterProfile) {
         time.trace("\(scenario)")
         controller.start()
         for host in hosts { host.start() }
@@ -61,6 +61,10 @@ final class SimulatedCluster {
         require {
             removeLostNode()
             return missingResponse ?? problem(draining: injector.draining)
+        }
+        if profile == .rollback {
+            RollbackFault(self).run()
+            require { missingResponse ?? problem(draining: nil) }
         }
         for isWriting in [false, true] {
             clients.probe(writing: isWriting)
@@ -100,6 +104,7 @@ final class SimulatedCluster {
         for process in processes {
             let core = process.core
             if core.cluster.map?.epoch != map.epoch { return "\(process.name) has an old map" }
+            if core.cluster.isRolledBack { return "\(process.name) is rolled back" }
             if core.shutdown.hasBegun { return "\(process.name) is stopping" }
             if core.peers.connected.count != processes.count - 1 { return "\(process.name) lacks a link" }
             if process.storage.view.overlayEntries > 0 { return "\(process.name) has unflushed writes" }

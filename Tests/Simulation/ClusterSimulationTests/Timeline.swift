@@ -73,4 +73,5 @@ final class Timeline: @unchecked Sendable {
 enum Activity: String, CaseIterable {
     case reads, writes, failedConditions, transactions, listings, watchedChanges, refusals, unknownOutcomes
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
+    case rollbacks
 }
