@@ -98,6 +98,8 @@ final class Auditor {
         }
     }
 
+    var isIdle: Bool { scheduler.isIdle }
+
     // MARK: Quarantines
 
     /// Logs the start and the end of a quarantine. Returns whether one has started.

@@ -11,15 +11,14 @@ import NIOCore
 /// turn of the core, and the messages that result leave in the same turn of the loop. A message costs no change of
 /// thread, and messages that arrive together are answered and synced as one batch, without an added delay.
 ///
-/// `@unchecked Sendable`: `core` and `ticker` are touched only on `loop`'s thread.
-final class CoreLoop: @unchecked Sendable {
-    /// The longest time between two turns: the storage's flusher and the machines' timers depend on it.
-    private static let turnInterval = TimeAmount.milliseconds(10)
-
+/// `@unchecked Sendable`: `core` and `nextTurn` are touched only on `loop`'s thread.
+final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     private let loop: any EventLoop
     private let mailbox: Mailbox
     private var core: NodeCore?
-    private var ticker: RepeatedTask?
+    /// When the earliest timer fires, on the core's clock and on the loop's. A superseded timer is not cancelled,
+    /// because an extra turn is harmless.
+    private var nextTurn: (milliseconds: UInt64, deadline: NIODeadline)?
 
     /// Carries `make` to the loop, which alone touches it afterwards: hence `@unchecked Sendable`.
     private final class Handover: @unchecked Sendable {
@@ -39,9 +38,7 @@ final class CoreLoop: @unchecked Sendable {
         let handover = Handover(make)
         loop.execute { [self] in
             core = handover.make()
-            ticker = loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.turnInterval) { [weak self] _ in
-                self?.turn()
-            }
+            turn()
         }
     }
 
@@ -57,10 +54,27 @@ final class CoreLoop: @unchecked Sendable {
     private func turn() {
         guard let core, !core.isStopped else { return }
         core.turn(mailbox.take())
-        guard core.isStopped else { return }
-        ticker?.cancel()
+        guard core.isStopped else { return scheduleTurn(of: core) }
         core.turn(mailbox.close())
         self.core = nil
+    }
+
+    private func scheduleTurn(of core: NodeCore) {
+        let delay = core.millisecondsUntilNextTurn
+        let due = core.context.now + delay
+        if let nextTurn, nextTurn.milliseconds <= due { return }
+        let deadline = NIODeadline.now() + .milliseconds(Int64(delay))
+        do {
+            try loop.scheduleCallback(at: deadline, handler: self)
+            nextTurn = (due, deadline)
+        } catch {
+            core.context.logger.error("failed to schedule the node's timer", metadata: ["error": "\(error)"])
+        }
+    }
+
+    func handleScheduledCallback(eventLoop: some EventLoop) {
+        if let deadline = nextTurn?.deadline, deadline <= .now() { nextTurn = nil }
+        turn()
     }
 
     // MARK: - Questions

@@ -10,6 +10,9 @@ import Logging
 /// One turn takes all waiting commands, steps the machines, releases the messages whose records became durable, passes
 /// everything staged to the journal as one batch, and each peer's messages to its link as one batch.
 final class NodeCore {
+    private static let machineTickMilliseconds: UInt64 = 50
+    private static let busyTurnMilliseconds: UInt64 = 10
+
     // Each part refers only to parts above it.
     let context: CoreContext
     let cluster: ClusterState
@@ -69,7 +72,7 @@ final class NodeCore {
         }
         guard !isStopped else { return }
         let now = context.now
-        if now >= lastMachineTick + 50 { tickMachines() }
+        if now >= lastMachineTick + Self.machineTickMilliseconds { tickMachines() }
         if now >= lastDeadlineCheck + 20 {
             lastDeadlineCheck = now
             operations.expireOverdue()
@@ -87,6 +90,15 @@ final class NodeCore {
         requests.tellWatches()
         context.storage.commit()
         peers.flush()
+    }
+
+    /// When a turn is due even without a command. Retries, flushes and audits need short timers, but an idle node
+    /// wakes up only to tick its machines.
+    var millisecondsUntilNextTurn: UInt64 {
+        guard operations.isCalm, operations.count == 0, auditor.isIdle, !shutdown.hasBegun,
+            context.storage.overlayBytes == 0
+        else { return Self.busyTurnMilliseconds }
+        return Self.machineTickMilliseconds - min(context.now - lastMachineTick, Self.machineTickMilliseconds)
     }
 
     private func tickMachines() {

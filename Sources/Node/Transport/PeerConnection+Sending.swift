@@ -34,7 +34,7 @@ extension PeerConnection {
 
     func say(_ frame: ByteBuffer) {
         guard !isClosed, !sending.isInsideFrame else { return }
-        hasSaid = true
+        keepAlive.hasSaid = true
         channel.writeAndFlush(frame, promise: nil)
     }
 
@@ -90,7 +90,8 @@ extension PeerConnection {
         else { return false }
         let messages = sending.position - start
         outbox.release(measured + messages * MemoryLayout<PeerMessage>.stride)
-        hasSaid = true
+        keepAlive.hasSaid = true
+        keepAlive.hasCarriedMessages = true
         hub.counted(sentFrames: 1, bytes: frame.readableBytes, messages: messages)
         channel.write(frame, promise: nil)
         sending.isFlushed = false
@@ -111,7 +112,8 @@ extension PeerConnection {
         for buffer in buffers.dropLast() { channel.write(buffer, promise: nil) }
         sending.unsent += 1
         channel.write(last).assumeIsolated().whenComplete { _ in self.partLeft() }
-        hasSaid = true
+        keepAlive.hasSaid = true
+        keepAlive.hasCarriedMessages = true
         hub.counted(
             sentFrames: !parcel.isWhole || parcel.isOver ? 1 : 0, bytes: buffers.reduce(0) { $0 + $1.readableBytes },
             messages: parcel.isOver ? 1 : 0)

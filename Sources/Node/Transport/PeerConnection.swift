@@ -26,11 +26,7 @@ final class PeerConnection: ChannelInboundHandler {
     private(set) var isClosed = false
     /// The link's queue, once messages may be sent.
     var outbox: PeerOutbox?
-    var heardAt = NIODeadline.now()
-    var saidAt = NIODeadline.now()
-    /// Whether anything has arrived since the last tick. The clock is read only there, not at every read and write.
-    var hasHeard = false
-    var hasSaid = false
+    var keepAlive: KeepAlive
 
     private var unread = ByteBuffer()
     private var received: [PeerMessage] = []
@@ -44,6 +40,7 @@ final class PeerConnection: ChannelInboundHandler {
         self.role = role
         self.channel = channel
         self.hub = hub
+        keepAlive = KeepAlive(isDialer: role != .accepted, now: .now())
     }
 
     // MARK: - Coming in
@@ -51,7 +48,7 @@ final class PeerConnection: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !isClosed else { return }
         var part = unwrapInboundIn(data)
-        hasHeard = true
+        keepAlive.hasHeard = true
         if unread.readableBytes == 0 {
             unread = part
         } else {
@@ -64,6 +61,8 @@ final class PeerConnection: ChannelInboundHandler {
             deliver()
             hub.malformed(self, error)
         }
+        // On a slow network, a single frame can take seconds.
+        if role == .accepted, unread.readableBytes > 0 { keepAlive.hasCarriedMessages = true }
         // Nothing is left, so the memory for a large frame is released.
         if unread.readableBytes == 0 { unread = ByteBuffer() }
     }
@@ -104,11 +103,13 @@ final class PeerConnection: ChannelInboundHandler {
     private func take(_ frame: ByteBuffer, kind: UInt8) throws(PeerCodecError) {
         switch (PeerFrameKind(rawValue: kind), role, isEstablished) {
         case (.messages, .accepted, true):
+            keepAlive.hasCarriedMessages = true
             try takeMessages(frame)
         case (.piece, .accepted, true):
+            keepAlive.hasCarriedMessages = true
             hub.counted(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, damaged: 0)
             if let whole = try assembly.add(PeerPiece(frame)) { decodeLarge(whole) }
-        case (.ping, _, true): break
+        case (.ping, _, true): keepAlive.isPeerIdle = frame.readableBytes > 0
         case (.hello, .accepted, false):
             hub.hello(try frame.withContent { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
         case (.welcome, .dialled, false):

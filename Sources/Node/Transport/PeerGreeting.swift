@@ -9,7 +9,8 @@ enum PeerFrameKind: UInt8 {
     case welcome = 2
     /// A refusal instead of a welcome; the connection is closed afterwards.
     case turnedAway = 3
-    /// Shows that the sender is alive, when it has nothing else to send.
+    /// Shows that the sender is alive, when it has nothing else to send. Since level 8, one byte of content
+    /// announces that further pings will be rare: see `KeepAlive`.
     case ping = 4
     case messages = 5
     /// A part of a large frame of messages: see `PeerPiece`.
@@ -82,10 +83,11 @@ struct PeerHello: Hashable {
 enum PeerNotice {
     private static let maximumTextLength = 1024
 
-    static func ping(allocator: ByteBufferAllocator) -> ByteBuffer {
-        var buffer = allocator.buffer(capacity: PeerCodec.prefixLength)
-        buffer.writeInteger(1 as UInt32, endianness: .little)
+    static func ping(isIdle: Bool = false, allocator: ByteBufferAllocator) -> ByteBuffer {
+        var buffer = allocator.buffer(capacity: PeerCodec.prefixLength + 1)
+        buffer.writeInteger(UInt32(isIdle ? 2 : 1), endianness: .little)
         buffer.writeInteger(PeerFrameKind.ping.rawValue)
+        if isIdle { buffer.writeInteger(1 as UInt8) }
         return buffer
     }
 

@@ -96,27 +96,38 @@ extension PeerHub {
         // have been read yet.
         let wasHeldUp = now - tickedAt > TimeAmount(settings.silence / 2)
         tickedAt = now
+        let (intervals, mayIdle) = (KeepAlive.Intervals(settings), level >= ClusterLevel.quietLinks)
+        let isIdleRound = now >= idleRoundAt
+        if isIdleRound { idleRoundAt = now + intervals.idleDialerPing }
         for connection in Array(connections.values) {
             guard !connection.isClosed else {
                 // The peer does not read the last message, so the connection no longer waits for it to be delivered.
                 connection.channel.close(promise: nil)
                 continue
             }
-            if connection.hasHeard || wasHeldUp { connection.heardAt = now }
-            if connection.hasSaid { connection.saidAt = now }
-            connection.hasHeard = false
-            connection.hasSaid = false
-            let since = connection.isEstablished || wasHeldUp ? connection.heardAt : connection.openedAt
-            if now - since >= TimeAmount(settings.silence) {
-                logger.debug(
-                    "peer connection timed out",
-                    metadata: ["kv.peer_id": "\(connection.node.map(\.description) ?? "unknown")"])
-                connection.close()
-            } else if connection.isEstablished, now - connection.saidAt >= TimeAmount(settings.ping * 3 / 4) {
-                connection.say(PeerNotice.ping(allocator: connection.channel.allocator))
+            guard connection.isEstablished else {
+                if !wasHeldUp, now - connection.openedAt >= intervals.silence { timeOut(connection) }
+                continue
+            }
+            if wasHeldUp { connection.keepAlive.hasHeard = true }
+            switch connection.keepAlive.tick(now: now, intervals, mayIdle: mayIdle, isIdleRound: isIdleRound) {
+            case .none: break
+            case .ping: connection.say(PeerNotice.ping(allocator: connection.channel.allocator))
+            case .idlePing: connection.say(PeerNotice.ping(isIdle: true, allocator: connection.channel.allocator))
+            case .close: timeOut(connection)
             }
         }
-        for link in links.values { watch(link, now: now) }
+        for link in links.values where !link.isReported || link.isLogged { watch(link, now: now) }
+    }
+
+    private func timeOut(_ connection: PeerConnection) {
+        logger.debug(
+            "peer connection timed out", metadata: ["kv.peer_id": "\(connection.node.map(\.description) ?? "unknown")"])
+        connection.close()
+        // An idle connection in the other direction is probably dead too, and would take much longer to time out.
+        if let outgoing = connection.node.flatMap({ links[$0]?.outgoing }), outgoing.keepAlive.isIdle {
+            outgoing.close()
+        }
     }
 
     // MARK: - The end

@@ -30,6 +30,7 @@ final class PeerHub: @unchecked Sendable {
     var binding: EventLoopFuture<Int>?
     var ticker: RepeatedTask?
     var tickedAt = NIODeadline.now()
+    var idleRoundAt = NIODeadline.now()
     var links: [NodeID: PeerLink] = [:]
     /// Every open connection, by its channel.
     var connections: [ObjectIdentifier: PeerConnection] = [:]

@@ -1,0 +1,63 @@
+internal import NIOCore
+
+/// Decides when one side of an established connection sends a ping, and when it gives up on the other side.
+///
+/// In a large cluster most connections carry no messages, and their pings dominate an idle node's CPU time. On such a
+/// connection the dialing side pings just often enough, and the accepting side hardly at all. A failed peer is still
+/// detected within `silence`, on the connection that it dialed.
+struct KeepAlive {
+    enum Action { case none, ping, idlePing, close }
+
+    struct Intervals {
+        let ping: TimeAmount
+        let silence: TimeAmount
+
+        init(_ settings: PeerNetworkSettings) {
+            (ping, silence) = (TimeAmount(settings.ping * 3 / 4), TimeAmount(settings.silence))
+        }
+
+        var idleDialerPing: TimeAmount { .nanoseconds(silence.nanoseconds / 2) }
+        var idleAcceptorPing: TimeAmount { silence * 10 }
+        var idleSilence: TimeAmount { silence * 20 }
+        /// Longer than `silence`, so that a message on a dead connection always leads to a timeout.
+        var dialerIdleAfter: TimeAmount { silence * 2 }
+        /// Longer still, so that pings continue for as long as the dialing side expects them.
+        var acceptorIdleAfter: TimeAmount { silence * 3 }
+    }
+
+    // Events since the last tick. The clock is read only there, not at every read and write.
+    var hasHeard = false
+    var hasSaid = false
+    var hasCarriedMessages = false
+    /// Whether the accepting side's last ping announced that it will ping rarely.
+    var isPeerIdle = false
+    private(set) var isIdle = false
+
+    private let isDialer: Bool
+    private var heardAt: NIODeadline
+    private var saidAt: NIODeadline
+    private var usedAt: NIODeadline
+
+    init(isDialer: Bool, now: NIODeadline) { (self.isDialer, heardAt, saidAt, usedAt) = (isDialer, now, now, now) }
+
+    /// - Parameters:
+    ///   - mayIdle: whether all nodes understand idle pings.
+    ///   - isIdleRound: true once per `idleDialerPing`. Pings cost less CPU time when they are sent together.
+    mutating func tick(now: NIODeadline, _ intervals: Intervals, mayIdle: Bool, isIdleRound: Bool) -> Action {
+        if hasHeard { heardAt = now }
+        if hasSaid { saidAt = now }
+        if hasCarriedMessages { usedAt = now }
+        (hasHeard, hasSaid, hasCarriedMessages) = (false, false, false)
+        let wasIdle = isIdle
+        if isDialer {
+            isIdle = isPeerIdle && now - usedAt >= intervals.dialerIdleAfter
+            if wasIdle, !isIdle { heardAt = now }
+        } else {
+            isIdle = mayIdle && now - usedAt >= intervals.acceptorIdleAfter
+        }
+        if now - heardAt >= (isDialer && isIdle ? intervals.idleSilence : intervals.silence) { return .close }
+        guard isIdle else { return now - saidAt >= intervals.ping ? .ping : .none }
+        if isDialer { return !wasIdle || isIdleRound ? .ping : .none }
+        return !wasIdle || now - saidAt >= intervals.idleAcceptorPing ? .idlePing : .none
+    }
+}

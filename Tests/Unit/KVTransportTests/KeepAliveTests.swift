@@ -1,0 +1,79 @@
+import NIOCore
+import Testing
+
+@testable import KVTransport
+
+@Suite struct KeepAliveTests {
+    /// Both sides of a connection, with the default settings and a tick every 50 ms. Side 0 has dialed.
+    private struct Pair {
+        var sides = [true, false].map { KeepAlive(isDialer: $0, now: .uptimeNanoseconds(0)) }
+        var mayIdle = true
+        var isCut = false
+        var pings = [0, 0]
+        var closed = [false, false]
+        var ticks: UInt64 = 0
+
+        mutating func run(milliseconds: Int) {
+            pings = [0, 0]
+            for _ in 0..<milliseconds / 50 {
+                ticks += 1
+                for side in 0...1 where !closed[side] {
+                    let action = sides[side].tick(
+                        now: .uptimeNanoseconds(ticks * 50_000_000), KeepAlive.Intervals(PeerNetworkSettings()),
+                        mayIdle: mayIdle, isIdleRound: ticks % 10 == 0)
+                    closed[side] = action == .close
+                    guard action == .ping || action == .idlePing else { continue }
+                    pings[side] += 1
+                    sides[side].hasSaid = true
+                    guard !isCut else { continue }
+                    sides[1 - side].hasHeard = true
+                    sides[1 - side].isPeerIdle = action == .idlePing
+                }
+            }
+        }
+
+        mutating func sendMessage() {
+            sides[0].hasSaid = true
+            sides[0].hasCarriedMessages = true
+            guard !isCut else { return }
+            sides[1].hasHeard = true
+            sides[1].hasCarriedMessages = true
+        }
+    }
+
+    @Test(arguments: [true, false]) func `idle connections ping less if the level allows it`(mayIdle: Bool) {
+        var pair = Pair(mayIdle: mayIdle)
+        pair.run(milliseconds: 5_000)
+        pair.run(milliseconds: 60_000)
+        #expect(pair.pings == (mayIdle ? [120, 6] : [300, 300]))
+        #expect(pair.closed == [false, false])
+    }
+
+    @Test func `no gap between messages closes a working connection`() {
+        var pair = Pair()
+        for gap in stride(from: 50, through: 15_000, by: 50) {
+            pair.sendMessage()
+            pair.run(milliseconds: gap)
+        }
+        #expect(pair.closed == [false, false])
+    }
+
+    @Test func `a failure is detected within the silence timeout, however long the connection was idle`() {
+        for idle in stride(from: 0, through: 15_000, by: 50) {
+            var pair = Pair()
+            pair.run(milliseconds: idle)
+            pair.isCut = true
+            pair.sendMessage()
+            pair.run(milliseconds: 1_050)
+            #expect(pair.closed == [true, true], "after \(idle) ms")
+        }
+    }
+
+    @Test func `a dead connection that is never used is closed eventually`() {
+        var pair = Pair()
+        pair.run(milliseconds: 5_000)
+        pair.isCut = true
+        pair.run(milliseconds: 20_000)
+        #expect(pair.closed == [true, true])
+    }
+}
