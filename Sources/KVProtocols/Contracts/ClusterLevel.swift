@@ -23,6 +23,8 @@ public enum ClusterLevel {
     package static let journalMarks = 8
     /// The first level at which connections without messages carry fewer pings.
     package static let quietLinks = 8
+    /// The first level at which the map can have a system partition.
+    package static let embeddedController = 8
     /// The first level at which an increment can set the expiry of the key that it creates.
     public static let expiringIncrements = 8
     /// The first level at which transactions carry a read limit, and full replicas accept those that only delete.

@@ -13,6 +13,7 @@ final class ClusterState {
         var fence: UInt64 = 0
         var history = JournalHistory()
         var peerMarks: [JournalMark] = []
+        var system = SystemImage()
     }
 
     static let identityName = "identity"
@@ -24,6 +25,7 @@ final class ClusterState {
     private let context: CoreContext
     private(set) var identity: NodeIdentity
     private(set) var map: ClusterMap?
+    private var mapPosition: UInt64 = 0
     /// Memberships, maps and identities of a lower epoch are rejected: rule 11 of docs/protocol.md.
     private(set) var fence: UInt64
     private var fencePosition: UInt64 = 0
@@ -41,6 +43,7 @@ final class ClusterState {
     var isRolledBack: Bool { lostMark?.belongs(to: identity) == true }
     /// Why the controller or a peer rejected this node, which then has no vote.
     var refusal: String? { controllerRefusal ?? (isRolledBack ? Self.rollbackReason : nil) }
+    var isMapDurable: Bool { context.storage.durable >= mapPosition }
 
     func name(of node: NodeID?) -> String? {
         guard let node else { return nil }
@@ -62,7 +65,7 @@ final class ClusterState {
         } catch {
             context.logger.error("failed to save the cluster map", metadata: ["error": "\(error)"])
         }
-        self.map = map
+        (self.map, mapPosition) = (map, context.storage.appended)
         takeIncarnation(from: map)
         return true
     }

@@ -13,6 +13,7 @@ extension Node {
                 part += 1
             }
         }
-        return names + [RollbackGuard.historyName, PeerMarks.name]
+        names += [RollbackGuard.historyName, PeerMarks.name]
+        return names + (try SystemImage.metadataNames(in: backend))
     }
 }

@@ -19,6 +19,7 @@ final class NodeCore {
     let peers: Peers
     let rollback: RollbackGuard
     let disk: DiskState
+    let system: SystemReplica
     let replicas: Replicas
     let inbox: PeerInbox
     let auditor: Auditor
@@ -37,13 +38,17 @@ final class NodeCore {
     /// - Parameter onMoveProgress: called when the controller should get a heartbeat soon.
     init(
         settings: NodeSettings, storage: NodeStorage, stored: ClusterState.Stored, links: any PeerLinks, logger: Logger,
-        clock: NodeClock = .system, diskProbe: DiskProbe? = nil, onMoveProgress: @escaping @Sendable () -> Void = {}
+        clock: NodeClock = .system, diskProbe: DiskProbe? = nil, board: SystemStatusBoard? = nil,
+        onMoveProgress: @escaping @Sendable () -> Void = {}
     ) {
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
         cluster = ClusterState(stored, context: context)
         peers = Peers(links: links, boot: stored.identity.boot)
         rollback = RollbackGuard(stored, context: context, cluster: cluster, peers: peers)
         disk = DiskState(context: context, cluster: cluster, peers: peers, probe: diskProbe)
+        system = SystemReplica(
+            stored.system, board: board ?? SystemStatusBoard(map: stored.map, clock: clock), context: context,
+            cluster: cluster, peers: peers, onChange: onMoveProgress)
         replicas = Replicas(context: context, cluster: cluster, peers: peers)
         inbox = PeerInbox(
             context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk, rollback: rollback)
@@ -59,7 +64,8 @@ final class NodeCore {
             Replicas.Observers(
                 reply: { [unowned operations] in operations.finish($0, $1) },
                 status: { [unowned self] in if noteStatus(of: $0) { onMoveProgress() } },
-                changes: { [unowned requests] in requests.noteChanges(in: $0) }))
+                changes: { [unowned requests] in requests.noteChanges(in: $0) },
+                broadcast: system.observe))
     }
 
     // MARK: - Turns
@@ -83,10 +89,11 @@ final class NodeCore {
         replicas.giveUpUnmetPeers()
         operations.retryWaiting()
         auditor.advance(isCalm: operations.isCalm)
-        shutdown.advance()
+        shutdown.advance(awaitsController: system.awaitsSuccessor)
         context.storage.tick(nowMilliseconds: now)
         replicas.note(isDiskFull: disk.announce())
         replicas.endTurn()
+        system.endTurn()
         requests.tellWatches()
         context.storage.commit()
         peers.flush()
@@ -109,6 +116,7 @@ final class NodeCore {
         operations.deleteExpired()
         repairs.tick(replicas, isCalm: operations.isCalm, now: context.now)
         auditor.plan()
+        system.tick()
     }
 
     private func resumePrefetched() {
@@ -138,6 +146,7 @@ final class NodeCore {
         guard !isStopped else { return [] }
         let parts = [
             peers.checkInvariants(), replicas.checkInvariants(), inbox.checkInvariants(), operations.checkInvariants(),
+            system.checkInvariants(),
         ]
         return parts.flatMap { $0 } + (context.prefetcher.hasMisses ? ["prefetch misses were not taken"] : [])
     }
@@ -209,6 +218,8 @@ final class NodeCore {
 
     private func receive(_ message: PeerMessage, from node: NodeID) {
         switch message {
+        case .machine(PartitionID.system, let header, let message):
+            system.receive(message, header, from: node)
         case .machine(let partition, let header, let message):
             if case .accept = message { operations.noteClientTraffic() }
             inbox.receive(message, header, in: partition, from: node)
@@ -268,6 +279,7 @@ final class NodeCore {
         cluster.adopt(given)
         if isAnother {
             replicas.wipe()
+            system.wipe()
             inbox.discard(from: nil)
             auditor.forgetQuarantines()
             repairs = RepairLimiter(partitions: context.settings.partitions)
@@ -278,6 +290,7 @@ final class NodeCore {
     private func stop() -> StorageError? {
         replicas.stepAll(.resign)
         replicas.endTurn()
+        system.stop()
         operations.abandonAll()
         peers.flush()
         reads.end()

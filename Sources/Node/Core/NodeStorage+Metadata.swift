@@ -26,6 +26,7 @@ extension NodeStorage {
         stored.peerMarks = try decoded([JournalMark].self, PeerMarks.name) ?? []
         stored.history = try decoded(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
         stored.history.recordStart(boot: identity.boot, nonce: newIncarnation, found: durable)
+        stored.system = try SystemImage(from: self, isExpected: stored.map?.system != nil)
         saveNode(ClusterState.identityName, try Array(JSONEncoder.sorting.encode(identity)))
         commit()
         return stored

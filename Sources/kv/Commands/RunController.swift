@@ -6,7 +6,7 @@ import KVServer
 struct RunController: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "controller", abstract: "Run the controller in the foreground.",
-        discussion: "SIGTERM or Ctrl-C shuts it down gracefully.")
+        discussion: "SIGTERM or Ctrl-C shuts it down gracefully.", subcommands: [RetireController.self])
 
     @OptionGroup var server: ServerOptions
 
@@ -24,7 +24,6 @@ struct RunController: AsyncParsableCommand {
         if let data { overrides.set(.controllerData, to: data, flag: "--data") }
         let cluster = try server.load(overrides)
         ProcessLimits.prepare()
-        try await ControllerProcess(cluster: cluster, logger: ProcessLog.logger(cluster.controller.log))
-            .run(stopOnEndOfInput: server.stopOnEndOfInput)
+        try await ControllerProcess(cluster: cluster).run(stopOnEndOfInput: server.stopOnEndOfInput)
     }
 }
