@@ -116,7 +116,7 @@ final class NodeCore {
         operations.deleteExpired()
         repairs.tick(replicas, isCalm: operations.isCalm, now: context.now)
         auditor.plan()
-        system.tick()
+        if rollback.allowsSystemVotes { system.tick() }
     }
 
     private func resumePrefetched() {
@@ -219,6 +219,7 @@ final class NodeCore {
     private func receive(_ message: PeerMessage, from node: NodeID) {
         switch message {
         case .machine(PartitionID.system, let header, let message):
+            guard rollback.allowsVotes(with: node), rollback.allowsSystemVotes else { return }
             system.receive(message, header, from: node)
         case .machine(let partition, let header, let message):
             if case .accept = message { operations.noteClientTraffic() }

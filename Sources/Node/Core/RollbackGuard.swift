@@ -41,6 +41,7 @@ final class RollbackGuard {
     private var isEnabled: Bool { cluster.level >= ClusterLevel.journalMarks }
     var allowsElections: Bool { gate.allowsElections(now: context.now) }
     func allowsVotes(with peer: NodeID) -> Bool { gate.allowsVotes(with: peer, now: context.now) }
+    var allowsSystemVotes: Bool { gate.allowsSystemVotes(among: cluster.map?.system?.everyone ?? [], now: context.now) }
     func welcome() { gate.welcome() }
 
     /// Call before anything else is sent to the peer, which drops replication messages until it has the mark.

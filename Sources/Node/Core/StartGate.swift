@@ -5,6 +5,8 @@ import KVProtocols
 struct StartGate {
     /// How long to wait for the remaining peers. Those that are running connect within a few round trips.
     static let wait: UInt64 = 250
+    /// No client request depends on the system partition, so it can also wait for peers that are still starting.
+    static let systemWait: UInt64 = 3_000
 
     private let startedAt: UInt64
     /// A node that starts without a map has cast no votes, and below level 8 peers keep no marks.
@@ -30,6 +32,12 @@ struct StartGate {
 
     /// Whether the node may start elections, which it can win alone if a quorum is a single replica.
     func allowsElections(now: UInt64) -> Bool { isWelcome || pending.isEmpty || now >= startedAt + Self.wait }
+
+    /// An additional condition for the system partition.
+    /// - Parameter replicas: those of that partition.
+    func allowsSystemVotes(among replicas: @autoclosure () -> [NodeID], now: UInt64) -> Bool {
+        isWelcome || pending.isDisjoint(with: replicas()) || now >= (firstAcceptedAt ?? now) + Self.systemWait
+    }
 
     /// The wait starts with the first response, so that it cannot run out while the node has no network.
     func allowsVotes(with peer: NodeID, now: UInt64) -> Bool {

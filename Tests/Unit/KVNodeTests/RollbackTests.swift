@@ -71,6 +71,14 @@ import Testing
         #expect(gate.allowsVotes(with: first, now: 0) && !gate.allowsVotes(with: second, now: 0))
     }
 
+    @Test func theSystemPartitionWaitsLongerButOnlyForItsOwnReplicas() {
+        var gate = StartGate(peers: [first, second], now: 0)
+        gate.accept(by: first, now: 1)
+        let votes = [([first], 1), ([first, second], 3_000), ([first, second], 3_001)] as [([NodeID], UInt64)]
+        let allowed = votes.map { vote in gate.allowsSystemVotes(among: vote.0, now: vote.1) }
+        #expect(allowed == [true, false, true])
+    }
+
     @Test func newNodesAndOlderLevelsDoNotWait() {
         let gate = StartGate(peers: nil, now: 0)
         #expect(gate.allowsElections(now: 0) && gate.allowsVotes(with: first, now: 0))

@@ -19,8 +19,9 @@ final class SystemPersistence: StatePersistence {
     static let headRecord = 0
     private static let positionsRecord = 1
     private static let eventRecords = 2..<2 + Int(EventLog.segments)
-    /// Saving the positions appends to the journals. Without a tolerance, an idle cluster would write forever.
-    private static let positionTolerance: UInt64 = 4
+    /// Saving the positions appends three entries to the journals, and a few more when peers save each other's
+    /// marks. Without a tolerance, an idle cluster would write forever.
+    private static let positionTolerance: UInt64 = 8
 
     private(set) var revocation: ControllerError?
     private(set) var term: SystemStatus.Term
