@@ -161,8 +161,8 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     private func dial(_ link: Link) {
         guard let other = network.listeners[link.peer.name], isReachable(other) else { return }
         guard let back = other.greet(identity), greet(other.identity) === link else {
-            if let back = other.links.first(where: { $0.peer.id == identity.node }), identity.boot < back.peer.boot,
-                let mark = back.mark
+            if let known = other.links.first(where: { $0.peer.id == identity.node }), identity.boot < known.peer.boot,
+                let mark = known.mark
             {
                 onEvent(.received(from: link.peer.id, [.journal(.remembered(mark))]))
             }

@@ -1,6 +1,8 @@
 import KVProtocols
+import KVReplication
 
 @testable import KVNode
+@testable import KVSimulatedStorage
 @testable import KVSimulator
 @testable import KVStorage
 

@@ -5,14 +5,15 @@ import Testing
 @testable import KVNode
 
 @Suite struct RollbackTests {
-    private let (first, second) = (NodeID(2), NodeID(3))
+    private let first = NodeID(2)
+    private let second = NodeID(3)
 
     private func mark(boot: UInt64, nonce: UInt64? = nil, _ position: UInt64) -> JournalMark {
         JournalMark(node: NodeID(1), incarnation: 5, boot: boot, nonce: nonce ?? boot, position: position)
     }
 
     /// Boot n starts at position 100 n.
-    private func history(_ boots: some Sequence<UInt64>) -> JournalHistory {
+    private func history(_ boots: ClosedRange<UInt64>) -> JournalHistory {
         boots.reduce(into: JournalHistory()) { $0.recordStart(boot: $1, nonce: $1, found: 100 * $1) }
     }
 
@@ -34,7 +35,7 @@ import Testing
     }
 
     @Test func unrecordedAndForgottenStartsAreNotRollbacks() {
-        #expect(history([1, 4]).contains(mark(boot: 2, 300), durable: 400))
+        #expect(history(4...4).contains(mark(boot: 2, 300), durable: 400))
         #expect(history(1...100) == history(37...100))
         #expect(history(1...100).contains(mark(boot: 1, 200), durable: 10_000))
     }

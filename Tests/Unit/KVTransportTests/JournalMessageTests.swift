@@ -45,7 +45,8 @@ import Testing
             _ = try await restored.network.start()
             await restored.log.turnedAway("rolled back")
             let received = journal(await restored.log.messages(0, from: 2).joined())
-            #expect(received.first == (level == 8 ? .remembered(mark) : nil))
+            let expected = level == 8 ? JournalMessage.remembered(mark) : nil
+            #expect(received.first == expected)
             await restored.network.shutdown()
             await witness.network.shutdown()
         }
