@@ -45,6 +45,9 @@ struct HeartbeatExchange: Sendable {
         if report.fence > heartbeat.mapEpoch { heartbeat.pendingFence = report.fence }
         let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
         heartbeat.conditions = conditions.isEmpty ? nil : conditions
+        if report.isRolledBack {
+            heartbeat.conditions = conditions + [NodeCondition(.rolledBack, "its data directory was rolled back")]
+        }
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
         if report.isLeaving { heartbeat.isStopping = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
@@ -77,7 +80,10 @@ struct HeartbeatExchange: Sendable {
         case .welcome:
             bond.welcomed()
             // A controller that lost its state, or runs on an old copy, does not know why this node was rejected.
-            if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true { cluster.note(refusal: nil) }
+            if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true {
+                cluster.note(refusal: nil)
+                core.rollback.welcome()
+            }
             return .accepted
         case .refused:
             if cluster.refusal != reply.reason {

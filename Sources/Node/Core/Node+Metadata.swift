@@ -13,6 +13,7 @@ extension Node {
                 part += 1
             }
         }
+        names += [RollbackGuard.historyName, PeerMarks.name]
         return names + (try SystemImage.metadataNames(in: backend))
     }
 }

@@ -10,10 +10,14 @@ import Logging
 /// One turn takes all waiting commands, steps the machines, releases the messages whose records became durable, passes
 /// everything staged to the journal as one batch, and each peer's messages to its link as one batch.
 final class NodeCore {
+    private static let machineTickMilliseconds: UInt64 = 50
+    private static let busyTurnMilliseconds: UInt64 = 10
+
     // Each part refers only to parts above it.
     let context: CoreContext
     let cluster: ClusterState
     let peers: Peers
+    let rollback: RollbackGuard
     let disk: DiskState
     let system: SystemReplica
     let replicas: Replicas
@@ -40,12 +44,14 @@ final class NodeCore {
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
         cluster = ClusterState(stored, context: context)
         peers = Peers(links: links, boot: stored.identity.boot)
+        rollback = RollbackGuard(stored, context: context, cluster: cluster, peers: peers)
         disk = DiskState(context: context, cluster: cluster, peers: peers, probe: diskProbe)
         system = SystemReplica(
             stored.system, board: board ?? SystemStatusBoard(map: stored.map, clock: clock), context: context,
             cluster: cluster, peers: peers, onChange: onMoveProgress)
         replicas = Replicas(context: context, cluster: cluster, peers: peers)
-        inbox = PeerInbox(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
+        inbox = PeerInbox(
+            context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk, rollback: rollback)
         auditor = Auditor(context: context, replicas: replicas)
         operations = OperationRunner(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
         shutdown = Shutdown(
@@ -72,7 +78,7 @@ final class NodeCore {
         }
         guard !isStopped else { return }
         let now = context.now
-        if now >= lastMachineTick + 50 { tickMachines() }
+        if now >= lastMachineTick + Self.machineTickMilliseconds { tickMachines() }
         if now >= lastDeadlineCheck + 20 {
             lastDeadlineCheck = now
             operations.expireOverdue()
@@ -93,14 +99,24 @@ final class NodeCore {
         peers.flush()
     }
 
+    /// When a turn is due even without a command. Retries, flushes and audits need short timers, but an idle node
+    /// wakes up only to tick its machines.
+    var millisecondsUntilNextTurn: UInt64 {
+        guard operations.isCalm, operations.count == 0, auditor.isIdle, !shutdown.hasBegun,
+            context.storage.overlayBytes == 0
+        else { return Self.busyTurnMilliseconds }
+        return Self.machineTickMilliseconds - min(context.now - lastMachineTick, Self.machineTickMilliseconds)
+    }
+
     private func tickMachines() {
         lastMachineTick = context.now
         disk.tick()
-        guard cluster.refusal == nil else { return }
+        rollback.tick()
+        guard cluster.refusal == nil, rollback.allowsElections else { return }
         operations.deleteExpired()
         repairs.tick(replicas, isCalm: operations.isCalm, now: context.now)
         auditor.plan()
-        system.tick()
+        if rollback.allowsSystemVotes { system.tick() }
     }
 
     private func resumePrefetched() {
@@ -182,6 +198,7 @@ final class NodeCore {
                     "peer is flapping: leadership transfer to it is delayed",
                     metadata: ["kv.peer": "\(cluster.name(of: node) ?? node.description)", "delay_ms": "\(delay)"])
             }
+            rollback.connect(node)
             replicas.stepAll(.peerBack(node))
             shutdown.publishLeavers()
             if shutdown.hasBegun { peers.post(Notice.leaving.message, to: node) }
@@ -202,12 +219,15 @@ final class NodeCore {
     private func receive(_ message: PeerMessage, from node: NodeID) {
         switch message {
         case .machine(PartitionID.system, let header, let message):
+            guard rollback.allowsVotes(with: node), rollback.allowsSystemVotes else { return }
             system.receive(message, header, from: node)
         case .machine(let partition, let header, let message):
             if case .accept = message { operations.noteClientTraffic() }
             inbox.receive(message, header, in: partition, from: node)
         case .request(let id, let request):
             requests.serve(request, id: id, from: node)
+        case .journal(let message):
+            if rollback.receive(message, from: node) { replicas.stepAll(.resign) }
         case .reply(Notice.id, let reply):
             guard let notice = Notice(reply) else { return }
             guard notice != .full else { return disk.noteFull(node) }
@@ -277,6 +297,7 @@ final class NodeCore {
         reads.end()
         requests.end()
         shutdown.end()
+        rollback.stop()
         isStopped = true
         defer { replicas.cancelDurabilityWaits() }
         do {

@@ -19,8 +19,10 @@ enum ClusterFault: String, CaseIterable {
 enum ClusterProfile: String, CaseIterable {
     case swarm, crashes, restarts, network, controller, membership, disks, prefetch, corruption
     case embedded, takeovers, founding, retirement, recovery, controllerLoss
+    /// Ends with a `RollbackFault`.
+    case rollback
 
-    var hasControlPorts: Bool { Self.allCases.drop { $0 != .embedded }.contains(self) }
+    var hasControlPorts: Bool { self != .rollback && Self.allCases.drop { $0 != .embedded }.contains(self) }
 
     var faults: [ClusterFault] {
         switch self {
@@ -37,6 +39,7 @@ enum ClusterProfile: String, CaseIterable {
         case .recovery: [.recovery, .recovery, .activeCrash, .powerCut, .isolation, .drain]
         case .controllerLoss: [.controllerLoss, .crash, .linkReset]
         case .crashes: [.crash, .powerCut, .blackout, .gracefulRestart, .slowWrites]
+        case .rollback: [.crash, .powerCut, .linkReset]
         case .restarts: [.crashLoop]
         case .network: [.oneWayPartition, .isolation, .linkReset]
         case .controller: [.controllerCrash, .controllerDiskFull, .controllerUnreachable, .drain, .crash, .wipe]
