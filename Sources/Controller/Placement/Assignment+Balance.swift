@@ -1,12 +1,13 @@
 public import KVProtocols
 
 extension Assignment {
-    /// The nearest assignment in which replicas lie in as many zones as possible, and replicas and preferred leaders
+    /// The nearest assignment in which replicas lie in as many zones as possible, outer zones first,
+    /// and replicas and preferred leaders
     /// are spread by weight: with equal weights the numbers of any two nodes differ by one at most. Zones come first:
     /// where they leave no choice, numbers differ more.
     ///
     /// Moves no more replicas than that takes. Members that may not stay are left to `repaired`.
-    /// O(moves x (partitions + nodes^2)).
+    /// A move examines only the partitions of the nodes involved.
     public static func balanced(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
         var balance = Balance(current, roster: Roster(nodes), replicas: replicas)
         balance.spreadOverZones()
@@ -20,63 +21,98 @@ extension Assignment {
 private struct Balance {
     private(set) var sets: [[NodeID]]
     private let roster: Roster
-    private let wantedZones: Int
+    /// For each level, the number of zones that a partition can occupy.
+    private let wantedZones: [Int]
     private var load: [Int]
     private var leads: [Int]
+    /// `sets` as positions, without the nodes that no longer exist.
+    private var places: [[Int]]
+    /// For each node, the partitions that it leads and those that it follows, in ascending order.
+    private var led: [[Int]]
+    private var followed: [[Int]]
+    /// For each pair of nodes, whether the first is known to have no replica that the second may take.
+    private var isBlocked: [[Bool]]
 
     init(_ sets: [[NodeID]], roster: Roster, replicas: Int) {
         self.sets = sets
         self.roster = roster
         let usable = roster.nodes.indices.filter { roster.nodes[$0].accepts || roster.nodes[$0].keeps }
-        wantedZones = min(replicas, Set(usable.map { roster.zone[$0] }).count)
+        wantedZones = roster.zones.counts(usable).map { min(replicas, $0) }
         load = Array(repeating: 0, count: roster.nodes.count)
         leads = load
-        for members in sets {
-            for node in members { roster.position(of: node).map { load[$0] += 1 } }
-            members.first.flatMap(roster.position).map { leads[$0] += 1 }
+        places = sets.map { $0.compactMap(roster.position) }
+        led = Array(repeating: [], count: roster.nodes.count)
+        followed = led
+        isBlocked = Array(repeating: Array(repeating: false, count: roster.nodes.count), count: roster.nodes.count)
+        for partition in sets.indices {
+            for node in places[partition] { count(partition, on: node, by: 1) }
         }
+    }
+
+    /// Adds a replica to the counts and indexes (1), or removes it (-1).
+    private mutating func count(_ partition: Int, on node: Int, by change: Int) {
+        func update(_ list: inout [Int]) {
+            var (low, high) = (0, list.count)
+            while low < high {
+                let middle = (low + high) / 2
+                if list[middle] < partition { low = middle + 1 } else { high = middle }
+            }
+            if change > 0 { list.insert(partition, at: low) } else { list.remove(at: low) }
+        }
+        load[node] += change
+        guard sets[partition].first == roster.nodes[node].id else { return update(&followed[node]) }
+        leads[node] += change
+        update(&led[node])
+    }
+
+    private mutating func change(_ partition: Int, _ body: (inout [NodeID]) -> Void) {
+        for node in places[partition] { count(partition, on: node, by: -1) }
+        body(&sets[partition])
+        places[partition] = sets[partition].compactMap(roster.position)
+        for node in places[partition] { count(partition, on: node, by: 1) }
     }
 
     private mutating func replace(_ old: Int, by new: Int, in partition: Int) {
         guard let slot = sets[partition].firstIndex(of: roster.nodes[old].id) else { return }
-        sets[partition][slot] = roster.nodes[new].id
-        load[old] -= 1
-        load[new] += 1
-        if slot == 0 {
-            leads[old] -= 1
-            leads[new] += 1
+        let id = roster.nodes[new].id
+        change(partition) { $0[slot] = id }
+        for member in places[partition] {
+            for other in roster.nodes.indices where isBlocked[member][other] {
+                if mayMove(partition, from: member, to: other) { isBlocked[member][other] = false }
+            }
         }
     }
 
-    /// How the number of zones changes, when `new` takes the place of `old`.
-    private func zonesGained(_ partition: Int, from old: Int, to new: Int) -> Int {
-        var members = sets[partition]
-        let before = roster.spread(members)
-        members.removeAll { $0 == roster.nodes[old].id }
-        return roster.spread(members + [roster.nodes[new].id]) - before
+    /// Whether `new` can take the replica of `old` without reducing the partition's spread over zones.
+    private func mayMove(_ partition: Int, from old: Int, to new: Int) -> Bool {
+        let members = places[partition]
+        return !members.contains(new)
+            && roster.zones.overlap(of: new, with: members, without: old)
+                <= roster.zones.overlap(of: old, with: members, without: old)
     }
 
     mutating func spreadOverZones() {
-        for partition in sets.indices where roster.spread(sets[partition]) < min(wantedZones, sets[partition].count) {
+        for partition in sets.indices where isCrowded(places[partition]) {
             while let (old, new) = betterZone(for: partition) { replace(old, by: new, in: partition) }
         }
     }
 
+    private func isCrowded(_ members: [Int]) -> Bool {
+        members.contains { roster.zones.overlap(of: $0, with: members, without: $0) > 0 }
+            && zip(roster.zones.counts(members), wantedZones).contains { $0 < min($1, members.count) }
+    }
+
     private func betterZone(for partition: Int) -> (old: Int, new: Int)? {
-        let members = sets[partition].compactMap(roster.position)
+        let members = places[partition]
         // The most loaded member in a zone that has another member makes room, preferably a follower.
-        let crowded = members.filter { member in
-            roster.nodes[member].keeps && members.count { roster.zone[$0] == roster.zone[member] } > 1
-        }
+        let crowded = roster.zones.mostCrowded(members.filter { roster.nodes[$0].keeps }, among: members)
         let leader = sets[partition].first.flatMap(roster.position)
-        let followers = crowded.filter { $0 != leader }
-        let old = roster.ascending(followers.isEmpty ? crowded : followers) { -load[$0] }.first
-        let candidates = roster.nodes.indices.filter { candidate in
-            roster.nodes[candidate].accepts && !members.contains { roster.zone[$0] == roster.zone[candidate] }
+        let followers = crowded.nodes.filter { $0 != leader }
+        let old = roster.ascending(followers.isEmpty ? crowded.nodes : followers) { -load[$0] }.first
+        guard let old, let new = roster.bestAddition(to: members, load: load), new.overlap < crowded.overlap else {
+            return nil
         }
-        let new = roster.ascending(candidates) { 2 * load[$0] + 1 }.first
-        guard let old, let new else { return nil }
-        return (old, new)
+        return (old, new.node)
     }
 
     mutating func evenOutReplicas() {
@@ -85,43 +121,34 @@ private struct Balance {
 
     /// One replica of the fullest node that the emptiest may take. If zones forbid every replica, or the emptiest node
     /// holds them all, the next pair is tried.
-    private func nextReplica() -> (partition: Int, old: Int, new: Int)? {
+    private mutating func nextReplica() -> (partition: Int, old: Int, new: Int)? {
         let nodes = roster.nodes
         let givers = roster.ascending(nodes.indices.filter { nodes[$0].keeps }) { 1 - 2 * load[$0] }
         let takers = roster.ascending(nodes.indices.filter { nodes[$0].accepts }) { 1 + 2 * load[$0] }
         for old in givers {
-            for new in takers {
+            for new in takers where !isBlocked[old][new] {
                 guard roster.evensOut(load, from: old, to: new) else { break }
                 if let partition = partitionToMove(from: old, to: new) { return (partition, old, new) }
+                isBlocked[old][new] = true
             }
         }
         return nil
     }
 
     private func partitionToMove(from old: Int, to new: Int) -> Int? {
-        let (oldID, newID) = (roster.nodes[old].id, roster.nodes[new].id)
         // Passing on the preferred leadership helps while the taker leads less; otherwise followers move.
         let prefersLeader = roster.evensOut(leads, from: old, to: new)
-        var second: Int?
-        for partition in sets.indices {
-            let members = sets[partition]
-            guard members.contains(oldID), !members.contains(newID), zonesGained(partition, from: old, to: new) >= 0
-            else { continue }
-            if (members.first == oldID) == prefersLeader { return partition }
-            if second == nil { second = partition }
-        }
-        return second
+        let (first, second) = prefersLeader ? (led[old], followed[old]) : (followed[old], led[old])
+        return first.first { mayMove($0, from: old, to: new) } ?? second.first { mayMove($0, from: old, to: new) }
     }
 
     mutating func evenOutLeaders() {
         while let path = nextLeaderPath() {
             // Each node of the path hands one partition to the next one, so only the numbers of the two ends change.
-            for (from, partition, to) in path {
+            for (_, partition, to) in path {
                 let id = roster.nodes[to].id
                 guard let slot = sets[partition].firstIndex(of: id) else { continue }
-                sets[partition].swapAt(0, slot)
-                leads[from] -= 1
-                leads[to] += 1
+                change(partition) { $0.swapAt(0, slot) }
             }
         }
     }
@@ -132,26 +159,22 @@ private struct Balance {
         let keepers = roster.nodes.indices.filter { roster.nodes[$0].keeps && load[$0] > 0 }
         for from in roster.ascending(keepers, by: { 1 - 2 * leads[$0] }) {
             guard keepers.contains(where: { roster.evensOut(leads, from: from, to: $0) }) else { return nil }
-            if let path = shortestPath(from: from, among: keepers) { return path }
+            if let path = shortestPath(from: from) { return path }
         }
         return nil
     }
 
     /// Breadth first over "leads a partition of which the other is a member", to the nearest node that leads too few
     /// compared with the start.
-    private func shortestPath(from start: Int, among keepers: [Int]) -> [Hop]? {
+    private func shortestPath(from start: Int) -> [Hop]? {
         var hopTo: [Hop?] = Array(repeating: nil, count: roster.nodes.count)
-        var led: [[Int]] = Array(repeating: [], count: roster.nodes.count)
-        for partition in sets.indices {
-            sets[partition].first.flatMap(roster.position).map { led[$0].append(partition) }
-        }
         var queue = [start]
         var head = 0
         while head < queue.count {
             let from = queue[head]
             head += 1
             for partition in led[from] {
-                for to in sets[partition].dropFirst().compactMap(roster.position) {
+                for to in places[partition].dropFirst() {
                     guard to != start, hopTo[to] == nil, roster.nodes[to].keeps else { continue }
                     hopTo[to] = (from, partition, to)
                     if roster.evensOut(leads, from: start, to: to) {

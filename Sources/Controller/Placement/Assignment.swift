@@ -6,25 +6,24 @@ public enum Assignment {
     /// The first map: partition p on nodes p, p+1, ... modulo the number of nodes. Nodes of a zone that the partition
     /// has already are passed over as long as there are others.
     ///
-    /// Fewer nodes than `replicas` give smaller sets. O(partitions x nodes).
+    /// Fewer nodes than `replicas` give smaller sets. O(partitions + nodes^2), plus `balanced` with zones or weights.
     public static func initial(nodes: [PlacementNode], partitions: Int, replicas: Int) -> [[NodeID]] {
         let roster = Roster(nodes)
         guard !nodes.isEmpty else { return Array(repeating: [], count: partitions) }
-        let ring = (0..<partitions).map { partition in
+        let sets = (0..<min(partitions, nodes.count)).map { first in
             var chosen: [Int] = []
-            let order = (0..<nodes.count).map { (partition + $0) % nodes.count }
-            for newZonesOnly in [true, false] {
-                for position in order where chosen.count < replicas && !chosen.contains(position) {
-                    let isTaken = chosen.contains { roster.zone[$0] == roster.zone[position] }
-                    if !newZonesOnly || !isTaken { chosen.append(position) }
-                }
+            var rest = (0..<nodes.count).map { (first + $0) % nodes.count }
+            while chosen.count < replicas {
+                let overlaps = rest.map { roster.zones.overlap(of: $0, with: chosen) }
+                guard let best = overlaps.indices.min(by: { overlaps[$0] < overlaps[$1] }) else { break }
+                chosen.append(rest.remove(at: best))
             }
             return chosen.map { nodes[$0].id }
         }
+        let ring = (0..<partitions).map { sets[$0 % nodes.count] }
         // Skipping nodes loads their neighbours more, and weights demand other numbers. This is evened out here, while
         // it costs nothing.
-        let isPlain = roster.zones == nodes.count && nodes.allSatisfy { $0.weight == nodes[0].weight }
-        return isPlain ? ring : balanced(ring, nodes: nodes, replicas: replicas)
+        return roster.isUniform ? ring : balanced(ring, nodes: nodes, replicas: replicas)
     }
 
     /// Replaces members that may not stay, fills sets that are too small and shrinks those that are too large; touches
@@ -32,7 +31,8 @@ public enum Assignment {
     ///
     /// Substitutes come from zones that the partition lacks, then from the nodes with the fewest replicas for their
     /// weight. Where there
-    /// is no substitute the member stays listed: a smaller set would survive fewer failures. O(partitions x nodes).
+    /// is no substitute the member stays listed: a smaller set would survive fewer failures.
+    /// O(partitions + substitutes x nodes).
     public static func repaired(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
         let roster = Roster(nodes)
         var result = current
@@ -83,28 +83,12 @@ public enum Assignment {
     /// The member that a set can spare: a follower, if possible one whose zone has another member, on the fullest node.
     private static func surplus(of members: [NodeID], roster: Roster, load: [Int]) -> NodeID? {
         let followers = members.dropFirst().compactMap(roster.position)
-        let zones = roster.spread(members)
-        let spare = followers.filter { follower in
-            roster.spread(members.filter { $0 != roster.nodes[follower].id }) == zones
-        }
-        return roster.ascending(spare.isEmpty ? followers : spare) { -load[$0] }.first.map { roster.nodes[$0].id }
+        let spare = roster.zones.mostCrowded(followers, among: members.compactMap(roster.position)).nodes
+        return roster.ascending(spare) { -load[$0] }.first.map { roster.nodes[$0].id }
     }
 
     private static func substitute(for members: [NodeID], kept: [NodeID], roster: Roster, load: [Int]) -> Int? {
-        let zones = Set(kept.compactMap { roster.position(of: $0).map { roster.zone[$0] } })
-        var best: (isTaken: Bool, position: Int)?
-        for (position, node) in roster.nodes.enumerated() {
-            guard node.accepts, !kept.contains(node.id), !members.contains(node.id) else { continue }
-            let isTaken = zones.contains(roster.zone[position])
-            let isBetter =
-                best.map { best in
-                    isTaken != best.isTaken
-                        ? best.isTaken
-                        : roster.isLess(
-                            2 * load[position] + 1, of: position, than: 2 * load[best.position] + 1, of: best.position)
-                } ?? true
-            if isBetter { best = (isTaken, position) }
-        }
-        return best?.position
+        roster.bestAddition(
+            to: kept.compactMap(roster.position), load: load, excluding: members.compactMap(roster.position))?.node
     }
 }

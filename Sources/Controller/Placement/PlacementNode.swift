@@ -3,7 +3,7 @@ public import KVProtocols
 /// The properties of a node that matter for placement.
 public struct PlacementNode: Hashable, Sendable {
     public var id: NodeID
-    /// The zone; empty: a zone of its own.
+    /// The zone, such as `rack2` or the nested `rack2/m7`; empty: a zone of its own.
     public var zone: String
     /// Whether the node may keep its replicas.
     public var keeps: Bool
@@ -38,30 +38,17 @@ public struct PlacementNode: Hashable, Sendable {
 /// in which they were given.
 struct Roster {
     let nodes: [PlacementNode]
-    let zone: [Int]
-    let zones: Int
+    let zones: Zones
     private let index: [NodeID: Int]
 
     init(_ nodes: [PlacementNode]) {
         self.nodes = nodes
-        var index: [NodeID: Int] = [:]
-        var named: [String: Int] = [:]
-        var zone: [Int] = []
-        var zones = 0
-        for (position, node) in nodes.enumerated() {
-            index[node.id] = position
-            if !node.zone.isEmpty, let known = named[node.zone] {
-                zone.append(known)
-            } else {
-                if !node.zone.isEmpty { named[node.zone] = zones }
-                zone.append(zones)
-                zones += 1
-            }
-        }
-        self.index = index
-        self.zone = zone
-        self.zones = zones
+        zones = Zones(nodes.map(\.zone))
+        index = Dictionary(nodes.enumerated().map { ($1.id, $0) }) { _, last in last }
     }
+
+    /// Whether neither zones nor weights constrain the placement.
+    var isUniform: Bool { zones.areDistinct && nodes.allSatisfy { $0.weight == nodes[0].weight } }
 
     /// `nil` for a node that is not on the list: it no longer exists.
     func position(of node: NodeID) -> Int? { index[node] }
@@ -89,8 +76,17 @@ struct Roster {
         isLess(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
     }
 
-    /// How many different zones the nodes lie in.
-    func spread(_ members: [NodeID]) -> Int {
-        Set(members.compactMap { position(of: $0).map { zone[$0] } }).count
+    /// The best node for another replica: the least zone overlap with `members`, then the lowest relative load.
+    func bestAddition(to members: [Int], load: [Int], excluding excluded: [Int] = []) -> (node: Int, overlap: Int)? {
+        var best: (node: Int, overlap: Int)?
+        for node in nodes.indices where nodes[node].accepts && !members.contains(node) && !excluded.contains(node) {
+            let overlap = zones.overlap(of: node, with: members)
+            if let best {
+                let isLighter = isLess(2 * load[node] + 1, of: node, than: 2 * load[best.node] + 1, of: best.node)
+                guard overlap == best.overlap ? isLighter : overlap < best.overlap else { continue }
+            }
+            best = (node, overlap)
+        }
+        return best
     }
 }

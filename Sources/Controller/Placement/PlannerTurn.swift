@@ -228,6 +228,8 @@ struct PlannerTurn {
     /// is no multiple of the number of nodes.
     private func isFirstMap(_ sets: [[NodeID]], _ nodes: [PlacementNode]) -> Bool {
         let taking = nodes.filter(\.accepts)
+        // Any other first map is balanced already, and is expensive to recompute.
+        guard Roster(taking).isUniform else { return false }
         return sets == Assignment.initial(nodes: taking, partitions: sets.count, replicas: input.policy.replicas)
     }
 }

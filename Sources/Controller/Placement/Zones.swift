@@ -1,0 +1,40 @@
+/// The nested zones of a list of nodes, which are identified by position. `rack2/m7` is the zone `m7` within `rack2`.
+struct Zones {
+    /// Any further slashes are part of the innermost name.
+    private static let maximumDepth = 4
+
+    /// For each level, outermost first, the number of each node's zone.
+    private let levels: [[Int]]
+
+    /// - Parameter names: an empty name gives the node a zone of its own.
+    init(_ names: [String]) {
+        let paths = names.map { $0.split(separator: "/", maxSplits: Self.maximumDepth - 1) }
+        levels = (1...max(1, paths.map(\.count).max() ?? 1)).map { depth in
+            var numbers: [ArraySlice<Substring>: Int] = [:]
+            return paths.enumerated().map { position, path in
+                guard !path.isEmpty else { return position }
+                let number = numbers[path.prefix(depth)] ?? position
+                numbers[path.prefix(depth)] = number
+                return number
+            }
+        }
+    }
+
+    /// Whether no two nodes share a zone.
+    var areDistinct: Bool { levels[0].elementsEqual(levels[0].indices) }
+
+    /// The number of levels at which `node` shares a zone with one of `members`, ignoring the member `leaving`.
+    /// A replica is best placed where this is lowest.
+    func overlap(of node: Int, with members: [Int], without leaving: Int? = nil) -> Int {
+        levels.count { zone in members.contains { $0 != leaving && zone[$0] == zone[node] } }
+    }
+
+    /// The number of zones that the nodes occupy at each level.
+    func counts(_ nodes: [Int]) -> [Int] { levels.map { zone in Set(nodes.map { zone[$0] }).count } }
+
+    /// The `candidates` that overlap most with the other `members`, and that overlap.
+    func mostCrowded(_ candidates: [Int], among members: [Int]) -> (nodes: [Int], overlap: Int) {
+        let highest = candidates.map { overlap(of: $0, with: members, without: $0) }.max() ?? 0
+        return (candidates.filter { overlap(of: $0, with: members, without: $0) == highest }, highest)
+    }
+}
