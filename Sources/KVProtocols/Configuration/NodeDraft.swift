@@ -39,12 +39,14 @@ struct NodeDraft {
 
     private static func zone(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
         guard fields.node("zone") != nil else { return fields.filled("zone", "") }
-        return fields.parsed("zone", expected: "1 to 63 characters of a-z A-Z 0-9 - _ .", &problems) { text in
-            let isPlain = text.utf8.allSatisfy { byte in
+        let expected = "1 to 63 characters of a-z A-Z 0-9 - _ ., or up to four such names separated by /"
+        return fields.parsed("zone", expected: expected, &problems) { text in
+            let levels = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            let isPlain = levels.joined().allSatisfy { byte in
                 UInt8(ascii: "a")...UInt8(ascii: "z") ~= byte | 0x20 || UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte
                     || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_") || byte == UInt8(ascii: ".")
             }
-            return isPlain && 1...63 ~= text.utf8.count ? text : nil
+            return isPlain && levels.count <= 4 && levels.allSatisfy({ 1...63 ~= $0.count }) ? text : nil
         }
     }
 }

@@ -62,7 +62,7 @@ import Testing
             ("controller.log", #"{"level": "debug", "format": "json"}"#),
             ("nodes.0.listen", #""0.0.0.0:8001""#), ("nodes.0.advertise", #""a.example:80""#),
             ("nodes.0.peer_advertise", #""[fd00::1]:9001""#), ("nodes.0.public_url", #""https://kv.example/""#),
-            ("nodes.0.zone", #""rack-1.B""#),
+            ("nodes.0.zone", #""rack-1.B/m7""#),
             ("nodes.0.weight", "200"), ("nodes.0.limits", #"{"scrub_bytes_per_second": 0}"#),
             ("nodes.0.backend.options", #"{"tuning": 2.5}"#),
         ])
@@ -73,7 +73,7 @@ import Testing
         #expect(cluster.failAfter == .milliseconds(201))
         #expect(cluster.controller?.log == LogConfiguration(level: .debug, format: .json))
         #expect(cluster.nodes[0].publicURL == "https://kv.example")
-        #expect(cluster.nodes[0].zone == "rack-1.B")
+        #expect(cluster.nodes[0].zone == "rack-1.B/m7")
         #expect(cluster.nodes[0].weight == 200)
         #expect(cluster.nodes[0].limits.scrubBytesPerSecond == 0)
         #expect(cluster.nodes[0].backend.options == ["tuning": .number(2.5)])
@@ -154,6 +154,8 @@ import Testing
         ("controller.public_url", "\"kv.example\"", "$.controller.public_url", "http://HOST"),
         ("controller.public_url", "\"http://kv.example/ui\"", "$.controller.public_url", "http://HOST"),
         ("nodes.0.zone", "\"\"", "$.nodes[0].zone", "1 to 63"),
+        ("nodes.0.zone", "\"a//b\"", "$.nodes[0].zone", "1 to 63"),
+        ("nodes.0.zone", "\"a/b/c/d/e\"", "$.nodes[0].zone", "up to four"),
         ("nodes.0.weight", "0", "$.nodes[0].weight", "1 to 10000"),
         ("nodes.0.log", #"{"level": "loud"}"#, "$.nodes[0].log.level", "not one of trace, debug, info"),
         ("nodes.0.backend.path", "\"\"", "$.nodes[0].backend.path", "directory path"),
