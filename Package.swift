@@ -224,7 +224,8 @@ let package = Package(
             name: "KVSimulator", dependencies: ["KVProtocols", "KVReplication", "KVPlacement"],
             path: "Tests/Simulation/Simulator", swiftSettings: strict),
         .executableTarget(
-            name: "kv-sim", dependencies: ["KVSimulator", "KVReplication"], path: "Tests/Simulation/SimulatorCommand",
+            name: "kv-sim", dependencies: ["KVSimulator", "KVReplication", "KVPlacement", "KVProtocols"],
+            path: "Tests/Simulation/SimulatorCommand",
             swiftSettings: strict),
         .target(
             name: "KVBrokenEngine", dependencies: ["KVProtocols"], path: "Tests/Support/BrokenEngine",

@@ -7,10 +7,12 @@ import KVSimulator
         usage: kv-sim run --seeds 'A..<B' [--profile NAME] [--jobs N] [--mode safety|liveness] [--operations N] [--failures N]
                kv-sim replay SEED [--profile NAME] [--mode safety|liveness] [--operations N] [--last N]
                kv-sim check HISTORY.jsonl [--search N]
+               kv-sim scale [--nodes N] [--partitions N] [--racks N] [--moves N]
 
         run     runs every seed of the range (also A...B), N at the same time; stops after --failures (1) failed seeds.
         replay  runs one seed and tells what happened; --last N keeps the last N events (400), 0 keeps none.
         check   judges a history, one JSON object a line; keys with at most --search (200) calls are searched in full.
+        scale   measures planning time, map size and heartbeat traffic (256 nodes, 16384 partitions, 8 moves at a time).
 
         Profiles: \(Weather.allCases.map(\.rawValue).joined(separator: ", ")).
         Exit code: 0 all is well, 1 a safety property is violated, 2 only liveness or convergence, 64 wrong usage.
@@ -23,6 +25,7 @@ import KVSimulator
             case "run": exit(try await RunCommand(&arguments).run())
             case "replay": exit(try ReplayCommand(&arguments).run())
             case "check": exit(try CheckCommand(&arguments).run())
+            case "scale": exit(try ScaleCommand(&arguments).run())
             case "help", "--help", "-h":
                 print(usage)
             case let other:
