@@ -1,8 +1,9 @@
 internal import Foundation
+package import KVProtocols
 public import Logging
 internal import Synchronization
 
-/// Checks who may use a server, by the tokens in a file that may change at any time.
+/// Checks who may use a server, by the cluster's tokens and those in a file that may change at any time.
 public final class AccessControl: Sendable {
     /// Why a request has no grant.
     public enum Refusal: Error, Hashable, Sendable {
@@ -22,7 +23,10 @@ public final class AccessControl: Sendable {
     }
 
     private struct State {
-        var tokens: [String: Known]
+        /// Tokens that were created independently can share a name.
+        var tokens: [String: [Known]]
+        var replicaPath: String?
+        var hasSaveFailed = false
         var reloadError: String?
         var failures = 0
         var windowEnds = ContinuousClock.now
@@ -35,23 +39,64 @@ public final class AccessControl: Sendable {
     /// The file's stamp when it was first read, as it may change before `follow` begins.
     private let firstStamp: [Int64]
     private let state: Mutex<State>
+    /// Separate from `state`, so that requests do not wait for a merge. Acquired first.
+    private let sources: Mutex<TokenSources>
 
     /// Reads the file.
     public init(path: String) throws(SecurityError) {
         self.path = path
         firstStamp = SecretFile.stamp(path)
-        state = Mutex(State(tokens: AccessControl.known(try TokenFile(path: path))))
+        let file = try TokenFile(path: path)
+        state = Mutex(State(tokens: AccessControl.known(file.entries)))
+        sources = Mutex(TokenSources(file: file))
     }
 
-    private static func known(_ file: TokenFile) -> [String: Known] {
-        var tokens: [String: Known] = [:]
-        for entry in file.entries {
+    private static func known(_ entries: [TokenFile.Entry]) -> [String: [Known]] {
+        var tokens: [String: [Known]] = [:]
+        for entry in entries {
             guard let digest = entry.digest else { continue }
-            tokens[entry.name] = Known(
-                digest: digest,
-                grant: Grant(name: entry.name, rights: entry.rights, prefix: Array((entry.prefix ?? "").utf8)))
+            let grant = Grant(name: entry.name, rights: entry.rights, prefix: Array((entry.prefix ?? "").utf8))
+            tokens[entry.name, default: []].append(Known(digest: digest, grant: grant))
         }
         return tokens
+    }
+
+    /// Loads the cluster's tokens from the data directory, where `follow` saves them from now on. Call before serving.
+    package func keepClusterTokens(inDataDirectory directory: String) throws(SecurityError) {
+        let path = TokenReplica.path(inDataDirectory: directory)
+        let stored = try TokenReplica.read(path)
+        state.withLock { $0.replicaPath = path }
+        update { $0.restore(stored) }
+    }
+
+    package var report: TokenReport { sources.withLock { $0.report } }
+
+    /// Applies the controller's response to `report` immediately. Does no I/O.
+    package func receive(_ ledger: TokenLedger?) {
+        guard let ledger else { return sources.withLock { $0.receive(nil) } }
+        update { $0.receive(ledger) }
+    }
+
+    private func update(_ change: @Sendable (inout TokenSources) -> Void) {
+        sources.withLock { sources in
+            change(&sources)
+            let tokens = AccessControl.known(sources.entries)
+            state.withLock { $0.tokens = tokens }
+        }
+    }
+
+    func saveClusterTokens(logger: Logger) {
+        guard let path = state.withLock({ $0.replicaPath }), let replica = sources.withLock({ $0.unsaved }) else {
+            return
+        }
+        do {
+            try replica.write(to: path)
+            sources.withLock { $0.markSaved(replica) }
+            state.withLock { $0.hasSaveFailed = false }
+        } catch {
+            guard !state.withLock({ exchange(&$0.hasSaveFailed, with: true) }) else { return }
+            logger.error("failed to save the cluster's tokens; retrying every second", metadata: ["error": "\(error)"])
+        }
     }
 
     /// The rights of the sender of this `Authorization` field. Costs one lock and one hash, and takes equally long
@@ -74,12 +119,9 @@ public final class AccessControl: Sendable {
 
     private func grant(of token: Substring) -> Grant? {
         let name = String(token.prefix { $0 != "." })
-        guard let known = state.withLock({ $0.tokens[name] }),
-            AccessControl.areEqual(AccessToken.hash(token), known.digest)
-        else {
-            return nil
-        }
-        return known.grant
+        guard let known = state.withLock({ $0.tokens[name] }) else { return nil }
+        let digest = AccessToken.hash(token)
+        return known.first { AccessControl.areEqual(digest, $0.digest) }?.grant
     }
 
     /// Compares in constant time.
@@ -125,6 +167,7 @@ public final class AccessControl: Sendable {
         var lastTold = ContinuousClock.now - AccessControl.window
         var seen = firstStamp
         while !Task.isCancelled {
+            defer { saveClusterTokens(logger: logger) }
             do { try await Task.sleep(for: AccessControl.pause) } catch { return }
             tellOfFailures(logger, &lastTold)
             let now = SecretFile.stamp(path)
@@ -136,9 +179,10 @@ public final class AccessControl: Sendable {
 
     func reload(logger: Logger) {
         do {
-            let tokens = AccessControl.known(try TokenFile(path: path))
-            state.withLock { ($0.tokens, $0.reloadError) = (tokens, nil) }
-            logger.notice("tokens reloaded", metadata: ["tokens": "\(tokens.count)"])
+            let file = try TokenFile(path: path)
+            update { $0.reload(file) }
+            state.withLock { $0.reloadError = nil }
+            logger.notice("tokens reloaded", metadata: ["tokens": "\(file.entries.count)"])
         } catch {
             let reason = String("\(error)".prefix(500))
             guard reason != reloadError else { return }

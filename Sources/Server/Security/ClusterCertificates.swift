@@ -118,6 +118,14 @@ public final class ClusterCertificates: Sendable {
         clientConfiguration(try certificates(authority))
     }
 
+    /// The configuration for a node that has not saved its credentials yet. All arguments are PEM texts.
+    package static func client(ca: String, certificate: String, key: String) throws -> TLSConfiguration {
+        var client = clientConfiguration(try NIOSSLCertificate.fromPEMBytes(Array(ca.utf8)))
+        client.certificateChain = try NIOSSLCertificate.fromPEMBytes(Array(certificate.utf8)).map { .certificate($0) }
+        client.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: Array(key.utf8), format: .pem))
+        return client
+    }
+
     private static func clientConfiguration(_ authority: [NIOSSLCertificate]) -> TLSConfiguration {
         var client = TLSConfiguration.makeClientConfiguration()
         client.trustRoots = .certificates(authority)

@@ -115,6 +115,29 @@ public struct SecurityFolder: Sendable {
         return true
     }
 
+    package func read(_ name: String) throws(SecurityError) -> String {
+        let file = "\(path)/\(name)"
+        try SecretFile.inspect(file)
+        do {
+            return try String(contentsOfFile: file, encoding: .utf8)
+        } catch {
+            throw SecurityError(path: file, "cannot be read: \(error.localizedDescription)")
+        }
+    }
+
+    /// Issues the certificate of an invited node. Its hosts are kept in `NAME.hosts` for renewals.
+    package func invite(_ member: Member) throws(SecurityError) {
+        _ = try makeCertificate(member, anew: true)
+        try write(member.hosts.map { $0 + "\n" }.joined(), to: "\(member.name).hosts")
+    }
+
+    package func invitedMembers() throws -> [Member] {
+        try FileManager.default.contentsOfDirectory(atPath: path).filter { $0.hasSuffix(".hosts") }.sorted().map {
+            Member(
+                name: String($0.dropLast(".hosts".count)), hosts: try read($0).split(separator: "\n").map(String.init))
+        }
+    }
+
     private func isGood(_ certificate: String) throws(SecurityError) -> Bool {
         let seconds = Int(SecurityFolder.renewalTime)
         return try run(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate]).status == 0

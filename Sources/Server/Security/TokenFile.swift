@@ -1,5 +1,5 @@
 internal import Foundation
-internal import KVProtocols
+package import KVProtocols
 
 /// `tokens.json` in the security folder: the tokens' rights. It holds hashes, from which no token can be derived.
 public struct TokenFile: Sendable {
@@ -21,9 +21,15 @@ public struct TokenFile: Sendable {
 
     private struct Content: Codable {
         var tokens: [Entry]
+        var revoked: [String]?
+        var changed: UInt64?
     }
 
     public private(set) var entries: [Entry]
+    /// The fingerprints of the tokens that were removed or replaced.
+    private(set) var revoked: [String] = []
+    /// When `write` last wrote the file, in milliseconds since 1970; `nil` if another program created it.
+    private(set) var changed: UInt64?
 
     public init(_ entries: [Entry] = []) { self.entries = entries }
 
@@ -39,6 +45,7 @@ public struct TokenFile: Sendable {
             throw SecurityError(path: path, "cannot be read: \(error.localizedDescription)")
         }
         entries = content.tokens
+        (revoked, changed) = (content.revoked ?? [], content.changed)
         var seen: Set<String> = []
         for entry in entries {
             guard AccessToken.isName(entry.name), seen.insert(entry.name).inserted else {
@@ -57,6 +64,7 @@ public struct TokenFile: Sendable {
 
     /// Adds an entry, or replaces the one with its name.
     public mutating func set(_ entry: Entry) {
+        revoke(entries.filter { $0.name == entry.name && $0.sha256 != entry.sha256 }.map(\.token))
         entries.removeAll { $0.name == entry.name }
         entries.append(entry)
     }
@@ -64,16 +72,25 @@ public struct TokenFile: Sendable {
     /// - Returns: whether there was one.
     public mutating func remove(_ name: String) -> Bool {
         let count = entries.count
+        revoke(entries.filter { $0.name == name }.map(\.token))
         entries.removeAll { $0.name == name }
         return entries.count < count
+    }
+
+    /// Records revocations for the cluster. The tokens need not be in this file.
+    package mutating func revoke(_ tokens: [TokenLedger.Token]) {
+        revoked = Set(revoked + tokens.map(\.fingerprint)).sorted()
     }
 
     /// Replaces the file as a whole; running servers apply it within seconds.
     public func write(to path: String) throws(SecurityError) {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        let now = UInt64(max(0, Date().timeIntervalSince1970 * 1_000))
+        let content = Content(
+            tokens: entries, revoked: revoked.isEmpty ? nil : revoked, changed: max(now, (changed ?? 0) &+ 1))
         do {
-            try SecretFile.write(encoder.encode(Content(tokens: entries)) + Data("\n".utf8), to: path)
+            try SecretFile.write(encoder.encode(content) + Data("\n".utf8), to: path)
         } catch {
             throw SecurityError(path: path, "cannot be written: \(error)")
         }

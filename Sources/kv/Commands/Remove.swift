@@ -9,7 +9,8 @@ struct Remove: AsyncParsableCommand {
         discussion: """
             Returns as soon as the controller has saved the request. Run `kv moves` to see the progress. The \
             controller does not wait for a node that is down. A removed node can rejoin only after its data \
-            directory is wiped. To cancel, run `kv undrain` while the node still has replicas.
+            directory is wiped. To cancel, run `kv undrain` while the node still has replicas. For a name that \
+            is invited but has not joined, the command withdraws the invitation.
             """)
 
     @OptionGroup var target: TargetOptions
@@ -17,7 +18,10 @@ struct Remove: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        _ = try await client.request(.delete, "/nodes/\(name.percentEncoded)")
+        let path = "/nodes/\(name.percentEncoded)"
+        let isNode = try await client.server().send(.get, path).status != 404
+        _ = try await client.request(.delete, path)
+        guard isNode else { return Output.note("the invitation for \(name) was withdrawn") }
         Output.note("\(name) will be removed once its replicas have moved; run `kv moves` to see the progress")
     }
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KVBackends
 import KVConfiguration
 import KVServer
 
@@ -9,11 +10,15 @@ struct RunNode: AsyncParsableCommand {
         discussion: """
             On SIGTERM or Ctrl-C, the node completes requests in flight, flushes buffered writes to the backend \
             and exits.
+
+            With --join, the node joins a running cluster and needs no configuration file. It saves its settings in \
+            the data directory, so later starts need only --data. Addresses default to free ports on the interface \
+            that reaches the cluster.
             """)
 
     @OptionGroup var server: ServerOptions
 
-    @Option(help: "The node's name in the configuration. Defaults to KV_NODE_NAME.")
+    @Option(help: "The node's name. Defaults to KV_NODE_NAME.")
     var name: String?
 
     @Option(help: ArgumentHelp("The address to listen on for clients.", valueName: "host:port"))
@@ -27,13 +32,63 @@ struct RunNode: AsyncParsableCommand {
         completion: .directory)
     var data: String?
 
+    @Option(
+        help: ArgumentHelp("Join the cluster at this URL, or with this file from `kv invite`.", valueName: "url|file"),
+        completion: .file())
+    var join: String?
+
+    @Option(help: ArgumentHelp("The address to listen on for the console and the admin API.", valueName: "host:port"))
+    var controlListen: String?
+
+    @Option(help: "The node's zone, such as rack2 or rack2/m7.") var zone: String?
+
+    @Option(help: ArgumentHelp("With --join, the storage backend. Defaults to sqlite.", valueName: "type"))
+    var backend: String?
+
+    @Option(help: ArgumentHelp("With --join, an option for the backend. Can be repeated.", valueName: "name=value"))
+    var option: [String] = []
+
+    @Option(help: "With --join, the node's relative share of the replicas. Defaults to 100.") var weight: Int?
+
+    func validate() throws {
+        guard join != nil || backend == nil && option.isEmpty && weight == nil else {
+            throw ValidationError(
+                "--backend, --option and --weight require --join; otherwise use the configuration file")
+        }
+        guard join == nil || server.configuration.config == nil else {
+            throw ValidationError("--join and --config cannot be combined; a joining node gets the cluster's settings")
+        }
+    }
+
+    private func load(_ overrides: Overrides) async throws -> ClusterConfiguration {
+        guard let data = overrides[.nodeData], !data.isEmpty else {
+            guard join == nil else { throw ValidationError("--join requires --data") }
+            return try server.load(overrides)
+        }
+        let directory = JoinedDirectory(data)
+        var absolute = overrides
+        absolute.set(.nodeData, to: directory.path, flag: "--data")
+        if let join {
+            return try await NodeJoin(
+                source: join, directory: directory, overrides: absolute, weight: weight,
+                backendOptions: BackendOption.parse(option)
+            ).run()
+        }
+        guard directory.hasJoined, server.configuration.config == nil else { return try server.load(overrides) }
+        var saved = try directory.configuration()
+        return try saved.apply(absolute, knownBackends: BackendRegistry.standard)
+    }
+
     func run() async throws {
         var overrides = server.overrides()
         if let name { overrides.node = name }
         if let listen { overrides.set(.nodeListen, to: listen, flag: "--listen") }
         if let peerListen { overrides.set(.nodePeerListen, to: peerListen, flag: "--peer-listen") }
         if let data { overrides.set(.nodeData, to: data, flag: "--data") }
-        let cluster = try server.load(overrides)
+        if let controlListen { overrides.set(.nodeControlListen, to: controlListen, flag: "--control-listen") }
+        if let zone { overrides.set(.nodeZone, to: zone, flag: "--zone") }
+        if let backend { overrides.set(.nodeBackendType, to: backend, flag: "--backend") }
+        let cluster = try await load(overrides)
         let names = cluster.nodes.map(\.name).joined(separator: ", ")
         guard let name = overrides.node ?? (cluster.nodes.count == 1 ? cluster.nodes[0].name : nil) else {
             throw CommandFailure(.error, "no node name was specified; set --name or KV_NODE_NAME to one of: \(names)")

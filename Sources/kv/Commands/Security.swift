@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import KVConfiguration
+import KVDocuments
 import KVSecurity
 
 /// `kv security`
@@ -10,6 +11,10 @@ struct Security: AsyncParsableCommand {
         discussion: """
             The files are stored in the directory set by cluster.security_folder. Running processes reload changed \
             tokens and certificates within seconds.
+
+            Tokens are cluster-wide. With --url or KV_URL, the token commands use the admin API. With --config or \
+            KV_CONFIG, which take precedence over KV_URL, they edit tokens.json, and a process that reads this file \
+            distributes the change.
             """,
         subcommands: [Initialise.self, AddToken.self, RemoveToken.self, ListTokens.self])
 
@@ -45,7 +50,8 @@ struct Security: AsyncParsableCommand {
             let (cluster, folder) = try place.load()
             try folder.create()
             try folder.makeAuthority(cluster: cluster.name)
-            for process in cluster.securityMembers where try folder.makeCertificate(process, anew: renew) {
+            let invited = try folder.invitedMembers().filter { cluster.node(named: $0.name) == nil }
+            for process in cluster.securityMembers + invited where try folder.makeCertificate(process, anew: renew) {
                 Output.note("created \(folder.path)/\(process.name).crt")
             }
             if !folder.has("tokens.json") {
@@ -70,7 +76,7 @@ struct Security: AsyncParsableCommand {
             commandName: "add", abstract: "Create a token and print it. It cannot be shown again.",
             discussion: "Replaces any existing token with the same name.")
 
-        @OptionGroup var place: Place
+        @OptionGroup var options: TokenOptions
         @Argument(help: "The token's name: \(AccessToken.names).") var name: String
         @Option(
             name: [.customLong("permissions"), .long],
@@ -100,12 +106,7 @@ struct Security: AsyncParsableCommand {
         }
 
         func run() async throws {
-            let folder = try place.load().folder
-            var file = try TokenFile(path: folder.tokens)
-            let token = AccessToken(name: name)
-            file.set(.init(token, name: name, rights: rights, prefix: prefix))
-            try file.write(to: folder.tokens)
-            Output.line(token.text)
+            try await options.store().add(name, rights: rights, prefix: prefix)
         }
     }
 
@@ -113,16 +114,11 @@ struct Security: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Revoke a token.", aliases: ["revoke", "rm"])
 
-        @OptionGroup var place: Place
+        @OptionGroup var options: TokenOptions
         @Argument(help: "The token's name.") var name: String
 
         func run() async throws {
-            let folder = try place.load().folder
-            var file = try TokenFile(path: folder.tokens)
-            guard file.remove(name) else {
-                throw CommandFailure(.error, "there is no token '\(name)'; run `kv security list` to see the names")
-            }
-            try file.write(to: folder.tokens)
+            try await options.store().revoke(name)
         }
     }
 
@@ -130,13 +126,12 @@ struct Security: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List tokens, without their secrets.", aliases: ["ls"])
 
-        @OptionGroup var place: Place
+        @OptionGroup var options: TokenOptions
 
         func run() async throws {
             var table = Table("token", "permissions", "keys")
-            for entry in try TokenFile(path: try place.load().folder.tokens).entries {
-                table.add(
-                    entry.name, entry.rights.rawValue, (entry.prefix ?? "").isEmpty ? "all" : "\(entry.prefix ?? "")…")
+            for token in try await options.store().list() {
+                table.add(token.name, token.rights, token.prefix.isEmpty ? "all" : "\(token.prefix)…")
             }
             table.print()
         }

@@ -73,10 +73,11 @@ struct Admission {
         guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
             return "A node needs a name of 1 to 255 bytes and an address."
         }
-        guard view.settings.nodes.isEmpty || view.settings.nodes.contains(name) else {
+        // `Invitations` checks the names of nodes with a ticket.
+        guard heartbeat.ticket != nil || view.settings.nodes.isEmpty || view.settings.nodes.contains(name) else {
             return
                 "The controller's configuration has no node named \(name). Add the node and restart the "
-                + "controller."
+                + "controller, or start the node with kv node --join."
         }
         guard view.state.node(named: name) != nil || view.state.nodes.count < ControllerSettings.maximumNodes else {
             return "The node cannot join: the cluster has reached its limit of \(ControllerSettings.maximumNodes) "

@@ -29,6 +29,7 @@ final class Gatekeeper {
         if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
         if let need = recoveryNeed { return try bide(heartbeat, need, now: now) }
         if let reason = admission.objection(to: heartbeat, monitor.view) { return refuse(heartbeat, reason) }
+        if let reason = monitor.invitations.objection(to: heartbeat) { return refuse(heartbeat, reason) }
         bootstrap.noteContact(now: now)
         switch try admission.judge(heartbeat, monitor.view, now: now) {
         case .known: try welcome(heartbeat, now: now)

@@ -44,6 +44,8 @@ final class NodeMonitor {
             missingLinks: missingLinks)
     }
 
+    var invitations: Invitations { Invitations(store: store, view: view, wall: clock.wall()) }
+
     /// Discards all observations and watches the current members as if they had just sent a heartbeat.
     func reset(now: Int) {
         for node in reports.keys { forget(node) }

@@ -28,6 +28,7 @@ struct NodeRegistry {
         try store.commit { [record] state, map in
             state.nodes.removeAll { $0.name == record.name }
             state.nodes.append(record)
+            state.invitations?.removeAll { $0.name == record.name }
             if let old, map?.partitions.contains(where: { $0.contains(old.id) }) == true {
                 state.former.append(FormerNode(id: old.id, name: old.name))
             }
@@ -59,6 +60,7 @@ struct NodeRegistry {
         guard let index = store.state.nodes.firstIndex(where: { $0.name == heartbeat.name }) else { return }
         let old = store.state.nodes[index]
         var new = old
+        new.invitation = heartbeat.ticket?.invitation
         new.boot = max(old.boot, heartbeat.boot)
         new.durable = max(old.durable, heartbeat.durable)
         new.address = heartbeat.address

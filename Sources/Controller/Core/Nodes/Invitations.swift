@@ -1,0 +1,128 @@
+import KVDocuments
+import KVProtocols
+
+/// Permission for one node to join under a name. It is deleted when it is used.
+struct Invitation: Hashable, Sendable, Codable {
+    var name: String
+    var id: UInt64
+    /// Milliseconds since 1970.
+    var expires: Int
+}
+
+/// Decides which names may join besides those of the configuration file.
+struct Invitations {
+    private static let maximumCount = 256
+
+    let store: StateStore
+    let view: ClusterView
+    /// Milliseconds since 1970.
+    let wall: Int
+
+    private var all: [Invitation] { view.state.invitations ?? [] }
+
+    /// Checks that the name is free and that the ticket, if any, is valid. Changes nothing.
+    func check(_ name: String, ticket: JoinTicket?) throws(ControllerError) -> JoinDocument {
+        guard !store.isReadOnly else {
+            throw ControllerError(.unavailable, "Nodes cannot join while changes are paused. See kv status")
+        }
+        let map = try view.currentMap()
+        guard map.level >= ClusterLevel.enrollment else {
+            throw ControllerError(.conflict, "Nodes cannot join this way during an upgrade. Run kv upgrade finish")
+        }
+        if let reason = ticket.flatMap(wrongCluster) ?? unavailable(name) ?? ticket.flatMap({ invalid($0, for: name) })
+        {
+            throw ControllerError(.conflict, reason)
+        }
+        var document = JoinDocument(
+            name: name, clusterID: String(map.cluster), partitions: map.partitions.count,
+            template: view.settings.joinTemplate)
+        document.addresses = map.nodes.flatMap { [$0.address, $0.peerAddress] }
+        return document
+    }
+
+    /// Replaces any earlier invitation for the name. Durable on return.
+    func invite(_ name: String, id: UInt64, seconds: Int) throws(ControllerError) -> JoinDocument {
+        var document = try check(name, ticket: nil)
+        var others = all.filter { $0.name != name }
+        // Expired invitations are kept while there is space, for a precise error message.
+        if others.count >= Self.maximumCount { others.removeAll { $0.expires <= wall } }
+        guard others.count < Self.maximumCount else {
+            throw ControllerError(
+                .conflict, "There are already \(Self.maximumCount) unused invitations. Withdraw one with kv remove NAME"
+            )
+        }
+        let invitation = Invitation(name: name, id: id, expires: wall + seconds * 1_000)
+        try store.commit { state, _ in
+            state.invitations = others + [invitation]
+            if state.nodes.count + others.count >= ControllerSettings.maximumNodes {
+                state.nodes.removeAll(where: isDisposable)
+            }
+        }
+        let expiry = ControllerClock.text(ofWall: invitation.expires)
+        store.events.log(.invitationChanged, .info, "\(name) is invited to join until \(expiry)")
+        (document.invitation, document.expires) = (String(id), expiry)
+        return document
+    }
+
+    /// - Returns: whether the name had an unused invitation.
+    func withdraw(_ name: String) throws(ControllerError) -> Bool {
+        guard all.contains(where: { $0.name == name }) else { return false }
+        try store.commit { state, _ in state.invitations?.removeAll { $0.name == name } }
+        store.events.log(.invitationChanged, .info, "The invitation for \(name) was withdrawn")
+        return true
+    }
+
+    /// Why the ticket in a heartbeat does not entitle the node to its name.
+    func objection(to heartbeat: Heartbeat) -> String? {
+        guard let ticket = heartbeat.ticket else { return nil }
+        if let reason = wrongCluster(ticket) { return reason }
+        if let known = view.state.node(named: heartbeat.name) {
+            // A recovery knows the incarnation of a node that was down, but not its invitation.
+            if known.incarnation == heartbeat.incarnation { return nil }
+            if known.invitation == ticket.invitation, !known.isRemoved { return nil }
+        }
+        return (unavailable(heartbeat.name) ?? invalid(ticket, for: heartbeat.name)).map {
+            "\($0). Then join again with an empty data directory."
+        }
+    }
+
+    var notes: [String] {
+        all.filter { $0.expires > wall }.map {
+            "\($0.name) is invited but has not joined yet. The invitation expires at "
+                + ControllerClock.text(ofWall: $0.expires)
+        }
+    }
+
+    /// The record of a removed node is needed only to keep a configured name out.
+    private func isDisposable(_ node: NodeRecord) -> Bool { node.isRemoved && !view.settings.nodes.contains(node.name) }
+
+    private func wrongCluster(_ ticket: JoinTicket) -> String? {
+        guard ticket.cluster != view.state.cluster else { return nil }
+        return "The node was invited to another cluster (ID \(ticket.cluster)), but this is \(view.state.name) (ID "
+            + "\(view.state.cluster)). Check the controller's address, or create a new invitation with kv invite"
+    }
+
+    private func unavailable(_ name: String) -> String? {
+        if let known = view.state.node(named: name) {
+            guard !known.isRemoved else { return nil }
+            return "The name \(name) is taken by the node at \(known.address). Choose another name, or first run kv "
+                + "remove \(name)"
+        }
+        if view.settings.nodes.contains(name) {
+            return "The name \(name) is taken by a node in the configuration file. Choose another name"
+        }
+        guard view.state.nodes.count(where: { !isDisposable($0) }) >= ControllerSettings.maximumNodes else {
+            return nil
+        }
+        return "The cluster has reached its limit of \(ControllerSettings.maximumNodes) nodes. Remove a node first"
+    }
+
+    private func invalid(_ ticket: JoinTicket, for name: String) -> String? {
+        guard let invitation = all.first(where: { $0.name == name && $0.id == ticket.invitation }) else {
+            return "The invitation for \(name) was already used, replaced or withdrawn. Create a new one with kv invite"
+        }
+        guard invitation.expires <= wall else { return nil }
+        return "The invitation for \(name) expired at \(ControllerClock.text(ofWall: invitation.expires)). Create a "
+            + "new one with kv invite"
+    }
+}

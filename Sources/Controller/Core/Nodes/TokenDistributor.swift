@@ -1,0 +1,127 @@
+import KVDocuments
+import KVProtocols
+import Logging
+
+/// Merges the token ledgers of all processes, distributes the result, and tracks which processes have applied it.
+struct TokenDistributor {
+    private let store: StateStore
+    /// Collected from the processes. It works while the state is lost or read-only, so that `kv recover` accepts the
+    /// current tokens, and it is saved again afterwards. Merging is monotonic, so it may be sent before it is saved.
+    private var collected: TokenLedger?
+    /// The report of the separate controller's own process.
+    private var own: TokenReport?
+    private var isFull = false
+    private var nextSave = Int.min
+
+    init(store: StateStore) { self.store = store }
+
+    private var ledger: TokenLedger? { collected?.merging(store.state.tokens) ?? store.state.tokens }
+    private var hasLevel: Bool { store.clusterMap?.level ?? 0 >= ClusterLevel.enrollment }
+
+    /// - Returns: the ledger to send to a node that was not rejected.
+    mutating func exchange(with heartbeat: Heartbeat, _ view: ClusterView) -> TokenLedger? {
+        guard let report = heartbeat.tokens else { return nil }
+        // A removed node still has a valid certificate. Only a controller without a map has to rely on that alone.
+        let isTrusted =
+            view.state.node(named: heartbeat.name).map { !$0.isRemoved }
+            ?? (view.settings.nodes.contains(heartbeat.name) || view.clusterMap == nil)
+        return isTrusted ? exchange(report) : nil
+    }
+
+    mutating func exchange(own report: TokenReport) -> TokenLedger? {
+        own = report
+        return exchange(report)
+    }
+
+    private mutating func exchange(_ report: TokenReport) -> TokenLedger? {
+        guard hasLevel || report.digest != nil || ledger != nil else { return nil }
+        let current = ledger ?? TokenLedger()
+        var merged = current.merging(report.ledger)
+        if merged.digest != current.digest {
+            isFull = merged.size > TokenLedger.maximumSize
+            if isFull {
+                let revoked = Set(current.tokens.map(\.fingerprint)).intersection(merged.revoked)
+                merged = current.merging(TokenLedger(revoked: Array(revoked)))
+            }
+        }
+        collected = merged
+        return merged.digest == report.digest ? nil : merged
+    }
+
+    mutating func saveIfDue(now: Int) {
+        guard hasLevel, !store.isReadOnly, now >= nextSave, let ledger, ledger.digest != store.state.tokens?.digest
+        else { return }
+        nextSave = now + 1_000
+        do {
+            try save(ledger)
+        } catch {
+            store.events.logger.debug("saving the tokens postponed", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    /// Revokes the tokens with this name, and adds `token` if there is one. Durable on return.
+    mutating func replace(_ name: String, with token: TokenLedger.Token?, _ view: ClusterView) throws(ControllerError) {
+        let current = try currentLedger(view)
+        guard token != nil || current.tokens.contains(where: { $0.name == name }) else {
+            throw ControllerError(.conflict, "There is no token named \(name). Run kv security list to see the names")
+        }
+        let next = current.revoking(name).merging(token.map { TokenLedger(tokens: [$0]) })
+        guard next.tokens.contains(where: { $0.rights == "admin" }) else {
+            throw ControllerError(.conflict, "This would leave no admin token. Add another admin token first")
+        }
+        guard token == nil || next.size <= TokenLedger.maximumSize else { throw ControllerError(.conflict, Self.full) }
+        try save(next)
+    }
+
+    func document(_ view: ClusterView) throws(ControllerError) -> TokensDocument {
+        TokensDocument(
+            tokens: try currentLedger(view).tokens.map { .init(name: $0.name, rights: $0.rights, prefix: $0.prefix) },
+            lagging: lagging(view))
+    }
+
+    func notes(_ view: ClusterView) -> [String] {
+        let names = lagging(view)
+        guard !names.isEmpty else { return [] }
+        let note =
+            "The latest token changes are not confirmed by \(names.joined(separator: ", ")), where revoked tokens may "
+            + "still be valid"
+        return isFull ? [note, Self.full] : [note]
+    }
+
+    private static let full =
+        "The token list has reached its limit of \(TokenLedger.maximumSize >> 10) KiB. Revoke unused tokens"
+
+    private func lagging(_ view: ClusterView) -> [String] {
+        // Without any report, security has been disabled since the ledger was saved.
+        guard collected != nil, let digest = ledger?.digest else { return [] }
+        func lags(_ report: TokenReport?) -> Bool { report?.digest != digest || report?.saved != true }
+        return view.state.members.filter { lags(view.reports[$0.id]?.tokens) }.map(\.name).sorted()
+            + (own != nil && lags(own) ? ["controller"] : [])
+    }
+
+    private func currentLedger(_ view: ClusterView) throws(ControllerError) -> TokenLedger {
+        _ = try view.currentMap()
+        guard hasLevel else {
+            throw ControllerError(
+                .conflict,
+                "Tokens are not cluster-wide during this upgrade. Run kv upgrade finish, or change tokens.json on every "
+                    + "machine")
+        }
+        guard let ledger, !ledger.tokens.isEmpty else {
+            throw ControllerError(.notReady, "The controller is still collecting the tokens. Retry shortly.")
+        }
+        return ledger
+    }
+
+    private mutating func save(_ next: TokenLedger) throws(ControllerError) {
+        let (old, new) = (Set(store.state.tokens?.tokens ?? []), Set(next.tokens))
+        try store.commit { state, _ in state.tokens = next }
+        collected = next
+        for (verb, tokens) in [("revoked", old.subtracting(new)), ("added", new.subtracting(old))] where !tokens.isEmpty
+        {
+            let names = tokens.map(\.name).sorted().prefix(10).joined(separator: ", ")
+            let more = tokens.count > 10 ? " and \(tokens.count - 10) more" : ""
+            store.events.log(.tokensChanged, .info, "Tokens \(verb): \(names)\(more)")
+        }
+    }
+}

@@ -1,0 +1,79 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import KVDocuments
+internal import KVHTTP
+internal import KVProtocols
+internal import KVSecurity
+
+/// `/join` and `/tokens`.
+struct EnrollmentEndpoints {
+    private static let day = 86_400
+    /// A node's certificate is `NAME.crt`, and these files have other purposes.
+    private static let reservedNames = ["ca", "controller"]
+
+    let service: any ControllerService
+
+    /// GET checks a name, and optionally an invitation. POST creates an invitation.
+    func join(_ request: RequestContext) async throws -> Response {
+        try request.allow(.get, .head, .post)
+        let isInviting = request.method == .post
+        let query = try QueryParameters(
+            request.query, known: isInviting ? ["name", "ttl"] : ["name", "cluster_id", "invitation"])
+        let name = try name(in: query)
+        guard name.first != "-", name.last != "-", !Self.reservedNames.contains(name) else {
+            throw Problem.badRequest(
+                "bad_parameter", "a node name cannot start or end with -, and cannot be ca or controller")
+        }
+        guard isInviting else { return try JSON.response(await service.checkJoin(name, ticket: ticket(in: query))) }
+        let seconds = try query.integer("ttl", in: 1...30 * Self.day) ?? Self.day
+        return try JSON.response(await service.invite(name, seconds: seconds))
+    }
+
+    func tokens(_ request: RequestContext) async throws -> Response {
+        try request.allow(.get, .head, .post, .delete)
+        let parameters: [HTTPRequest.Method: [String]] = [.post: ["name", "rights", "prefix"], .delete: ["name"]]
+        let query = try QueryParameters(request.query, known: parameters[request.method] ?? [])
+        guard request.grant != .everything else {
+            throw Problem(
+                .conflict, "conflict", "this cluster does not use tokens; set cluster.security_folder to enable them")
+        }
+        switch request.method {
+        case .post: return try await addToken(query)
+        case .delete: return try JSON.response(await service.replaceToken(name(in: query), with: nil))
+        default: return try JSON.response(await service.tokens())
+        }
+    }
+
+    private func addToken(_ query: QueryParameters) async throws -> Response {
+        let (name, prefix) = (try name(in: query), try query.text("prefix"))
+        guard let rights = Grant.Rights(rawValue: try query.text("rights") ?? "read") else {
+            throw Problem.badRequest("bad_parameter", "rights must be read, write or admin")
+        }
+        if let prefix, rights == .admin || !(1...Key.maximumLength ~= prefix.utf8.count) {
+            throw Problem.badRequest(
+                "bad_parameter", "prefix must have 1 to \(Key.maximumLength) bytes, and cannot restrict an admin token")
+        }
+        let secret = AccessToken(name: name)
+        let entry = TokenFile.Entry(secret, name: name, rights: rights, prefix: prefix)
+        var document = try await service.replaceToken(name, with: entry.token)
+        document.token = secret.text
+        return try JSON.response(document)
+    }
+
+    private func name(in query: QueryParameters) throws -> String {
+        guard let name = try query.text("name"), AccessToken.isName(name) else {
+            throw Problem.badRequest("bad_parameter", "name must have \(AccessToken.names)")
+        }
+        return name
+    }
+
+    private func ticket(in query: QueryParameters) throws -> JoinTicket? {
+        let texts = [try query.text("cluster_id"), try query.text("invitation")].compactMap { $0 }
+        guard !texts.isEmpty else { return nil }
+        let numbers = texts.compactMap { UInt64($0) }
+        guard numbers.count == 2 else {
+            throw Problem.badRequest("bad_parameter", "cluster_id and invitation must both be decimal numbers")
+        }
+        return JoinTicket(cluster: numbers[0], invitation: numbers[1])
+    }
+}

@@ -1,0 +1,124 @@
+package import KVProtocols
+
+/// The configuration file of a node that joins a running cluster, while it is being filled in. It lists only that
+/// node, and always names a controller's address, so the node can never create a cluster of its own.
+package struct JoinConfiguration {
+    private var root: JSONNode
+    private var node: JSONNode
+    private let source: String
+    private static let origin = Origin.override("--join")
+
+    /// - Parameter text: a template, or a joined node's file.
+    package init(text: String, source: String) throws(ConfigurationProblems) {
+        do throws(JSONFault) { root = try JSONReader.read(text) } catch {
+            throw ConfigurationProblems(
+                source: source, problems: [ConfigurationProblem(path: "", message: error.message, origin: error.origin)]
+            )
+        }
+        self.source = source
+        node = JSONNode(value: .object([]), origin: Self.origin)
+        if case .array(let nodes) = root.member("nodes")?.value, let first = nodes.first { node = first }
+    }
+
+    /// The settings that joining nodes inherit. Backend options are omitted, because they can contain secrets.
+    package static func template(of cluster: ClusterConfiguration) -> String {
+        var template = JoinConfiguration(cluster: cluster.cluster)
+        template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
+        let limits = cluster.nodes.map(\.limits)
+        template.set(node: "limits", "max_value_bytes", to: limits.map(\.maxValueBytes).max())
+        template.set(node: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
+        return template.text
+    }
+
+    private init(cluster: JSONNode.Value) {
+        node = Self.json(.object([]))
+        root = node
+        source = "template"
+        root.set(["cluster"], to: Self.json(cluster))
+    }
+
+    private static func json(_ value: JSONNode.Value) -> JSONNode { JSONNode(value: value, origin: origin) }
+
+    package var controller: NetworkAddress? {
+        guard case .string(let text) = root.member("controller")?.member("listen")?.value else { return nil }
+        return NetworkAddress(text)
+    }
+
+    /// The valid names in `cluster.hosts`.
+    package var hosts: [String] {
+        guard case .array(let hosts) = root.member("cluster")?.member("hosts")?.value else { return [] }
+        return hosts.compactMap { host -> String? in
+            if case .string(let name) = host.value, NetworkAddress.isHostName(name) { name } else { nil }
+        }
+    }
+
+    package var isSecured: Bool { root.member("cluster")?.member("security_folder") != nil }
+
+    package mutating func set(controller address: String, url: String? = nil) {
+        var controller = Self.json(.object([]))
+        controller.set(["listen"], to: Self.json(.string(address)))
+        if let url { controller.set(["public_url"], to: Self.json(.string(url))) }
+        // The format requires a backend, but no controller process is started from this file.
+        controller.set(["backend", "type"], to: Self.json(.string("file")))
+        controller.set(["backend", "path"], to: Self.json(.string("/dev/null/unused")))
+        root.set(["controller"], to: controller)
+    }
+
+    package mutating func set(partitions: Int) {
+        root.set(["cluster", "partitions"], to: Self.json(.integer(Int64(partitions))))
+    }
+
+    package mutating func set(dataDirectory: String, securityDirectory: String) {
+        set(node: "backend", "path", to: dataDirectory)
+        if isSecured { root.set(["cluster", "security_folder"], to: Self.json(.string(securityDirectory))) }
+    }
+
+    /// Sets a field of the node, unless the value is `nil`.
+    package mutating func set(node path: String..., to value: String?) {
+        if let value { node.set(path[...], to: Self.json(.string(value))) }
+    }
+
+    package mutating func set(node path: String..., to value: Int?) {
+        if let value { node.set(path[...], to: Self.json(.integer(Int64(value)))) }
+    }
+
+    /// Replaces the backend's options, including the library of a plugin.
+    package mutating func set(backendOptions options: [String: OptionValue]) {
+        var backend = Self.json(.object([]))
+        for name in ["type", "path"] {
+            if let value = node.member("backend")?.member(name) { backend.set([name], to: value) }
+        }
+        for (name, option) in options.sorted(by: { $0.key < $1.key }) {
+            let value: JSONNode.Value =
+                switch option {
+                case .string(let value): .string(value)
+                case .integer(let value): .integer(value)
+                case .number(let value): .number(value)
+                case .boolean(let value): .boolean(value)
+                }
+            backend.set(name == BackendFactory.libraryOption ? [name] : ["options", name], to: Self.json(value))
+        }
+        node.set(["backend"], to: backend)
+    }
+
+    private var document: JSONNode {
+        var document = root
+        document.set(["nodes"], to: Self.json(.array([node])))
+        return document
+    }
+
+    /// Only the fields that were set, so that an edit of `listen` also changes the addresses derived from it.
+    package var text: String { document.value.printed() + "\n" }
+
+    /// Makes the overrides part of `text`, and validates the result.
+    package mutating func apply(
+        _ overrides: Overrides, knownBackends: [BackendFactory]
+    ) throws(ConfigurationProblems) -> ClusterConfiguration {
+        let cluster = try ClusterConfiguration.load(
+            text: text, source: source, overrides: overrides, knownBackends: knownBackends)
+        var (changed, problems) = (document, ProblemLog())
+        overrides.apply(to: &changed, &problems)
+        self = try JoinConfiguration(text: changed.value.printed(), source: source)
+        return cluster
+    }
+}

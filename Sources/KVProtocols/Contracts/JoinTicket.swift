@@ -1,0 +1,13 @@
+/// Identifies the invitation of a node that is not in the cluster's configuration file. It is not a credential: in a
+/// secured cluster, the node's certificate authenticates it.
+package struct JoinTicket: Hashable, Sendable, Codable {
+    package var cluster: UInt64
+    package var invitation: UInt64
+
+    package init(cluster: UInt64, invitation: UInt64) { (self.cluster, self.invitation) = (cluster, invitation) }
+}
+
+extension ClusterLevel {
+    /// The first level at which nodes join by invitation, and tokens are cluster-wide.
+    package static let enrollment = 8
+}

@@ -1,0 +1,91 @@
+/// The access tokens of a cluster, as hashes. Every process keeps a replica.
+///
+/// Merging is commutative, associative and idempotent, and a revocation is permanent. So replicas converge without an
+/// authoritative copy, and no outdated replica or token file can restore a revoked token.
+package struct TokenLedger: Hashable, Sendable, Codable {
+    package struct Token: Hashable, Sendable, Codable {
+        package var name: String
+        /// In lowercase hexadecimal digits. It identifies the token, because names can be reused.
+        package var sha256: String
+        /// `read`, `write` or `admin`.
+        package var rights: String
+        /// Empty: all keys.
+        package var prefix: String
+        /// Incremented when the permissions are edited.
+        package var revision: UInt32 = 0
+
+        package init(name: String, sha256: String, rights: String, prefix: String) {
+            (self.name, self.sha256, self.rights, self.prefix) = (name, sha256.lowercased(), rights, prefix)
+        }
+
+        /// The form in which a revocation is stored.
+        package var fingerprint: String { String(sha256.prefix(16)) }
+
+        /// Between conflicting edits of one revision, the narrower permissions take precedence.
+        fileprivate var precedence: (UInt32, Int, Int, String, String, String) {
+            (revision, ["admin", "write", "read"].firstIndex(of: rights) ?? 3, prefix.utf8.count, prefix, name, rights)
+        }
+    }
+
+    /// The limit of `size` in the controller's state: about 3,000 tokens or 27,000 revocations.
+    package static let maximumSize = 512 << 10
+
+    /// The valid tokens, sorted by name.
+    package let tokens: [Token]
+    /// The fingerprints of revoked tokens, sorted.
+    package let revoked: [String]
+    /// Identifies the content.
+    package let digest: String
+
+    package init(tokens: [Token] = [], revoked: [String] = []) {
+        let revoked = Set(revoked)
+        let valid = tokens.filter { !revoked.contains($0.fingerprint) }.map { ($0.sha256, $0) }
+        let newest = Dictionary(valid) { $0.precedence < $1.precedence ? $1 : $0 }
+        self.tokens = newest.values.sorted { ($0.name, $0.sha256) < ($1.name, $1.sha256) }
+        self.revoked = revoked.sorted()
+        let lines = self.tokens.map {
+            "\($0.name) \($0.sha256) \($0.rights) \($0.revision) \($0.prefix.utf8.count) \($0.prefix)"
+        }
+        digest = String(SHA256.hexadecimal(Array((lines + self.revoked).joined(separator: "\n").utf8)).prefix(32))
+    }
+
+    private enum CodingKeys: String, CodingKey { case tokens, revoked }
+
+    package init(from decoder: any Decoder) throws {
+        let container = try decoder.container(keyedBy: CodingKeys.self)
+        self.init(
+            tokens: try container.decode([Token].self, forKey: .tokens),
+            revoked: try container.decode([String].self, forKey: .revoked))
+    }
+
+    /// An upper bound of the entries' length as JSON, in bytes. A revocation always reduces it.
+    package var size: Int {
+        let texts = tokens.flatMap { [$0.name, $0.sha256, $0.rights] } + revoked
+        // JSON needs up to six bytes for an escaped character.
+        return texts.reduce(0) { $0 + $1.utf8.count + 3 } + tokens.reduce(0) { $0 + 64 + 6 * $1.prefix.utf8.count }
+    }
+
+    package func merging(_ other: TokenLedger?) -> TokenLedger {
+        guard let other, other.digest != digest else { return self }
+        return TokenLedger(tokens: tokens + other.tokens, revoked: revoked + other.revoked)
+    }
+
+    /// Revokes all tokens with this name.
+    package func revoking(_ name: String) -> TokenLedger {
+        TokenLedger(tokens: tokens, revoked: revoked + tokens.filter { $0.name == name }.map(\.fingerprint))
+    }
+}
+
+/// The state of a process's `TokenLedger`, for the controller.
+package struct TokenReport: Hashable, Sendable, Codable {
+    /// `nil` until the process has received a ledger.
+    package var digest: String?
+    /// Whether the ledger would survive a restart.
+    package var saved: Bool
+    /// Present if the controller's ledger lacked some of it.
+    package var ledger: TokenLedger?
+
+    package init(digest: String?, saved: Bool, ledger: TokenLedger?) {
+        (self.digest, self.saved, self.ledger) = (digest, saved, ledger)
+    }
+}

@@ -1,0 +1,53 @@
+/// `GET /join` and `POST /join`: the settings that a new node needs before it opens its storage.
+package struct JoinDocument: Codable, Hashable, Sendable {
+    package var name: String
+    /// In decimal digits.
+    package var clusterID: String
+    package var partitions: Int
+    /// An incomplete configuration file, as JSON text.
+    package var template: String
+    /// The control addresses of the nodes if the controller is embedded; otherwise empty.
+    package var controllers: [String] = []
+    /// The addresses that other nodes advertise.
+    package var addresses: [String] = []
+    /// In decimal digits. Present in the response to `POST`.
+    package var invitation: String?
+    /// ISO 8601. Present with `invitation`.
+    package var expires: String?
+
+    package init(name: String, clusterID: String, partitions: Int, template: String) {
+        (self.name, self.clusterID, self.partitions, self.template) = (name, clusterID, partitions, template)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case name, partitions, template, controllers, addresses, invitation, expires
+        case clusterID = "cluster_id"
+    }
+}
+
+/// The response to every request for `/tokens`.
+package struct TokensDocument: Codable, Hashable, Sendable {
+    package struct Token: Codable, Hashable, Sendable {
+        package var name: String
+        package var rights: String
+        /// Empty: all keys.
+        package var prefix: String
+
+        package init(name: String, rights: String, prefix: String) {
+            (self.name, self.rights, self.prefix) = (name, rights, prefix)
+        }
+    }
+
+    package var tokens: [Token]
+    /// The processes that have not confirmed that they applied and saved these tokens.
+    package var lagging: [String]
+    /// The new secret, only in the response to `POST`.
+    package var token: String?
+
+    package init(tokens: [Token], lagging: [String]) { (self.tokens, self.lagging) = (tokens, lagging) }
+}
+
+extension ClusterEvent.Kind {
+    package static let invitationChanged: Self = "invitation_changed"
+    package static let tokensChanged: Self = "tokens_changed"
+}

@@ -1,0 +1,42 @@
+import Foundation
+package import KVProtocols
+import KVSystem
+
+/// The record of `kv node --join` in a data directory. It stays in place when the node's data is moved aside.
+package struct Enrollment: Hashable, Sendable, Codable {
+    package static let fileName = "enrollment.json"
+
+    package let ticket: JoinTicket
+    /// The control addresses at the time of joining, for use while the node has no cluster map.
+    package let controllers: [String]
+
+    package init(ticket: JoinTicket, controllers: [String]) { (self.ticket, self.controllers) = (ticket, controllers) }
+
+    /// Also holds the node's configuration and certificates.
+    package static func directory(in dataDirectory: String) -> String { "\(dataDirectory)/.kv/join" }
+
+    /// - Returns: `nil` if the node did not join with `--join`.
+    package static func read(in dataDirectory: String) throws(StorageError) -> Enrollment? {
+        let path = "\(directory(in: dataDirectory))/\(fileName)"
+        guard FileManager.default.fileExists(atPath: path) else { return nil }
+        do {
+            return try JSONDecoder().decode(Enrollment.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
+        } catch {
+            throw StorageError(
+                .io, "cannot read the node's enrollment; check the file's permissions, or restore it",
+                cause: error.localizedDescription, path: path)
+        }
+    }
+}
+
+/// Records that a node's cluster has other nodes, which its configuration file need not list. Unlike the cluster map,
+/// the marker is readable when the backend is corrupt.
+struct PeersMarker: Sendable {
+    private let path: String
+
+    init(dataDirectory: String) { path = "\(dataDirectory)/.kv/has-peers" }
+
+    var isSet: Bool { FileManager.default.fileExists(atPath: path) }
+
+    func set() throws(StorageError) { if !isSet { try FileReplacement.write(Array("true\n".utf8), to: path) } }
+}

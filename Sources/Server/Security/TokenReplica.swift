@@ -1,0 +1,62 @@
+internal import Foundation
+package import KVProtocols
+
+/// One process's replica of the cluster's tokens. It converts edits of the local token file into ledger changes.
+package struct TokenReplica: Hashable, Sendable, Codable {
+    package private(set) var ledger = TokenLedger()
+    /// The token file as it was last imported.
+    private var imported: [TokenLedger.Token] = []
+    private var importedChange: UInt64?
+
+    package static func path(inDataDirectory directory: String) -> String { "\(directory)/.kv/cluster-tokens.json" }
+
+    /// - Returns: `nil` if the file does not exist.
+    package static func read(_ path: String) throws(SecurityError) -> TokenReplica? {
+        guard access(path, F_OK) == 0 || errno != ENOENT else { return nil }
+        try SecretFile.inspect(path)
+        do {
+            return try JSONDecoder().decode(TokenReplica.self, from: Data(contentsOf: URL(fileURLWithPath: path)))
+        } catch {
+            throw SecurityError(
+                path: path, "is corrupt; delete it, and the process fetches the tokens from the cluster when it starts")
+        }
+    }
+
+    /// Durable on return.
+    package func write(to path: String) throws { try SecretFile.write(JSONEncoder().encode(self), to: path) }
+
+    mutating func merge(_ other: TokenLedger) { ledger = ledger.merging(other) }
+
+    /// Adds the file's tokens, and applies the deletions and edits made since the last import.
+    package mutating func absorb(_ file: TokenFile) {
+        let current = file.entries.map(\.token)
+        var (tokens, revoked) = (current, file.revoked)
+        // An older copy of the file lacks newer tokens, which does not mean that an operator deleted them.
+        if file.changed ?? .max >= importedChange ?? 0 {
+            let unchanged = Set(current)
+            for old in imported where !unchanged.contains(old) {
+                guard var edited = current.first(where: { $0.sha256 == old.sha256 }) else {
+                    revoked.append(old.fingerprint)
+                    continue
+                }
+                edited.revision = (ledger.tokens.first { $0.sha256 == old.sha256 }?.revision ?? 0) &+ 1
+                tokens.append(edited)
+            }
+        }
+        merge(TokenLedger(tokens: tokens, revoked: revoked))
+        (imported, importedChange) = (current, file.changed)
+    }
+}
+
+extension TokenFile.Entry {
+    package var token: TokenLedger.Token {
+        TokenLedger.Token(name: name, sha256: sha256, rights: rights.rawValue, prefix: prefix ?? "")
+    }
+
+    /// `nil` for permissions that this release does not know.
+    init?(_ token: TokenLedger.Token) {
+        guard let rights = Grant.Rights(rawValue: token.rights) else { return nil }
+        self.rights = rights
+        (name, sha256, prefix) = (token.name, token.sha256, token.prefix)
+    }
+}

@@ -1,0 +1,95 @@
+import ArgumentParser
+import Foundation
+import KVClient
+import KVConfiguration
+import KVDocuments
+import KVProtocols
+import KVSecurity
+import KVServer
+
+/// `kv invite`
+struct Invite: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Create an invitation file with which a new node joins the cluster.",
+        discussion: """
+            Copy the file to the new machine and run `kv node --join FILE --data DIR`. In a secured cluster, this \
+            command needs an admin token, openssl and ca.key, and the file contains the node's private key. \
+            `kv remove NAME` withdraws an unused invitation.
+            """)
+
+    @OptionGroup var target: TargetOptions
+    @OptionGroup var source: ConfigurationOptions
+    @Argument(help: "The new node's name.") var name: String
+
+    @Option(help: ArgumentHelp("The new machine's host name or IP address. Required with TLS.", valueName: "host"))
+    var address: String?
+
+    @Option(help: "The file to write. Defaults to NAME.invite.", completion: .file()) var file: String?
+    @Option(help: .duration("How long the invitation is valid, at most 30d."))
+    var ttl = DurationArgument<Seconds>(seconds: 86_400)
+
+    @Option(
+        help: ArgumentHelp(
+            "The directory with ca.key. Defaults to that of --config, or the directory of KV_CA.", valueName: "dir"),
+        completion: .directory)
+    var securityDir: String?
+
+    func validate() throws {
+        guard 1...30 * 86_400 ~= (try ttl.wholeSeconds(for: "--ttl")) else {
+            throw ValidationError("--ttl must be between 1s and 30d")
+        }
+        if let address, ListenAddresses.address(host: address, port: 1)?.isWildcard != false {
+            throw ValidationError("--address must be a host name or IP address without a port")
+        }
+    }
+
+    func run() async throws {
+        let overrides = source.overrides()
+        let cluster = source.path(overrides) == nil ? nil : try source.load(overrides)
+        var target = target
+        if target.urls == nil { target.url = cluster?.consoleURLs.joined(separator: ",") }
+        let (client, request) = (target.controller(), "/join?name=\(name.percentEncoded)")
+        var invitation = InvitationFile(
+            cluster: try await client.document(request, as: JoinDocument.self), host: address?.lowercased())
+        let template = try NodeJoin.template(invitation.cluster)
+        let path = file ?? "\(name).invite"
+        let output = try FileReplacement(path)
+        do {
+            if template.isSecured { invitation.credentials = try issue(cluster, sharedHosts: template.hosts) }
+            let response = try await client.request(.post, "\(request)&ttl=\(ttl.wholeSeconds(for: "--ttl"))")
+            invitation.cluster = try client.decode(JoinDocument.self, from: response)
+            try output.append(Array(JSONEncoder().encode(invitation)))
+            try output.commit()
+        } catch {
+            output.abandon()
+            throw error
+        }
+        Output.note(
+            """
+            Created \(path), which is valid until \(invitation.cluster.expires ?? "it is used"). On the new machine, run:
+              kv node --join \(path) --data DIR
+            """)
+    }
+
+    private func issue(_ cluster: ClusterConfiguration?, sharedHosts: [String]) throws -> InvitationFile.Credentials {
+        guard let address else {
+            throw ValidationError("--address is required, because the node's certificate must name its host")
+        }
+        let besideCA = ProcessInfo.processInfo.environment["KV_CA"].map {
+            URL(fileURLWithPath: $0).deletingLastPathComponent().path
+        }
+        let folder = SecurityFolder(path: securityDir ?? cluster?.securityFolder ?? besideCA ?? ".")
+        guard folder.has("ca.key") else {
+            throw CommandFailure(
+                .error,
+                """
+                cannot issue a certificate: \(folder.path) has no ca.key; run this command where `kv security init` \
+                ran, or set --security-dir
+                """)
+        }
+        try folder.invite(
+            .init(name: name, hosts: [address.lowercased(), "localhost", "127.0.0.1", "::1"] + sharedHosts))
+        return try .init(
+            ca: folder.read("ca.crt"), certificate: folder.read("\(name).crt"), key: folder.read("\(name).key"))
+    }
+}

@@ -1,0 +1,40 @@
+import Foundation
+import KVDocuments
+import KVProtocols
+
+/// The file that `kv invite` writes and `kv node --join` reads.
+struct InvitationFile: Codable {
+    struct Credentials: Codable {
+        /// All in PEM format.
+        var ca: String
+        var certificate: String
+        var key: String
+    }
+
+    private static let maximumLength = 1 << 20
+
+    var cluster: JoinDocument
+    /// The host at which other machines reach the node.
+    var host: String?
+    var credentials: Credentials?
+
+    static func read(_ path: String) throws(CommandFailure) -> InvitationFile {
+        do {
+            let bytes = try FileHandle(forReadingFrom: URL(fileURLWithPath: path)).read(upToCount: maximumLength)
+            return try JSONDecoder().decode(InvitationFile.self, from: bytes ?? Data())
+        } catch {
+            let cause = error is DecodingError ? "It is not a valid invitation." : error.localizedDescription
+            throw CommandFailure(
+                .error, "cannot read \(path): \(cause) --join takes a file from `kv invite`, or an http:// URL")
+        }
+    }
+}
+
+extension JoinDocument {
+    func ticket() throws(CommandFailure) -> JoinTicket {
+        guard let cluster = UInt64(clusterID), let invitation = invitation.flatMap({ UInt64($0) }) else {
+            throw CommandFailure(.error, "the invitation is incomplete; create a new one with `kv invite`")
+        }
+        return JoinTicket(cluster: cluster, invitation: invitation)
+    }
+}

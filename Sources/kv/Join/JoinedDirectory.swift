@@ -1,0 +1,100 @@
+import Foundation
+import KVConfiguration
+import KVProtocols
+import KVSecurity
+import KVServer
+import KVStorage
+
+/// The configuration and certificates that a joined node keeps in its data directory.
+struct JoinedDirectory {
+    private static let configurationName = "cluster.json"
+
+    /// The absolute path of the data directory.
+    let path: String
+    private let files: SecurityFolder
+
+    init(_ dataDirectory: String) {
+        path = DataFolder.place(of: dataDirectory)
+        files = SecurityFolder(path: Enrollment.directory(in: path))
+    }
+
+    var hasJoined: Bool { files.has(Enrollment.fileName) }
+
+    func configuration() throws -> JoinConfiguration {
+        located(
+            try JoinConfiguration(
+                text: files.read(Self.configurationName), source: "\(files.path)/\(Self.configurationName)"))
+    }
+
+    /// Points the configuration at this directory, which may have been moved or mounted elsewhere.
+    func located(_ configuration: JoinConfiguration) -> JoinConfiguration {
+        var configuration = configuration
+        configuration.set(dataDirectory: path, securityDirectory: files.path)
+        return configuration
+    }
+
+    func requireEmpty() throws {
+        guard FileManager.default.fileExists(atPath: path) else { return }
+        let names = try FileManager.default.contentsOfDirectory(atPath: path)
+        guard try DataFolder.occupant(of: path) == nil, names.allSatisfy({ [".kv", "lost+found"].contains($0) }) else {
+            throw CommandFailure(
+                .error,
+                """
+                cannot join: \(path) is not empty, and may belong to another node or another cluster; choose an \
+                empty directory
+                """)
+        }
+    }
+
+    /// Creates the directory with the mode that a node requires.
+    func create() throws {
+        for directory in [path, "\(path)/.kv", files.path] { try SecurityFolder(path: directory).create() }
+        try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: path)
+        try SystemDisk().syncFolder("\(path)/.kv")
+    }
+
+    func save(_ configuration: JoinConfiguration) throws {
+        try files.write(configuration.text, to: Self.configurationName)
+    }
+
+    /// The enrollment is written last, so an interrupted join starts over.
+    func enroll(_ invitation: InvitationFile, _ configuration: JoinConfiguration) throws {
+        try invitation.install(in: files)
+        try save(configuration)
+        let enrollment = Enrollment(
+            ticket: try invitation.cluster.ticket(), controllers: invitation.cluster.controllers)
+        try files.write(String(decoding: JSONEncoder().encode(enrollment), as: UTF8.self), to: Enrollment.fileName)
+    }
+
+    /// Carries the cluster's tokens and any enrollment over to the result of a backend conversion. Repeatable.
+    func copy(to target: JoinedDirectory, backend: String, options: [String: OptionValue]) throws {
+        let tokens = TokenReplica.path(inDataDirectory: target.path)
+        if try TokenReplica.read(tokens) == nil {
+            try TokenReplica.read(TokenReplica.path(inDataDirectory: path))?.write(to: tokens)
+        }
+        guard hasJoined, !target.hasJoined else { return }
+        try target.create()
+        for name in try FileManager.default.contentsOfDirectory(atPath: files.path) where name != Enrollment.fileName {
+            try target.files.write(files.read(name), to: name)
+        }
+        var configuration = try target.configuration()
+        configuration.set(node: "backend", "type", to: backend)
+        configuration.set(backendOptions: options)
+        try target.save(configuration)
+        try target.files.write(files.read(Enrollment.fileName), to: Enrollment.fileName)
+    }
+}
+
+extension InvitationFile {
+    /// Writes the node's security files. Its tokens arrive with its first heartbeats.
+    func install(in folder: SecurityFolder) throws {
+        guard let credentials else { return }
+        guard AccessToken.isName(cluster.name) else {
+            throw CommandFailure(.error, "the invitation has an invalid node name; create a new one with `kv invite`")
+        }
+        try folder.write(credentials.ca, to: "ca.crt")
+        try folder.write(credentials.certificate, to: "\(cluster.name).crt")
+        try folder.write(credentials.key, to: "\(cluster.name).key")
+        try TokenFile().write(to: folder.tokens)
+    }
+}

@@ -1,0 +1,61 @@
+import KVConfiguration
+import NIOCore
+import NIOPosix
+
+/// Chooses and checks the addresses of a joining node.
+struct ListenAddresses {
+    private static let portsTried = 500
+
+    /// The addresses of other nodes. They stay reserved while those nodes are down.
+    let taken: Set<String>
+
+    static func address(host: String, port: Int) -> NetworkAddress? {
+        NetworkAddress(host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)")
+    }
+
+    /// This machine's address on the route to `server`. Connecting a UDP socket sends nothing.
+    static func localHost(towards server: NetworkAddress) async throws -> String {
+        if server.isLoopback { return server.host }
+        let channel = try await DatagramBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .connect(host: server.host, port: server.port).get()
+        let host = channel.localAddress?.ipAddress
+        try await channel.close()
+        guard let host else { throw CommandFailure(.error, "cannot determine this machine's address; set --listen") }
+        return host
+    }
+
+    /// The preferred port, or else a random one from `fallback` on, so that nodes that start together rarely collide.
+    func free(on host: String, preferring first: Int, fallback: Int) async throws -> NetworkAddress {
+        // A cluster on loopback shares its machine with other joining nodes, and with other clusters.
+        let isShared = Self.address(host: host, port: first)?.isLoopback == true
+        var problem = "it is not a valid host"
+        for port in (isShared ? [] : [first]) + (fallback..<fallback + Self.portsTried).shuffled() {
+            guard let address = Self.address(host: host, port: port) else { break }
+            guard let found = await self.problem(listen: address, advertise: address) else { return address }
+            problem = found
+        }
+        throw CommandFailure(.error, "cannot find a free port on \(host): \(problem); set --listen")
+    }
+
+    func check(_ node: NodeConfiguration) async throws {
+        var pairs = [(node.listen, node.advertise), (node.peerListen, node.peerAdvertise)]
+        if let control = node.control { pairs.append((control.listen, control.advertise)) }
+        for (listen, advertise) in pairs {
+            guard let problem = await problem(listen: listen, advertise: advertise) else { continue }
+            throw CommandFailure(.error, "cannot join: \(problem); choose another address")
+        }
+    }
+
+    private func problem(listen: NetworkAddress, advertise: NetworkAddress) async -> String? {
+        if taken.contains(advertise.description) { return "\(advertise) belongs to another node" }
+        do {
+            let channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+                .bind(host: listen.host, port: listen.port).get()
+            try await channel.close()
+            return nil
+        } catch {
+            return "cannot listen on \(listen) (\(error))"
+        }
+    }
+}

@@ -1,0 +1,188 @@
+import Foundation
+import KVBackends
+import KVClient
+import KVConfiguration
+import KVDocuments
+import KVProtocols
+import KVSecurity
+import KVServer
+import KVStorage
+
+/// Produces the configuration for `kv node --join`. Everything is checked before the cluster or the data directory
+/// changes.
+struct NodeJoin {
+    /// How long to wait for a cluster that is starting or failing over.
+    private static let patience = Duration.seconds(15)
+
+    /// Comma-separated URLs, or the path of an invitation.
+    let source: String
+    let directory: JoinedDirectory
+    let overrides: Overrides
+    let weight: Int?
+    let backendOptions: [String: OptionValue]
+
+    private var urls: [String]? { source.contains("://") ? source.split(separator: ",").map(String.init) : nil }
+
+    func run() async throws -> ClusterConfiguration {
+        if let enrollment = try Enrollment.read(in: directory.path) { return try await resume(enrollment.ticket) }
+        try directory.requireEmpty()
+        guard let urls else { return try await accept(InvitationFile.read(source)) }
+        guard !source.contains("https://") else { throw Self.needsInvitation }
+        guard let name = overrides.node else { throw CommandFailure(.error, "--join URL requires --name") }
+        let (client, target) = (Self.client(urls), "/join?name=\(name.percentEncoded)")
+        var invitation = InvitationFile(cluster: try await Self.ask(client, target))
+        let (configuration, cluster) = try await configure(invitation)
+        try directory.create()
+        invitation.cluster = try client.decode(JoinDocument.self, from: try await client.request(.post, target))
+        try directory.enroll(invitation, configuration)
+        return cluster
+    }
+
+    private static let needsInvitation = CommandFailure(
+        .error, "a node needs a certificate to join a secured cluster; run `kv invite` and pass its file to --join")
+
+    private func accept(_ file: InvitationFile) async throws -> ClusterConfiguration {
+        let (name, ticket) = (file.cluster.name, try file.cluster.ticket())
+        guard overrides.node ?? name == name else {
+            throw CommandFailure(.error, "the invitation is for the node \(name); omit --name")
+        }
+        var invitation = file
+        invitation.cluster = try await Self.ask(
+            Self.client(for: file),
+            "/join?name=\(name.percentEncoded)&cluster_id=\(ticket.cluster)&invitation=\(ticket.invitation)")
+        invitation.cluster.invitation = file.cluster.invitation
+        let (configuration, cluster) = try await configure(invitation)
+        try directory.create()
+        try directory.enroll(invitation, configuration)
+        return cluster
+    }
+
+    /// Service managers repeat the same command, so it must work without the controller and without the invitation.
+    private func resume(_ ticket: JoinTicket) async throws -> ClusterConfiguration {
+        var problem: String?
+        if let urls {
+            if let id = await Self.clusterID(at: urls), id != String(ticket.cluster) { problem = "another cluster" }
+        } else if FileManager.default.fileExists(atPath: source) {
+            let offered = try InvitationFile.read(source).cluster.ticket()
+            if offered != ticket {
+                problem = offered.cluster == ticket.cluster ? "with another invitation" : "another cluster"
+            }
+        }
+        if let problem {
+            throw CommandFailure(
+                .error,
+                """
+                cannot join: \(directory.path) has already joined \(problem); choose an empty directory, or omit \
+                --join to start that node
+                """)
+        }
+        var configuration = try directory.configuration()
+        let saved = configuration.text
+        let cluster = try applyFlags(to: &configuration)
+        if configuration.text != saved {
+            // Fails if the node is running.
+            let claim = try DataFolder.claim(directory.path)
+            defer { claim.release() }
+            try directory.save(configuration)
+        }
+        return cluster
+    }
+
+    private func applyFlags(to configuration: inout JoinConfiguration) throws -> ClusterConfiguration {
+        configuration.set(node: "weight", to: weight)
+        if !backendOptions.isEmpty { configuration.set(backendOptions: backendOptions) }
+        return try configuration.apply(overrides, knownBackends: BackendRegistry.standard)
+    }
+
+    private func configure(_ invitation: InvitationFile) async throws -> (JoinConfiguration, ClusterConfiguration) {
+        let offer = invitation.cluster
+        var configuration = try Self.template(offer)
+        guard configuration.isSecured == (invitation.credentials != nil) else { throw Self.needsInvitation }
+        configuration.set(node: "name", to: offer.name)
+        let addresses = ListenAddresses(taken: Set(offer.addresses))
+        let listen = overrides[.nodeListen].flatMap { NetworkAddress($0) }
+        var host = invitation.host ?? overrides[.nodeAdvertise].flatMap { NetworkAddress($0)?.host }
+        if host == nil, listen?.isWildcard == false { host = listen?.host }
+        if host == nil, let controller = configuration.controller {
+            host = try await ListenAddresses.localHost(towards: controller)
+        }
+        guard let host else { throw CommandFailure(.error, "the cluster reported no controller address") }
+        let ports: [(String, Overrides.Setting, Int, Int)] = [
+            ("", .nodeListen, 8001, 8400), ("peer_", .nodePeerListen, 9001, 9400),
+            ("control_", .nodeControlListen, 8000, 7400),
+        ]
+        for (prefix, setting, port, fallback) in ports {
+            var address = overrides[setting].flatMap { NetworkAddress($0) }
+            if address == nil, setting != .nodeControlListen || !offer.controllers.isEmpty {
+                address = try await addresses.free(on: listen?.host ?? host, preferring: port, fallback: fallback)
+            }
+            guard let address else { continue }
+            configuration.set(node: prefix + "listen", to: address.description)
+            // A certificate is valid only for the invitation's host.
+            guard address.isWildcard || invitation.host != nil && address.host != host else { continue }
+            configuration.set(
+                node: prefix + "advertise", to: ListenAddresses.address(host: host, port: address.port)?.description)
+        }
+        configuration.set(node: "backend", "type", to: "sqlite")
+        configuration = directory.located(configuration)
+        let cluster = try applyFlags(to: &configuration)
+        for node in cluster.nodes { try await addresses.check(node) }
+        return (configuration, cluster)
+    }
+
+    static func template(_ offer: JoinDocument) throws -> JoinConfiguration {
+        var configuration = try JoinConfiguration(text: offer.template, source: "(the new node's configuration)")
+        configuration.set(partitions: offer.partitions)
+        if let first = offer.controllers.first { configuration.set(controller: first) }
+        return configuration
+    }
+
+    private static func client(
+        _ urls: [String], _ access: Access = Access(), to destination: EndpointProbe.Destination = .controller,
+        timeout: Duration = .seconds(8)
+    ) -> CommandClient {
+        let transport = Transport(access)
+        return CommandClient(
+            urls.map { Endpoint(url: $0, timeout: timeout, transport: .success(transport)) }, to: destination)
+    }
+
+    /// Authenticates with the invitation's certificate.
+    private static func client(for invitation: InvitationFile) throws -> CommandClient {
+        guard let first = try template(invitation.cluster).controller else {
+            throw CommandFailure(.error, "the invitation names no controller; create a new one with `kv invite`")
+        }
+        let addresses = [first.description] + invitation.cluster.controllers.dropFirst()
+        guard let credentials = invitation.credentials else { return client(addresses.map { "http://\($0)" }) }
+        let tls = try ClusterCertificates.client(
+            ca: credentials.ca, certificate: credentials.certificate, key: credentials.key)
+        return client(addresses.map { "https://\($0)" }, Access(encryption: tls, token: nil))
+    }
+
+    private static func ask(_ client: CommandClient, _ target: String) async throws -> JoinDocument {
+        do {
+            return try await Retry(for: patience).run(
+                explanation: { $0 }, { try await client.document(target, as: JoinDocument.self) })
+        } catch let failure as CommandFailure {
+            // The invitation supplies the CA, so the usual advice does not apply.
+            let cause = failure.message.replacing(
+                "set KV_CA to the cluster's ca.crt", with: "the invitation may be for another cluster")
+            throw CommandFailure(.error, "cannot join: \(cause)")
+        }
+    }
+
+    private struct Identity: Decodable {
+        var clusterID: String?
+
+        private enum CodingKeys: String, CodingKey { case clusterID = "cluster_id" }
+    }
+
+    private static func clusterID(at urls: [String]) async -> String? {
+        do {
+            let client = client(urls, to: .anyServer, timeout: .seconds(1))
+            return try await client.document("/health", as: Identity.self).clusterID
+        } catch {
+            Output.note("starting with the saved configuration: \(error.message)")
+            return nil
+        }
+    }
+}

@@ -1,0 +1,132 @@
+import ArgumentParser
+import Foundation
+import KVClient
+import KVConfiguration
+import KVDocuments
+import KVProtocols
+import KVSecurity
+
+/// The place where `kv security` manages tokens.
+protocol TokenStore {
+    func list() async throws -> [TokensDocument.Token]
+    /// Prints the new token.
+    func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws
+    func revoke(_ name: String) async throws
+}
+
+struct TokenOptions: ParsableArguments {
+    @OptionGroup var place: Security.Place
+    @OptionGroup var target: TargetOptions
+
+    func store() throws -> any TokenStore {
+        let hasFile = place.source.path(place.source.overrides()) != nil
+        if target.url != nil || !hasFile && target.urls != nil { return ClusterTokens(target) }
+        let (cluster, folder) = try place.load()
+        let backends = cluster.nodes.map(\.backend) + [cluster.controller?.backend].compactMap { $0 }
+        return LocalTokens(path: folder.tokens, dataDirectories: backends.map(\.path))
+    }
+}
+
+/// Uses the admin API.
+private struct ClusterTokens: TokenStore {
+    private let target: TargetOptions
+    private let client: CommandClient
+
+    init(_ target: TargetOptions) { (self.target, client) = (target, target.controller()) }
+
+    func list() async throws -> [TokensDocument.Token] {
+        try await client.document("/tokens", as: TokensDocument.self).tokens
+    }
+
+    func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
+        try await change(.post, name, [("rights", rights.rawValue), ("prefix", prefix)])
+    }
+
+    func revoke(_ name: String) async throws { try await change(.delete, name, []) }
+
+    /// Waits until the timeout for all processes to apply the change, so that a script can rely on it.
+    private func change(_ method: Transport.Method, _ name: String, _ parameters: [(String, String?)]) async throws {
+        // A new cluster needs a few heartbeats to collect its tokens.
+        _ = try await Retry(for: .milliseconds(target.timeout)).run(explanation: { $0 }, { try await list() })
+        let response = try await client.request(method, target.query("/tokens", [("name", name)] + parameters))
+        var document = try client.decode(TokensDocument.self, from: response)
+        if let token = document.token { Output.line(token) }
+        let deadline = ContinuousClock.now + .milliseconds(target.timeout)
+        while !document.lagging.isEmpty, ContinuousClock.now < deadline {
+            try await Task.sleep(for: .milliseconds(100))
+            do {
+                document = try await client.document("/tokens", as: TokensDocument.self)
+            } catch {
+                // For example, the caller has revoked its own token.
+                return Output.note("the change is saved, but its progress cannot be checked: \(error.message)")
+            }
+        }
+        guard !document.lagging.isEmpty else { return }
+        Output.note(
+            """
+            warning: the change is saved, but not yet confirmed by \(document.lagging.joined(separator: ", ")); \
+            `kv status` shows the remaining nodes
+            """)
+    }
+}
+
+/// Edits `tokens.json`, from which this machine's processes pass the change on to the cluster.
+private struct LocalTokens: TokenStore {
+    let path: String
+    let dataDirectories: [String]
+
+    /// The cluster's tokens according to this machine's processes; `nil` if none of them has any.
+    private func shared(with file: TokenFile) -> [TokenLedger.Token]? {
+        var ledger: TokenLedger?
+        for directory in Set(dataDirectories).sorted() {
+            do {
+                guard var replica = try TokenReplica.read(TokenReplica.path(inDataDirectory: directory)) else {
+                    continue
+                }
+                replica.absorb(file)
+                ledger = replica.ledger.merging(ledger)
+            } catch {
+                Output.note("warning: tokens added on other machines may be missing: \(error)")
+            }
+        }
+        return ledger?.tokens
+    }
+
+    func list() throws -> [TokensDocument.Token] {
+        let file = try TokenFile(path: path)
+        return (shared(with: file) ?? file.entries.map(\.token)).map {
+            TokensDocument.Token(name: $0.name, rights: $0.rights, prefix: $0.prefix)
+        }
+    }
+
+    func add(_ name: String, rights: Grant.Rights, prefix: String?) throws {
+        var file = try TokenFile(path: path)
+        let token = AccessToken(name: name)
+        _ = remove(name, from: &file)
+        file.set(.init(token, name: name, rights: rights, prefix: prefix))
+        try file.write(to: path)
+        Output.line(token.text)
+    }
+
+    func revoke(_ name: String) throws {
+        var file = try TokenFile(path: path)
+        guard remove(name, from: &file) else {
+            throw CommandFailure(.error, "there is no token '\(name)'; run `kv security list` to see the names")
+        }
+        try file.write(to: path)
+    }
+
+    private func remove(_ name: String, from file: inout TokenFile) -> Bool {
+        guard let known = shared(with: file)?.filter({ $0.name == name }) else {
+            guard file.remove(name) else { return false }
+            Output.note(
+                """
+                warning: found no process on this machine that shares \(path) with the cluster; to revoke the token \
+                everywhere, use --url or copy the file to the cluster's machines
+                """)
+            return true
+        }
+        file.revoke(known)
+        return file.remove(name) || !known.isEmpty
+    }
+}

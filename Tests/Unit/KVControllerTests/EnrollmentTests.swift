@@ -1,0 +1,110 @@
+import Foundation
+import KVDocuments
+import KVProtocols
+import Testing
+
+@testable import KVController
+
+@Suite struct EnrollmentTests {
+    private func invite(_ cluster: CoreCluster, _ name: String = "extra") throws -> JoinTicket {
+        let id = try cluster.core.invite(name, seconds: 5).invitation.flatMap { UInt64($0) }
+        return JoinTicket(cluster: cluster.core.cluster, invitation: try #require(id))
+    }
+
+    private func add(_ ticket: JoinTicket, to cluster: inout CoreCluster) {
+        var node = FakeCluster.process("extra", 4)
+        node.adjust = { $0.ticket = ticket }
+        cluster.fake.nodes.append(node)
+    }
+
+    private func token(_ number: Int, prefix: String = "") -> TokenLedger.Token {
+        .init(name: "t\(number)", sha256: SHA256.hexadecimal(Array("\(number)".utf8)), rights: "admin", prefix: prefix)
+    }
+
+    private func send(_ ledger: TokenLedger, from index: Int, _ cluster: CoreCluster) throws -> HeartbeatReply {
+        var heartbeat = cluster.heartbeat(index)
+        heartbeat.tokens = TokenReport(digest: ledger.digest, saved: true, ledger: ledger)
+        return try cluster.core.heartbeat(heartbeat)
+    }
+
+    @Test(arguments: ["expired", "withdrawn", "replaced", "another cluster"])
+    func aBadTicketChangesNothing(problem: String) throws {
+        var cluster = try CoreCluster()
+        var ticket = try invite(cluster)
+        switch problem {
+        case "expired": try cluster.run(5000)
+        case "withdrawn": try cluster.core.remove("extra")
+        case "replaced": _ = try invite(cluster)
+        default: ticket.cluster += 1
+        }
+        add(ticket, to: &cluster)
+        let before = cluster.core.view.state
+        let reply = try send(TokenLedger(tokens: [token(1)]), from: 4, cluster)
+        #expect(reply.verdict == .refused && reply.reason.contains(problem) && reply.tokens == nil)
+        #expect(cluster.core.view.state == before)
+        #expect(try send(TokenLedger(), from: 0, cluster).tokens == nil)
+    }
+
+    @Test(arguments: [false, true]) func aJoinedNodeSurvivesRecoveryUntilItIsRemoved(isDown: Bool) throws {
+        var cluster = try CoreCluster()
+        add(try invite(cluster), to: &cluster)
+        try cluster.run(15_000)
+        let id = cluster.fake.nodes[4].id
+        try cluster.loseController()
+        cluster.fake.nodes[4].isUp = false
+        try cluster.run(1000)
+        try cluster.core.beginRecovery(RecoveryRequest(isRehearsal: true))
+        try cluster.run(1000)
+        #expect(try cluster.core.pollRecovery() == nil, "the round must wait for the joined node")
+        cluster.core.cancelRecovery()
+        cluster.fake.nodes[4].isUp = !isDown
+        try cluster.core.beginRecovery(RecoveryRequest())
+        try cluster.run(4000)
+        _ = try cluster.core.pollRecovery()
+        try cluster.run(1000)
+        let result = try cluster.core.pollRecovery()
+        #expect(result?.nodes.first { $0.name == "extra" }?.state == (isDown ? .silent : .answered))
+        cluster.fake.nodes[4].isUp = true
+        try cluster.run(15_000)
+        #expect(cluster.core.health().nodes.up == 5 && cluster.fake.nodes[4].id == id)
+
+        try cluster.core.remove("extra")
+        try cluster.run(15_000)
+        cluster.fake.nodes[4].empty(incarnation: 99)
+        #expect(try cluster.core.heartbeat(cluster.heartbeat(4)).reason.contains("already used"))
+    }
+
+    @Test func invitationsAreBounded() throws {
+        var cluster = try CoreCluster()
+        for number in 0..<256 { _ = try invite(cluster, "n\(number)") }
+        #expect(throws: ControllerError.self) { try invite(cluster) }
+        try cluster.run(5000)
+        _ = try invite(cluster)
+        #expect(cluster.core.view.state.invitations?.count == 1)
+    }
+
+    @Test func aFullLedgerStillAcceptsRevocations() throws {
+        let cluster = try CoreCluster()
+        let tokens = (0..<200).map { token($0, prefix: String(repeating: "\u{1}", count: 480)) }
+        let full = TokenLedger(tokens: Array(tokens.prefix(173)))
+        #expect(try JSONEncoder().encode(full).count <= full.size)
+        #expect(try send(full, from: 0, cluster).tokens == nil)
+        #expect(try cluster.core.tokens().lagging == ["worker2", "worker3", "worker4"])
+        #expect(throws: ControllerError.self) { try cluster.core.replaceToken("t199", with: tokens[199]) }
+        #expect(try send(TokenLedger(tokens: tokens).revoking("t0"), from: 1, cluster).tokens == full.revoking("t0"))
+        #expect(try cluster.core.replaceToken("t1", with: nil).tokens.count == 171)
+    }
+
+    @Test func bothFeaturesWaitForTheUpgrade() async throws {
+        var cluster = try FakeCluster(four, partitions: 8)
+        cluster.nodes[0].level = 7
+        try await cluster.run(3000)
+        let controller = cluster.controller
+        let errors = [
+            await #expect(throws: ControllerError.self) { try await controller.invite("extra", seconds: 5) },
+            await #expect(throws: ControllerError.self) { try await controller.tokens() },
+        ]
+        #expect(errors.allSatisfy { $0?.message.contains("kv upgrade finish") == true })
+        #expect(await controller.exchangeTokens(TokenReport(digest: nil, saved: true, ledger: nil)) == nil)
+    }
+}

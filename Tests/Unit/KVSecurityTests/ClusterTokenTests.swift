@@ -1,0 +1,89 @@
+import Foundation
+import KVProtocols
+import Logging
+import Testing
+
+@testable import KVSecurity
+
+@Suite final class ClusterTokenTests {
+    private let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-ledger-\(UUID())")
+    private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+    private let secret = AccessToken(name: "app")
+    private var entry: TokenFile.Entry { .init(secret, name: "app", rights: .write, prefix: nil) }
+
+    init() throws {
+        try SecurityFolder(path: folder.path + "/.kv").create()
+        try TokenFile([entry]).write(to: folder.tokens)
+    }
+
+    deinit { try? FileManager.default.removeItem(atPath: folder.path) }
+
+    private func start() throws -> AccessControl {
+        let access = try AccessControl(path: folder.tokens)
+        try access.keepClusterTokens(inDataDirectory: folder.path)
+        return access
+    }
+
+    private func rights(_ access: AccessControl) -> Grant.Rights? {
+        access.grantIfRight(authorization: "Bearer \(secret.text)")?.rights
+    }
+
+    private func edit(_ access: AccessControl, _ text: String) throws {
+        try folder.write(text, to: "tokens.json")
+        access.reload(logger: logger)
+    }
+
+    @Test func mergingIsIndependentOfOrder() {
+        var narrow = entry.token
+        narrow.rights = "read"
+        let (wide, edited) = (TokenLedger(tokens: [entry.token]), TokenLedger(tokens: [narrow]))
+        #expect(wide.merging(edited) == edited && edited.merging(wide) == edited)
+        let revoked = wide.revoking("app")
+        #expect(revoked.tokens.isEmpty && revoked.size < wide.size)
+        #expect(revoked.merging(edited) == revoked && edited.merging(revoked) == revoked)
+    }
+
+    @Test func aRevocationOutlastsARestartAndAnOutdatedController() throws {
+        let access = try start()
+        access.receive(TokenLedger(revoked: [entry.token.fingerprint]))
+        #expect(rights(access) == nil && !access.report.saved)
+        access.saveClusterTokens(logger: logger)
+        #expect(access.report.saved)
+        let restarted = try start()
+        restarted.receive(TokenLedger(tokens: [entry.token]))
+        #expect(rights(restarted) == nil)
+        #expect(restarted.report.ledger?.revoked == [entry.token.fingerprint])
+    }
+
+    @Test(arguments: [false, true]) func deletingAnEntryIsPermanentOnceTokensAreShared(isShared: Bool) throws {
+        let (access, original) = (try start(), try folder.read("tokens.json"))
+        if isShared { access.receive(TokenLedger()) }
+        try edit(access, #"{"tokens": []}"#)
+        #expect(rights(access) == nil)
+        try edit(access, original)
+        #expect(rights(access) == (isShared ? nil : .write))
+    }
+
+    @Test func editsApplyButAnOlderFileChangesNothing() throws {
+        let (access, original) = (try start(), try folder.read("tokens.json"))
+        access.receive(TokenLedger())
+        try edit(access, original.replacing("write", with: "admin"))
+        access.receive(TokenLedger(tokens: [entry.token]))
+        #expect(rights(access) == .admin)
+        try edit(access, #"{"tokens": [], "changed": 1}"#)
+        #expect(rights(access) == .admin)
+    }
+
+    @Test func aFailedSaveIsReportedAndRetried() throws {
+        let access = try start()
+        try FileManager.default.removeItem(atPath: folder.path + "/.kv")
+        access.receive(TokenLedger(revoked: [entry.token.fingerprint]))
+        access.saveClusterTokens(logger: logger)
+        #expect(rights(access) == nil && !access.report.saved)
+        try SecurityFolder(path: folder.path + "/.kv").create()
+        access.saveClusterTokens(logger: logger)
+        #expect(access.report.saved)
+        try folder.write("{", to: ".kv/cluster-tokens.json")
+        #expect(throws: SecurityError.self) { try self.start() }
+    }
+}
