@@ -26,6 +26,7 @@ KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run
 KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/readme
 KV_EXECUTABLE=.build/debug/kv Tests/System/Packages/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Joining/run
 Tests/System/Compatibility/run --self-test
 KV_EXECUTABLE=.build/debug/kv $(UI_TEST)
 KV_EXECUTABLE=.build/debug/kv Tests/System/PythonClient/run --seconds 20

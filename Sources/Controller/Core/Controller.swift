@@ -137,6 +137,26 @@ public actor Controller {
         }
     }
 
+    // MARK: Joining and tokens
+
+    package func checkJoin(_ name: String, ticket: JoinTicket?) throws(ControllerError) -> JoinDocument {
+        try core.checkJoin(name, ticket: ticket)
+    }
+
+    package func invite(_ name: String, seconds: Int) throws(ControllerError) -> JoinDocument {
+        try core.invite(name, seconds: seconds)
+    }
+
+    package func tokens() throws(ControllerError) -> TokensDocument { try core.tokens() }
+
+    package func replaceToken(_ name: String, with token: TokenLedger.Token?) throws(ControllerError) -> TokensDocument
+    {
+        try core.replaceToken(name, with: token)
+    }
+
+    /// Synchronizes the tokens of the controller's own process, as heartbeats do for nodes.
+    package func exchangeTokens(_ report: TokenReport) -> TokenLedger? { core.exchangeTokens(report) }
+
     // MARK: Documents
 
     /// The state of the cluster in one word, with reasons. O(partitions).

@@ -19,6 +19,7 @@ package final class ControllerCore {
     private let monitor: NodeMonitor
     private let gatekeeper: Gatekeeper
     private var losses: LossMonitor
+    private var distributor: TokenDistributor
     private var scheduler: MoveScheduler
     private var tracker: WorkTracker
     private var verdictMemory: VerdictMemory
@@ -43,6 +44,7 @@ package final class ControllerCore {
         self.store = store
         monitor = NodeMonitor(settings: settings, store: store, clock: clock)
         gatekeeper = Gatekeeper(store: store, monitor: monitor)
+        distributor = TokenDistributor(store: store)
         losses = LossMonitor(store: store)
         scheduler = MoveScheduler(settings: settings, store: store)
         tracker = WorkTracker(store: store, monitor: monitor, clock: clock)
@@ -73,6 +75,7 @@ package final class ControllerCore {
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         let now = clock.monotonic()
         var reply = try gatekeeper.screen(heartbeat, now: now) ?? replyToMember(heartbeat, now: now)
+        if reply.verdict == .welcome { reply.tokens = distributor.exchange(with: heartbeat, view) }
         reply.controller = number
         reply.mapEpoch = clusterMap?.epoch ?? 0
         return reply
@@ -112,6 +115,7 @@ package final class ControllerCore {
         followUp(now: now)
         verdictMemory.step(view, now: now)
         monitor.checkLinksAndClocks(now: now)
+        distributor.saveIfDue(now: now)
         store.saveIfDue(now: now)
     }
 
@@ -141,12 +145,31 @@ package final class ControllerCore {
 
     package func drain(_ name: String) throws(ControllerError) { try drains.drain(name) }
     package func undrain(_ name: String) throws(ControllerError) { try drains.undrain(name) }
-    package func remove(_ name: String) throws(ControllerError) { try drains.remove(name) }
     package func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try changes.setPolicy(policy) }
     package func finishUpgrade() throws(ControllerError) { try changes.finishUpgrade() }
 
     @discardableResult
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
+
+    package func remove(_ name: String) throws(ControllerError) {
+        if try !monitor.invitations.withdraw(name) { try drains.remove(name) }
+    }
+
+    package func checkJoin(_ name: String, ticket: JoinTicket?) throws(ControllerError) -> JoinDocument {
+        try monitor.invitations.check(name, ticket: ticket)
+    }
+
+    package func invite(_ name: String, seconds: Int) throws(ControllerError) -> JoinDocument {
+        try monitor.invitations.invite(name, id: .random(in: 1...UInt64(Int64.max), using: &random), seconds: seconds)
+    }
+
+    func tokens() throws(ControllerError) -> TokensDocument { try distributor.document(view) }
+    func exchangeTokens(_ report: TokenReport) -> TokenLedger? { distributor.exchange(own: report) }
+
+    func replaceToken(_ name: String, with token: TokenLedger.Token?) throws(ControllerError) -> TokensDocument {
+        try distributor.replace(name, with: token, view)
+        return try tokens()
+    }
 
     package func handOver(_ name: String) throws(ControllerError) {
         _ = try view.currentMap()
@@ -189,7 +212,7 @@ package final class ControllerCore {
         let report = HealthReport(
             view: view, wall: clock.wall(), changes: plannedChanges, admission: gatekeeper.admission,
             recovery: gatekeeper.recovery, alarm: losses.alarm, clocks: monitor.clocks, host: host,
-            storageFailure: store.failure)
+            storageFailure: store.failure, accessNotes: distributor.notes(view) + monitor.invitations.notes)
         return StateDocument(
             health: report.document(nodes.nodes, partitions.summary), nodes: nodes, partitions: partitions)
     }

@@ -22,6 +22,8 @@ public struct ControllerSettings: Hashable, Sendable {
     public var movesInFlight: Int
     /// The maximum number of those moves in which one node receives a copy, and in which it sends them.
     public var movesPerNode: Int
+    /// The configuration that joining nodes start from. The controller does not interpret it.
+    package var joinTemplate = ""
 
     public init(
         cluster: String, partitions: Int = 64, policy: ReplicationPolicy = .standard, nodes: [String],

@@ -32,6 +32,12 @@ extension Routes {
             Route(
                 "/nodes/*", label: "state", access: operating, inputs: [.get: [], .post: [], .delete: []],
                 respond: nodes.respond),
+            Route(
+                "/join", label: "state", access: operating, inputs: [.get: [], .post: []],
+                respond: EnrollmentEndpoints(service: service).join),
+            Route(
+                "/tokens", label: "state", access: .admin, inputs: [.get: [], .post: [], .delete: []],
+                respond: EnrollmentEndpoints(service: service).tokens),
             Route("/map", label: "state", access: operating, respond: cluster.map),
             Route(
                 "/alarm/acknowledge", label: "state", access: operating, inputs: [.post: []],

@@ -27,6 +27,13 @@ package protocol ControllerService: Sendable {
     /// What a drain would move where.
     func drainPlan(_ name: String) async throws -> DrainPlanDocument
 
+    /// Checks that a node could join under this name.
+    func checkJoin(_ name: String, ticket: JoinTicket?) async throws -> JoinDocument
+    func invite(_ name: String, seconds: Int) async throws -> JoinDocument
+    func tokens() async throws -> TokensDocument
+    /// Revokes the tokens with this name, and adds `token` if there is one.
+    func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument
+
     func drain(_ name: String) async throws
     func undrain(_ name: String) async throws
     func remove(_ name: String) async throws

@@ -10,7 +10,7 @@ extension ClusterConfiguration {
         ]).printed() + "\n"
     }
 
-    private var cluster: JSONNode.Value {
+    var cluster: JSONNode.Value {
         let security = securityFolder.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
         return .members(
             [

@@ -71,6 +71,8 @@ public struct Overrides: Hashable, Sendable {
         values[setting] = Value(text: text, origin: .override(flag))
     }
 
+    package subscript(setting: Setting) -> String? { values[setting]?.text }
+
     private static func isSetByKubernetes(_ variable: String) -> Bool {
         variable == "KV_PORT" || variable.hasPrefix("KV_PORT_") || variable.hasPrefix("KV_SERVICE_")
     }

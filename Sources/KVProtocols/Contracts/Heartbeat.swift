@@ -48,6 +48,10 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var setAside: [String]?
     /// When the node's certificate expires, in seconds since 1970.
     public var certificateEnd: UInt64?
+    /// Present if the node joined with `kv node --join`.
+    package var ticket: JoinTicket?
+    /// Present in a secured cluster.
+    package var tokens: TokenReport?
     /// How many changed keys are only in the journal yet: `keys` and `bytesOnDisk` do not count them.
     public var unflushed: UInt64?
     /// Every few seconds.
@@ -156,6 +160,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case clusterName = "cluster_name"
         case setAside = "set_aside"
         case certificateEnd = "certificate_end"
+        case ticket, tokens
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"
         case isStopping = "stopping"
@@ -197,6 +202,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     /// Set while a cluster is being recovered: the node must accept nothing of an epoch below this one from now on, and
     /// confirm at once that this is durable, with what it holds. 0 only asks what it holds.
     public var fence: UInt64?
+    /// The cluster's tokens, if the node's differ.
+    package var tokens: TokenLedger?
     /// Live members that resolve this node's name but can't reach its peer address.
     public var missedBy: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.

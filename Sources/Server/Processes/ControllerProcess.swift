@@ -50,6 +50,7 @@ package struct ControllerProcess {
             try DataFolder(path: configuration.backend.path, backendType: configuration.backend.type)
         }
         FolderReport(folder).log(to: logger)
+        try security.access?.keepClusterTokens(inDataDirectory: folder.path)
         let backend = try await StartRetry.whileFull(logger) {
             try await EngineOpening.open(
                 configuration.backend, of: engines, in: folder, partitions: cluster.partitions, logger: logger)
@@ -78,7 +79,8 @@ package struct ControllerProcess {
         while !Task.isCancelled {
             await controller.note(diskIsFull: ballast.isShort)
             await controller.note(tokenError: access?.reloadError)
-            do { try await Task.sleep(for: .seconds(1)) } catch { return }
+            if let access { access.receive(await controller.exchangeTokens(access.report)) }
+            do { try await Task.sleep(for: .milliseconds(access == nil ? 1_000 : 250)) } catch { return }
         }
     }
 
@@ -101,11 +103,13 @@ package struct ControllerProcess {
     }
 
     private var settings: ControllerSettings {
-        ControllerSettings(
+        var settings = ControllerSettings(
             cluster: cluster.name, partitions: cluster.partitions, policy: cluster.policy,
             nodes: cluster.nodes.map(\.name), heartbeatMilliseconds: cluster.heartbeat.milliseconds,
             failAfterMilliseconds: cluster.failAfter.milliseconds,
             replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
             bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
+        settings.joinTemplate = JoinConfiguration.template(of: cluster)
+        return settings
     }
 }

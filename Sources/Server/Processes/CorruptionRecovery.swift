@@ -28,7 +28,10 @@ struct CorruptionRecovery {
     }
 
     /// With a write quorum of 1, the peers may lack writes that only this node has acknowledged.
-    private var canRebuild: Bool { peers.cluster.nodes.count > 1 && peers.cluster.policy.write > 1 }
+    private var canRebuild: Bool {
+        peers.cluster.policy.write > 1
+            && (peers.cluster.nodes.count > 1 || PeersMarker(dataDirectory: peers.configuration.backend.path).isSet)
+    }
 
     /// Long enough for nodes that were restarted together to be complete: half a minute by default.
     private var timeout: Duration { peers.cluster.failAfter * 10 }

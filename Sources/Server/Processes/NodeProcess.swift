@@ -39,6 +39,7 @@ package struct NodeProcess {
         }
         FolderReport(folder).log(to: logger)
         defer { folder.release() }
+        try security.access?.keepClusterTokens(inDataDirectory: folder.path)
         let recovery = CorruptionRecovery(replacement(security))
         try await recovery.resume()
         let backend = try await opening {
@@ -115,9 +116,10 @@ package struct NodeProcess {
         try Node(
             settings: settings, folder: folder, backend: backend, storageSettings: storageSettings,
             controller: CorruptionReportingLink(
-                link: HTTPControllerLink(
-                    scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
-                    certificates: security.certificates, access: security.access), backend: backend),
+                link: enrolled(
+                    HTTPControllerLink(
+                        scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
+                        certificates: security.certificates, access: security.access), security), backend: backend),
             loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
@@ -125,6 +127,13 @@ package struct NodeProcess {
                 group: loop, settings: PeerNetworkSettings(), certificates: security.certificates, logger: logger,
                 onEvent: onEvent)
         }
+    }
+
+    private func enrolled(_ link: any ControllerLink, _ security: ServerSecurity) throws -> EnrolledLink {
+        let directory = configuration.backend.path
+        return EnrolledLink(
+            link: link, ticket: try Enrollment.read(in: directory)?.ticket, access: security.access,
+            peers: cluster.nodes.count > 1 ? nil : PeersMarker(dataDirectory: directory), logger: logger)
     }
 
     private func makeServer(

@@ -55,6 +55,8 @@ struct ConvertBackend: AsyncParsableCommand {
             throw error
         }
         bar.end()
+        let joined = JoinedDirectory(target.path)
+        try JoinedDirectory(source.path).copy(to: joined, backend: target.type, options: new)
         let records = summary.records == 1 ? "1 record" : "\(summary.records) records"
         Output.note(
             summary.records == 0 && summary.wasResumed
@@ -66,6 +68,9 @@ struct ConvertBackend: AsyncParsableCommand {
             Output.note(
                 "the records of \(partitions) did not match their digest: the node quarantines corrupt replicas when it "
                     + "starts, and they are rebuilt from their peers")
+        }
+        guard !joined.hasJoined else {
+            return Output.note("now run `kv node --data \(target.path)`; \(source.path) is no longer needed")
         }
         Output.note(
             """

@@ -64,7 +64,7 @@ class Caller:
         """Reads an event stream until all events in `wanted` have come; `meanwhile` is called after the first."""
         headers = {"Accept": "text/event-stream", **(headers or {})}
         place, found = self._place("GET", target), []
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=self.patience)
+        connection = self._connect()
         deadline = time.monotonic() + self.patience
         try:
             connection.request("GET", target, headers=headers)
@@ -96,12 +96,15 @@ class Caller:
         """An answer to GET, whatever it is."""
         return self._ask("GET", target, None, {})
 
+    def _connect(self):
+        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=self.patience)
+
     def _place(self, method, target):
         operation = self.record.document.operation_of(method, target)
         return f"{method} {operation[1] if operation else target}"
 
     def _ask(self, method, target, body, headers):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=self.patience)
+        connection = self._connect()
         try:
             connection.request(method, target, body, headers)
             response = connection.getresponse()

@@ -99,6 +99,12 @@ final class ScriptedController: ControllerService {
     }
 
     func drain(_ name: String) async throws { try ask("drain \(name)") }
+    private var unscripted: ControllerError { ControllerError(.notReady, "not scripted") }
+    func checkJoin(_ name: String, ticket: JoinTicket?) throws -> JoinDocument { throw unscripted }
+    func invite(_ name: String, seconds: Int) throws -> JoinDocument { throw unscripted }
+    func tokens() throws -> TokensDocument { throw unscripted }
+    func replaceToken(_ name: String, with token: TokenLedger.Token?) throws -> TokensDocument { throw unscripted }
+
     func undrain(_ name: String) async throws { try ask("undrain \(name)") }
     func remove(_ name: String) async throws { try ask("remove \(name)") }
     func handOver(_ name: String) async throws { try ask("hand over \(name)") }

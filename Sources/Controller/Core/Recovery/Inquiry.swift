@@ -48,7 +48,12 @@ struct Inquiry {
     func isOver(citizens: [String], _ view: ClusterView) -> Bool {
         let timeout = view.settings.failAfterMilliseconds + 2 * view.settings.heartbeatMilliseconds
         if view.now - begunAt >= timeout { return true }
-        if !view.settings.nodes.isEmpty, view.settings.nodes.allSatisfy({ answers[$0] != nil }) { return true }
+        // Nodes that joined appear only in maps.
+        let newest = (answers.values.map(\.holdings.map) + [view.clusterMap]).compactMap { $0 }.max {
+            $0.epoch < $1.epoch
+        }
+        let expected = view.settings.nodes + citizens + (newest?.nodes.map(\.name) ?? [])
+        if !view.settings.nodes.isEmpty, expected.allSatisfy({ answers[$0] != nil }) { return true }
         // Right after a start the first heartbeats of live nodes may still be missing.
         return view.now - view.startedAt >= timeout && citizens.allSatisfy { answers[$0] != nil }
     }

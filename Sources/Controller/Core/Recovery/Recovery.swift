@@ -40,7 +40,11 @@ struct Recovery {
     /// Compares a node's heartbeat with the folder.
     mutating func compare(_ heartbeat: Heartbeat, _ view: ClusterView, now: Int, events: EventRecorder) {
         let name = heartbeat.name
-        guard view.settings.nodes.isEmpty || view.settings.nodes.contains(name) || view.state.node(named: name) != nil,
+        // A lost or outdated state does not list the nodes that joined.
+        let hasJoined = heartbeat.ticket != nil && heartbeat.mapEpoch > 0
+        guard
+            hasJoined || view.settings.nodes.isEmpty || view.settings.nodes.contains(name)
+                || view.state.node(named: name) != nil,
             heard[name] != nil || heard.count < ControllerSettings.maximumNodes
         else { return }
         heard[name] = (heartbeat, now)

@@ -38,6 +38,8 @@ struct RecoveryDraft {
     {
         var next = ControllerState(cluster: map.cluster, name: map.name)
         next.nodes = records
+        // Invitations are dropped, because an outdated state could revive withdrawn ones.
+        next.tokens = store.state.tokens
         next.former = former
         next.policy = policy
         next.nextNode =

@@ -14,6 +14,7 @@ struct HealthReport {
     let clocks: ClockMonitor
     let host: HostProblems
     let storageFailure: String?
+    let accessNotes: [String]
 
     func document(_ nodes: [NodeDocument], _ partitions: PartitionCountsDocument) -> HealthDocument {
         let live = view.state.members.count { view.detector.isLive($0.id) && view.reports[$0.id]?.isStopping != true }
@@ -134,7 +135,7 @@ struct HealthReport {
     private func notes() -> [String] {
         [
             changes.changeNotes(), UpgradeStatus(view: view).notes(), PolicyStatus(view: view).notes(alarm: alarm),
-            nameNotes(), asideNotes(), certificateNotes(),
+            nameNotes(), asideNotes(), certificateNotes(), accessNotes,
         ].flatMap { $0 }
     }
 

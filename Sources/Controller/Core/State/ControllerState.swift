@@ -19,6 +19,10 @@ struct ControllerState: Hashable, Sendable, Codable {
     var former: [FormerNode] = []
     /// Current moves, grouped by purpose.
     var work: [Work] = []
+    /// The unused invitations.
+    var invitations: [Invitation]?
+    /// `nil` in a cluster without security.
+    var tokens: TokenLedger?
     /// Lost nodes whose alarm a person has acknowledged.
     var acknowledged: [NodeID] = []
     /// The policy that a person set with `kv policy`; `nil`: that of the configuration file.
@@ -52,6 +56,8 @@ extension ControllerState {
         nodes = try container.decode([NodeRecord].self, forKey: .nodes)
         former = try container.decode([FormerNode].self, forKey: .former)
         work = try container.decodeIfPresent([Work].self, forKey: .work) ?? []
+        invitations = try container.decodeIfPresent([Invitation].self, forKey: .invitations)
+        tokens = try container.decodeIfPresent(TokenLedger.self, forKey: .tokens)
         acknowledged = try container.decodeIfPresent([NodeID].self, forKey: .acknowledged) ?? []
         policy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .policy)
     }
@@ -74,6 +80,8 @@ struct NodeRecord: Hashable, Sendable, Codable {
     /// Whether a person wants the node removed once it holds nothing.
     var isRemoving = false
     var isRemoved = false
+    /// The ID of the invitation with which the node joined.
+    var invitation: UInt64?
     /// Former incarnations of this node's folder, which must not return as this node.
     var retired: [UInt64] = []
 
@@ -97,6 +105,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
         self.id = id
         incarnation = heartbeat.incarnation
         boot = heartbeat.boot
+        invitation = heartbeat.ticket?.invitation
         durable = heartbeat.durable
         address = heartbeat.address
         peerAddress = heartbeat.peerAddress
