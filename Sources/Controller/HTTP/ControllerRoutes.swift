@@ -39,6 +39,9 @@ extension Routes {
             Route(
                 "/tokens", label: "state", access: .admin, inputs: [.get: [], .post: [], .delete: []],
                 respond: EnrollmentEndpoints(service: service).tokens),
+            Route(
+                "/internal/tokens", label: "heartbeat", access: .process, inputs: [.post: .body],
+                respond: EnrollmentEndpoints(service: service).exchange),
             Route("/map", label: "state", access: operating, respond: cluster.map),
             Route(
                 "/alarm/acknowledge", label: "state", access: operating, inputs: [.post: []],

@@ -35,6 +35,7 @@ package protocol ControllerService: Sendable {
     func checkJoin(_ name: String, ticket: JoinTicket?) async throws -> JoinDocument
     func invite(_ name: String, seconds: Int) async throws -> JoinDocument
     func tokens() async throws -> TokensDocument
+    func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger?
     /// Revokes the tokens with this name, and adds `token` if there is one.
     func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument
 

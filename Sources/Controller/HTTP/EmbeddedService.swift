@@ -113,6 +113,10 @@ package struct EmbeddedService: ControllerService {
         try await active().invite(name, seconds: seconds)
     }
 
+    package func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger? {
+        try await active().exchangeTokens(report)
+    }
+
     package func tokens() async throws -> TokensDocument { try await active().tokens() }
 
     package func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument {

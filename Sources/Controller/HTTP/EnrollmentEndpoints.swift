@@ -44,6 +44,20 @@ struct EnrollmentEndpoints {
         }
     }
 
+    /// Synchronizes the tokens of a retired controller, which still authenticates clients but sends no heartbeats.
+    func exchange(_ request: RequestContext) async throws -> Response {
+        try request.allow(.post)
+        guard request.grant != .everything, request.grant.isProcess("controller") else {
+            throw Problem(.forbidden, "forbidden", "this request requires the controller's certificate")
+        }
+        let body = try await request.body.collect(upTo: 4 * TokenLedger.maximumSize)
+        let report: TokenReport
+        do { report = try JSON.decode(TokenReport.self, from: body) } catch {
+            throw Problem.badRequest("malformed_heartbeat", "the body is not a token report")
+        }
+        return try JSON.response(["tokens": await service.exchangeTokens(report)])
+    }
+
     private func addToken(_ query: QueryParameters) async throws -> Response {
         let (name, prefix) = (try name(in: query), try query.text("prefix"))
         guard let rights = Grant.Rights(rawValue: try query.text("rights") ?? "read") else {

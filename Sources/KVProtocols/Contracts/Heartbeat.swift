@@ -52,6 +52,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var ticket: JoinTicket?
     /// Present in a secured cluster.
     package var tokens: TokenReport?
+    /// The settings behind `settingsChecksum`, every few seconds. A controller on a joined node has no other source.
+    package var settings: String?
     /// How many changed keys are only in the journal yet: `keys` and `bytesOnDisk` do not count them.
     public var unflushed: UInt64?
     /// Every few seconds.
@@ -172,7 +174,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case pendingFence = "pending_fence"
         case settingsChecksum = "settings_checksum"
         case certificateEnd = "certificate_end"
-        case ticket, tokens
+        case ticket, tokens, settings
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"
         case isStopping = "stopping"

@@ -11,3 +11,12 @@ extension ClusterLevel {
     /// The first level at which nodes join by invitation, and tokens are cluster-wide.
     package static let enrollment = 8
 }
+
+extension ClusterMap {
+    /// Up to eight control addresses, those of the system partition first. Empty with a separate controller.
+    package var controllerAddresses: [String] {
+        guard let system else { return [] }
+        let ordered = nodes.filter { system.contains($0.id) } + nodes.filter { !system.contains($0.id) }
+        return Array(ordered.compactMap(\.controlAddress).prefix(8))
+    }
+}

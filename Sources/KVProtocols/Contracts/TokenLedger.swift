@@ -61,8 +61,11 @@ package struct TokenLedger: Hashable, Sendable, Codable {
     /// An upper bound of the entries' length as JSON, in bytes. A revocation always reduces it.
     package var size: Int {
         let texts = tokens.flatMap { [$0.name, $0.sha256, $0.rights] } + revoked
+        var size = 0
+        for text in texts { size += text.utf8.count + 3 }
         // JSON needs up to six bytes for an escaped character.
-        return texts.reduce(0) { $0 + $1.utf8.count + 3 } + tokens.reduce(0) { $0 + 64 + 6 * $1.prefix.utf8.count }
+        for token in tokens { size += 64 + 6 * token.prefix.utf8.count }
+        return size
     }
 
     package func merging(_ other: TokenLedger?) -> TokenLedger {

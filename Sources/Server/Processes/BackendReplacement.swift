@@ -73,7 +73,11 @@ struct BackendReplacement {
     }
 
     private func awaitOthers(tell: (String) -> Void, pause: () async throws -> Void) async throws {
-        let addresses = try cluster.controlAddresses.map { try ServerAddress("\(security.scheme)://\($0)") }
+        let configured = cluster.controlAddresses.map(\.description)
+        let known = try KnownPeers(dataDirectory: configuration.backend.path).controlAddresses()
+        let addresses = try (configured + known.filter { !configured.contains($0) }).map {
+            try ServerAddress("\(security.scheme)://\($0)")
+        }
         let transport = Transport(Access(encryption: security.certificates?.client, token: nil))
         try await BackendReplacement.awaitOthers(
             clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, addresses) }, tell: tell,

@@ -17,11 +17,13 @@ final class ControlPlane: Sendable {
     private let directory: ControllerDirectory
     private let hosted = Mutex<EmbeddedController?>(nil)
 
-    init(cluster: ClusterConfiguration, node: NodeConfiguration) {
+    init(cluster: ClusterConfiguration, node: NodeConfiguration) throws {
+        let known = try KnownPeers(dataDirectory: node.backend.path).controlAddresses()
         (self.cluster, self.node) = (cluster, node)
         directory = ControllerDirectory(
             own: node.control?.advertise.description, separate: cluster.controller?.advertise.description,
-            configured: cluster.nodes.compactMap { $0.control?.advertise.description }, heartbeat: cluster.heartbeat)
+            configured: cluster.nodes.compactMap { $0.control?.advertise.description } + known,
+            heartbeat: cluster.heartbeat)
     }
 
     /// - Parameter template: the link to use for every address.

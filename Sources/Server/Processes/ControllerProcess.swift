@@ -61,12 +61,14 @@ package struct ControllerProcess {
                 settings: ControllerSettings(cluster), backend: RelievedBackend(backend, folder.ballast), logger: logger
             )
         }
+        let tokens = ControllerTokens(controller: controller, security: security, logger: logger)
         try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in
             try await ServerProcess.run(
                 core: {
                     async let watching: Void = ControllerProcess.watch(folder.ballast, security.access, for: controller)
+                    async let sharing: Void = tokens.run()
                     await controller.run()
-                    await watching
+                    _ = await (watching, sharing)
                 }, listeners: [makeServer(controller, security, loops)], security: security,
                 logger: logger,
                 stopOnEndOfInput: stopOnEndOfInput, leave: { await controller.stopJudging() })
@@ -81,8 +83,7 @@ package struct ControllerProcess {
         while !Task.isCancelled {
             await controller.note(diskIsFull: ballast.isShort)
             await controller.note(tokenError: access?.reloadError)
-            if let access { access.receive(await controller.exchangeTokens(access.report)) }
-            do { try await Task.sleep(for: .milliseconds(access == nil ? 1_000 : 250)) } catch { return }
+            do { try await Task.sleep(for: .seconds(1)) } catch { return }
         }
     }
 

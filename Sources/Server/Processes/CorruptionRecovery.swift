@@ -30,7 +30,7 @@ struct CorruptionRecovery {
     /// With a write quorum of 1, the peers may lack writes that only this node has acknowledged.
     private var canRebuild: Bool {
         peers.cluster.policy.write > 1
-            && (peers.cluster.nodes.count > 1 || PeersMarker(dataDirectory: peers.configuration.backend.path).isSet)
+            && (peers.cluster.nodes.count > 1 || KnownPeers(dataDirectory: peers.configuration.backend.path).exist)
     }
 
     /// Long enough for nodes that were restarted together to be complete: half a minute by default.

@@ -8,21 +8,26 @@ struct EnrolledLink: ControllerLink {
     let link: any ControllerLink
     let ticket: JoinTicket?
     let access: AccessControl?
-    /// `nil` if the configuration lists other nodes.
-    let peers: PeersMarker?
+    let peers: KnownPeers
+    /// The node names and the controller's settings in the configuration file.
+    let configured: (nodes: Set<String>, settings: String)
     let logger: Logger
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         var heartbeat = heartbeat
         (heartbeat.ticket, heartbeat.tokens) = (ticket, access?.report)
         // A joined node's cluster settings are a copy, not an operator's choice to compare with the controller's.
-        if ticket != nil { (heartbeat.policy, heartbeat.clusterName) = (nil, nil) }
+        if ticket != nil {
+            (heartbeat.policy, heartbeat.clusterName, heartbeat.settingsChecksum) = (nil, nil, nil)
+        } else if heartbeat.traffic != nil, heartbeat.controlAddress != nil {
+            heartbeat.settings = configured.settings
+        }
         let reply = try await link.heartbeat(heartbeat)
         access?.receive(reply.tokens)
         do {
-            if let map = reply.map, map.nodes.count > 1 { try peers?.set() }
+            if let map = reply.map { try peers.note(map, configured: configured.nodes) }
         } catch {
-            logger.warning("failed to record that the node has peers", metadata: ["error": "\(error)"])
+            logger.warning("failed to save the peers' addresses", metadata: ["error": "\(error)"])
         }
         return reply
     }

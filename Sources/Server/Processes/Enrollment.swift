@@ -1,6 +1,5 @@
 import Foundation
 package import KVProtocols
-import KVSystem
 
 /// The record of `kv node --join` in a data directory. It stays in place when the node's data is moved aside.
 package struct Enrollment: Hashable, Sendable, Codable {
@@ -27,16 +26,4 @@ package struct Enrollment: Hashable, Sendable, Codable {
                 cause: error.localizedDescription, path: path)
         }
     }
-}
-
-/// Records that a node's cluster has other nodes, which its configuration file need not list. Unlike the cluster map,
-/// the marker is readable when the backend is corrupt.
-struct PeersMarker: Sendable {
-    private let path: String
-
-    init(dataDirectory: String) { path = "\(dataDirectory)/.kv/has-peers" }
-
-    var isSet: Bool { FileManager.default.fileExists(atPath: path) }
-
-    func set() throws(StorageError) { if !isSet { try FileReplacement.write(Array("true\n".utf8), to: path) } }
 }

@@ -87,7 +87,7 @@ package struct NodeProcess {
         _ httpLoops: any EventLoopGroup, _ stopOnEndOfInput: Bool
     ) async throws {
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
-            let control = ControlPlane(cluster: cluster, node: configuration)
+            let control = try ControlPlane(cluster: cluster, node: configuration)
             let node = try await opening {
                 try makeNode(folder, backend, security, client, control, coreLoop)
             }
@@ -123,10 +123,11 @@ package struct NodeProcess {
         try Node(
             settings: settings, folder: folder, backend: backend, storageSettings: storageSettings,
             controller: CorruptionReportingLink(
-                link: enrolled(control.link(
-                    HTTPControllerLink(
-                        scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
-                        certificates: security.certificates, access: security.access)), security), backend: backend),
+                link: enrolled(
+                    control.link(
+                        HTTPControllerLink(
+                            scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
+                            certificates: security.certificates, access: security.access)), security), backend: backend),
             loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
@@ -140,7 +141,8 @@ package struct NodeProcess {
         let directory = configuration.backend.path
         return EnrolledLink(
             link: link, ticket: try Enrollment.read(in: directory)?.ticket, access: security.access,
-            peers: cluster.nodes.count > 1 ? nil : PeersMarker(dataDirectory: directory), logger: logger)
+            peers: KnownPeers(dataDirectory: directory),
+            configured: (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedText()), logger: logger)
     }
 
     private func makeServer(

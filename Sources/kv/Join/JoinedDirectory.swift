@@ -1,5 +1,6 @@
 import Foundation
 import KVConfiguration
+import KVDocuments
 import KVProtocols
 import KVSecurity
 import KVServer

@@ -75,58 +75,65 @@ private struct LocalTokens: TokenStore {
     let path: String
     let dataDirectories: [String]
 
-    /// The cluster's tokens according to this machine's processes; `nil` if none of them has any.
-    private func shared(with file: TokenFile) -> [TokenLedger.Token]? {
-        var ledger: TokenLedger?
-        for directory in Set(dataDirectories).sorted() {
+    private func replicas(warns: Bool) -> [TokenReplica] {
+        Set(dataDirectories).sorted().compactMap { directory in
             do {
-                guard var replica = try TokenReplica.read(TokenReplica.path(inDataDirectory: directory)) else {
-                    continue
-                }
-                replica.absorb(file)
-                ledger = replica.ledger.merging(ledger)
+                return try TokenReplica.read(TokenReplica.path(inDataDirectory: directory))
             } catch {
-                Output.note("warning: tokens added on other machines may be missing: \(error)")
+                if warns { Output.note("warning: tokens added on other machines may be missing: \(error)") }
+                return nil
             }
         }
-        return ledger?.tokens
+    }
+
+    /// The file's tokens, and those that this machine's processes have received from the cluster.
+    private func valid(with file: TokenFile) -> [TokenLedger.Token] {
+        var ledger: TokenLedger?
+        for var replica in replicas(warns: true) {
+            replica.absorb(file)
+            ledger = replica.ledger.merging(ledger)
+        }
+        return ledger?.tokens ?? file.entries.map(\.token)
     }
 
     func list() throws -> [TokensDocument.Token] {
-        let file = try TokenFile(path: path)
-        return (shared(with: file) ?? file.entries.map(\.token)).map {
-            TokensDocument.Token(name: $0.name, rights: $0.rights, prefix: $0.prefix)
-        }
+        valid(with: try TokenFile(path: path)).map { .init(name: $0.name, rights: $0.rights, prefix: $0.prefix) }
     }
 
-    func add(_ name: String, rights: Grant.Rights, prefix: String?) throws {
+    func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
         var file = try TokenFile(path: path)
-        let token = AccessToken(name: name)
-        _ = remove(name, from: &file)
+        let (token, old) = (AccessToken(name: name), valid(with: file).filter { $0.name == name })
+        file.revoke(old)
         file.set(.init(token, name: name, rights: rights, prefix: prefix))
         try file.write(to: path)
         Output.line(token.text)
+        try await confirm(revocationOf: old)
     }
 
-    func revoke(_ name: String) throws {
+    func revoke(_ name: String) async throws {
         var file = try TokenFile(path: path)
-        guard remove(name, from: &file) else {
+        let old = valid(with: file).filter { $0.name == name }
+        file.revoke(old)
+        guard file.remove(name) || !old.isEmpty else {
             throw CommandFailure(.error, "there is no token '\(name)'; run `kv security list` to see the names")
         }
         try file.write(to: path)
+        try await confirm(revocationOf: old)
     }
 
-    private func remove(_ name: String, from file: inout TokenFile) -> Bool {
-        guard let known = shared(with: file)?.filter({ $0.name == name }) else {
-            guard file.remove(name) else { return false }
-            Output.note(
-                """
-                warning: found no process on this machine that shares \(path) with the cluster; to revoke the token \
-                everywhere, use --url or copy the file to the cluster's machines
-                """)
-            return true
+    /// A revocation in a file that no running process reads must not look like a success.
+    private func confirm(revocationOf tokens: [TokenLedger.Token]) async throws {
+        guard let fingerprint = tokens.first?.fingerprint else { return }
+        for _ in 0..<30 {
+            let saved = replicas(warns: false)
+            if saved.contains(where: { $0.ledger.revoked.contains(fingerprint) }) { return }
+            if saved.isEmpty { break }
+            try await Task.sleep(for: .milliseconds(100))
         }
-        file.revoke(known)
-        return file.remove(name) || !known.isEmpty
+        Output.note(
+            """
+            warning: no process on this machine has shared the revocation with the cluster; use --url, or copy \
+            \(path) to the cluster's machines
+            """)
     }
 }

@@ -110,6 +110,7 @@ final class ScriptedController: ControllerService {
     private var unscripted: ControllerError { ControllerError(.notReady, "not scripted") }
     func checkJoin(_ name: String, ticket: JoinTicket?) throws -> JoinDocument { throw unscripted }
     func invite(_ name: String, seconds: Int) throws -> JoinDocument { throw unscripted }
+    func exchangeTokens(_ report: TokenReport) throws -> TokenLedger? { throw unscripted }
     func tokens() throws -> TokensDocument { throw unscripted }
     func replaceToken(_ name: String, with token: TokenLedger.Token?) throws -> TokensDocument { throw unscripted }
 

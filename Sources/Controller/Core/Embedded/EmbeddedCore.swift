@@ -65,7 +65,7 @@ package final class EmbeddedCore {
         do throws(ControllerError) {
             if let core = active() {
                 core.tick(nowMilliseconds: clock.monotonic())
-                guard try core.systemChanges.adopt(SharedSettings(settings)) else { return }
+                guard try core.systemChanges.adopt(.reported(in: core.view) ?? SharedSettings(settings)) else { return }
                 logger.notice("cluster settings changed: restarting the controller")
                 core.flush()
                 stepDown()

@@ -1,4 +1,4 @@
-import KVProtocols
+package import KVProtocols
 
 /// The settings that an embedded controller keeps in its state. Otherwise each failover would apply the configuration
 /// file of another node.
@@ -15,6 +15,21 @@ struct SharedSettings: Hashable, Sendable, Codable {
         (policy, nodes, heartbeat) = (settings.policy, settings.nodes, settings.heartbeatMilliseconds)
         (failAfter, replaceAfter) = (settings.failAfterMilliseconds, settings.replaceAfterMilliseconds)
         (movesInFlight, movesPerNode) = (settings.movesInFlight, settings.movesPerNode)
+    }
+
+    /// The settings in a member's latest heartbeat, if they differ from the stored ones and are within the limits of a
+    /// configuration file.
+    static func reported(in view: ClusterView) -> SharedSettings? {
+        let stored = view.state.settings?.checksum
+        for member in view.state.members {
+            guard let report = view.reports[member.id], report.settingsChecksum != stored, let text = report.settings,
+                case .success(let new) = Result(catching: { try StateCoding.decode(Array(text.utf8)) as SharedSettings }
+                )
+            else { continue }
+            let numbers = [new.heartbeat, new.failAfter, new.replaceAfter, new.movesInFlight, new.movesPerNode]
+            if numbers.allSatisfy({ 0...86_400_000 ~= $0 }) { return new }
+        }
+        return nil
     }
 
     func applied(to local: ControllerSettings) -> ControllerSettings {
@@ -42,4 +57,9 @@ struct SharedSettings: Hashable, Sendable, Codable {
 extension ControllerSettings {
     /// Identifies the settings on which all configuration files must agree before an embedded controller applies them.
     package var checksum: UInt32 { SharedSettings(self).checksum }
+
+    /// Those settings, for `Heartbeat.settings`.
+    package func sharedText() throws(StorageError) -> String {
+        String(decoding: try StateCoding.encode(SharedSettings(self)), as: UTF8.self)
+    }
 }

@@ -73,8 +73,13 @@ struct Admission {
         guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
             return "A node needs a name of 1 to 255 bytes and an address."
         }
+        // After a recovery through a joined node, the stored settings may list only that node.
+        let isEmbeddedMember = view.clusterMap?.system != nil && view.state.node(named: name)?.isRemoved == false
         // `Invitations` checks the names of nodes with a ticket.
-        guard heartbeat.ticket != nil || view.settings.nodes.isEmpty || view.settings.nodes.contains(name) else {
+        guard
+            heartbeat.ticket != nil || isEmbeddedMember || view.settings.nodes.isEmpty
+                || view.settings.nodes.contains(name)
+        else {
             return
                 "The controller's configuration has no node named \(name). Add the node and restart the "
                 + "controller, or start the node with kv node --join."

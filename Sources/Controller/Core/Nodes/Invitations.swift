@@ -36,7 +36,8 @@ struct Invitations {
         var document = JoinDocument(
             name: name, clusterID: String(map.cluster), partitions: map.partitions.count,
             template: view.settings.joinTemplate)
-        document.addresses = map.nodes.flatMap { [$0.address, $0.peerAddress] }
+        document.addresses = map.nodes.flatMap { [$0.address, $0.peerAddress, $0.controlAddress].compactMap { $0 } }
+        document.controllers = map.controllerAddresses
         return document
     }
 

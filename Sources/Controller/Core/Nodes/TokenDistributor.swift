@@ -29,7 +29,8 @@ struct TokenDistributor {
     }
 
     mutating func exchange(own report: TokenReport) -> TokenLedger? {
-        own = report
+        // A retired controller may be stopped at any time, so it is not waited for.
+        if store.clusterMap?.system == nil { own = report }
         return exchange(report)
     }
 

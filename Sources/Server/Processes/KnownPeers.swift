@@ -1,0 +1,40 @@
+import Foundation
+import KVConfiguration
+import KVProtocols
+import KVSystem
+import Synchronization
+
+/// What a node knows about peers that its configuration file need not list. Unlike the cluster map, this is readable
+/// while the backend is corrupt or being replaced.
+final class KnownPeers: Sendable {
+    private let directory: String
+    /// One control address per line. The file exists once the cluster has had unlisted nodes.
+    private let path: String
+    private let saved: Mutex<String?>
+
+    init(dataDirectory: String) {
+        let path = "\(dataDirectory)/.kv/known-peers"
+        directory = dataDirectory
+        self.path = path
+        saved = Mutex(FileManager.default.contents(atPath: path).map { String(decoding: $0, as: UTF8.self) })
+    }
+
+    var exist: Bool { saved.withLock { $0 != nil } }
+
+    /// Those of the latest map, or else those from the time of joining.
+    func controlAddresses() throws(StorageError) -> [String] {
+        let lines = saved.withLock { $0 }?.split(separator: "\n") ?? []
+        let addresses = lines.compactMap { NetworkAddress(String($0))?.description }
+        guard addresses.isEmpty else { return addresses }
+        return try Enrollment.read(in: directory)?.controllers ?? []
+    }
+
+    /// Writes only if the map has other nodes than `configured`, and the addresses have changed.
+    func note(_ map: ClusterMap, configured: Set<String>) throws(StorageError) {
+        guard map.nodes.contains(where: { !configured.contains($0.name) }) else { return }
+        let text = map.controllerAddresses.sorted().joined(separator: "\n") + "\n"
+        guard saved.withLock({ $0 }) != text else { return }
+        try FileReplacement.write(Array(text.utf8), to: path)
+        saved.withLock { $0 = text }
+    }
+}

@@ -1,0 +1,62 @@
+"""Clusters with an embedded controller."""
+
+import shutil
+
+from case import Case
+from harness.embedded import EmbeddedCluster
+from harness.joining import join
+
+
+class Embedded(Case):
+    def test_a_joined_node_hosts_the_controller_and_recovers_the_cluster(self):
+        cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
+        self.kv("put", "key", "value")
+        self.kv("invite", "extra", "--address", "127.0.0.1")
+        join(cluster, "extra", "extra.invite")
+        self.await_leading("extra")
+        self.until(lambda: "extra" in cluster.ask("/health").get("controller_nodes", []), "a controller replica")
+        self.environment["KV_URL"] = self.url(cluster.http["extra"])
+        app, admin = self.kv("security", "add", "app", "--rights", "admin"), self.environment["KV_TOKEN"]
+        self.await_token(app, True)
+        self.use(app)
+        self.kv("security", "remove", "admin")
+        self.await_token(admin, False)
+        self.assertNotIn("differ", self.kv("status"))
+
+        # The founders return empty, with their original token file.
+        for name in ("worker1", "worker2"):
+            cluster.servers[name].kill()
+        self.until(lambda: "active" not in cluster.ask("/health"), "the loss of the controller")
+        self.kv("recover", "--yes", "--accept-loss", "--url", self.url(cluster.control["extra"]))
+        self.assertEqual(cluster.await_active(), "extra")
+        for name in ("worker1", "worker2"):
+            shutil.rmtree(cluster.data(name))
+        cluster.start(wait=False)
+        self.await_token(app, True)
+        self.await_token(admin, False)
+        cluster.await_healthy()
+        self.assertEqual(self.kv("get", "key"), "value")
+
+    def test_joined_nodes_take_over_from_a_retired_controller_and_the_founder(self):
+        cluster = self.start(EmbeddedCluster, nodes=1, secure=True, separate=True)
+        self.kv("invite", "second", "--address", "127.0.0.1")
+        join(cluster, "second", "second.invite")
+        cluster.await_healthy()
+        self.kv("controller", "retire")
+        self.await_token(self.kv("security", "add", "app"), True)
+        cluster.embed()
+
+        # The controller's node has no configuration file from which to take a changed setting.
+        self.kv("drain", "worker1")
+        self.until(lambda: cluster.ask("/health").get("controller_nodes") == ["second"], "the controller's move")
+        self.until(lambda: not cluster.ask("/partitions")["work"], "the drain")
+        cluster.edit(lambda content: content["cluster"].update(replication={"replicas": 2}))
+        cluster.servers["worker1"].stop()
+        cluster.start(wait=False)
+        self.until(lambda: cluster.ask("/policy")["replicas"] == 2, "the new setting")
+
+        self.kv("invite", "third", "--address", "127.0.0.1")
+        cluster.nodes = ("second", "worker1")
+        self.remove("worker1")
+        join(cluster, "third", "third.invite")
+        self.until(lambda: cluster.ask("/nodes/third")["replicas"] == 8, "the replicas")
