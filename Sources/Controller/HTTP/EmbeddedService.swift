@@ -103,6 +103,26 @@ package struct EmbeddedService: ControllerService {
         return await active.obstacle(toSparing: name)
     }
 
+    // MARK: Joining and tokens
+
+    package func checkJoin(_ name: String, ticket: JoinTicket?) async throws -> JoinDocument {
+        try await active().checkJoin(name, ticket: ticket)
+    }
+
+    package func invite(_ name: String, seconds: Int) async throws -> JoinDocument {
+        try await active().invite(name, seconds: seconds)
+    }
+
+    package func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger? {
+        try await active().exchangeTokens(report)
+    }
+
+    package func tokens() async throws -> TokensDocument { try await active().tokens() }
+
+    package func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument {
+        try await active().replaceToken(name, with: token)
+    }
+
     // MARK: Changes
 
     package func drain(_ name: String) async throws { try await active().drain(name) }

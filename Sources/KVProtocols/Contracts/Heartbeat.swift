@@ -48,6 +48,12 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var setAside: [String]?
     /// When the node's certificate expires, in seconds since 1970.
     public var certificateEnd: UInt64?
+    /// Present if the node joined with `kv node --join`.
+    package var ticket: JoinTicket?
+    /// Present in a secured cluster.
+    package var tokens: TokenReport?
+    /// The settings behind `settingsChecksum`, every few seconds. A controller on a joined node has no other source.
+    package var settings: String?
     /// How many changed keys are only in the journal yet: `keys` and `bytesOnDisk` do not count them.
     public var unflushed: UInt64?
     /// Every few seconds.
@@ -168,6 +174,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case pendingFence = "pending_fence"
         case settingsChecksum = "settings_checksum"
         case certificateEnd = "certificate_end"
+        case ticket, tokens, settings
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"
         case isStopping = "stopping"
@@ -209,6 +216,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     /// Set while a cluster is being recovered: the node must accept nothing of an epoch below this one from now on, and
     /// confirm at once that this is durable, with what it holds. 0 only asks what it holds.
     public var fence: UInt64?
+    /// The cluster's tokens, if the node's differ.
+    package var tokens: TokenLedger?
     /// The term of an embedded controller; `.zero` while it creates or recovers a cluster.
     package var ballot: Ballot?
     /// The sender has not judged the node: only `map` and `nextMilliseconds` apply.

@@ -15,6 +15,7 @@ extension ControllerSettings {
             failAfterMilliseconds: cluster.failAfter.milliseconds,
             replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
             bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
+        joinTemplate = JoinConfiguration.template(of: cluster)
     }
 }
 

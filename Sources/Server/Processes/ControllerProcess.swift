@@ -50,6 +50,7 @@ package struct ControllerProcess {
             try DataFolder(path: configuration.backend.path, backendType: configuration.backend.type)
         }
         FolderReport(folder).log(to: logger)
+        try security.access?.keepClusterTokens(inDataDirectory: folder.path)
         let backend = try await StartRetry.whileFull(logger) {
             try await EngineOpening.open(
                 configuration.backend, of: engines, in: folder, partitions: cluster.partitions, logger: logger)
@@ -60,12 +61,14 @@ package struct ControllerProcess {
                 settings: ControllerSettings(cluster), backend: RelievedBackend(backend, folder.ballast), logger: logger
             )
         }
+        let tokens = ControllerTokens(controller: controller, security: security, logger: logger)
         try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in
             try await ServerProcess.run(
                 core: {
                     async let watching: Void = ControllerProcess.watch(folder.ballast, security.access, for: controller)
+                    async let sharing: Void = tokens.run()
                     await controller.run()
-                    await watching
+                    _ = await (watching, sharing)
                 }, listeners: [makeServer(controller, security, loops)], security: security,
                 logger: logger,
                 stopOnEndOfInput: stopOnEndOfInput, leave: { await controller.stopJudging() })

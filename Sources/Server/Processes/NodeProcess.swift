@@ -41,6 +41,7 @@ package struct NodeProcess {
         }
         FolderReport(folder).log(to: logger)
         defer { folder.release() }
+        try security.access?.keepClusterTokens(inDataDirectory: folder.path)
         let recovery = CorruptionRecovery(replacement(security))
         try await recovery.resume()
         let backend = try await opening {
@@ -86,7 +87,7 @@ package struct NodeProcess {
         _ httpLoops: any EventLoopGroup, _ stopOnEndOfInput: Bool
     ) async throws {
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
-            let control = ControlPlane(cluster: cluster, node: configuration)
+            let control = try ControlPlane(cluster: cluster, node: configuration)
             let node = try await opening {
                 try makeNode(folder, backend, security, client, control, coreLoop)
             }
@@ -122,10 +123,11 @@ package struct NodeProcess {
         try Node(
             settings: settings, folder: folder, backend: backend, storageSettings: storageSettings,
             controller: CorruptionReportingLink(
-                link: control.link(
-                    HTTPControllerLink(
-                        scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
-                        certificates: security.certificates, access: security.access)), backend: backend),
+                link: enrolled(
+                    control.link(
+                        HTTPControllerLink(
+                            scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
+                            certificates: security.certificates, access: security.access)), security), backend: backend),
             loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
@@ -133,6 +135,14 @@ package struct NodeProcess {
                 group: loop, settings: PeerNetworkSettings(), certificates: security.certificates, logger: logger,
                 onEvent: onEvent)
         }
+    }
+
+    private func enrolled(_ link: any ControllerLink, _ security: ServerSecurity) throws -> EnrolledLink {
+        let directory = configuration.backend.path
+        return EnrolledLink(
+            link: link, ticket: try Enrollment.read(in: directory)?.ticket, access: security.access,
+            peers: KnownPeers(dataDirectory: directory),
+            configured: (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedText()), logger: logger)
     }
 
     private func makeServer(
