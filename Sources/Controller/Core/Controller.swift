@@ -160,7 +160,7 @@ public actor Controller {
     package func reachableNodes() -> [NodeEndpoint] { core.reachableNodes() }
 
     /// The names of live nodes that clients should avoid while there are others: nodes that were told to stop, that
-    /// reach no other node, whose disk hangs, or whose heartbeat is late. O(nodes).
+    /// are in a minority, whose disk hangs, or whose heartbeat is late. O(nodes²).
     public func doubtfulNodes() -> Set<String> { RoutingReport(view: core.view).doubtfulNodes() }
 
     /// Up to `limit` events (at most 1,000) with numbers above `after`, or the newest ones; oldest first.

@@ -10,6 +10,8 @@ public struct ControllerSettings: Hashable, Sendable {
     public var policy: ReplicationPolicy
     /// The names of the nodes in the order in which the first map places them. Empty: any name may join.
     public var nodes: [String]
+    /// The URLs for clients by node name, where they differ from the advertised address.
+    package var publicURLs: [String: String] = [:]
     /// How often nodes send a heartbeat.
     public var heartbeatMilliseconds: Int
     /// Silence after which a node is down.

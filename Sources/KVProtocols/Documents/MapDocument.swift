@@ -7,17 +7,21 @@ package struct MapDocument: Codable, Hashable, Sendable {
         package var peerAddress: String
         package var zone: String
         package var draining: Bool
+        /// Set if the configuration gives clients a URL other than `address`.
+        package var publicURL: String?
 
         package init(
-            name: String, id: UInt32, address: String, peerAddress: String, zone: String, draining: Bool
+            name: String, id: UInt32, address: String, peerAddress: String, zone: String, draining: Bool,
+            publicURL: String? = nil
         ) {
             (self.name, self.id, self.zone, self.draining) = (name, id, zone, draining)
-            (self.address, self.peerAddress) = (address, peerAddress)
+            (self.address, self.peerAddress, self.publicURL) = (address, peerAddress, publicURL)
         }
 
         private enum CodingKeys: String, CodingKey {
             case name, id, address, zone, draining
             case peerAddress = "peer_address"
+            case publicURL = "public_url"
         }
     }
 
@@ -53,14 +57,23 @@ package struct MapDocument: Codable, Hashable, Sendable {
     }
 
     package var cluster: String
+    /// In decimal. Older releases do not send it.
+    package var clusterID: String?
     package var epoch: UInt64
     package var policy: Policy
     package var nodes: [Node]
     package var partitions: [Partition]
 
-    package init(cluster: String, epoch: UInt64, policy: Policy, nodes: [Node], partitions: [Partition]) {
+    package init(
+        cluster: String, clusterID: String? = nil, epoch: UInt64, policy: Policy, nodes: [Node], partitions: [Partition]
+    ) {
         (self.cluster, self.epoch, self.policy) = (cluster, epoch, policy)
-        (self.nodes, self.partitions) = (nodes, partitions)
+        (self.clusterID, self.nodes, self.partitions) = (clusterID, nodes, partitions)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case cluster, epoch, policy, nodes, partitions
+        case clusterID = "cluster_id"
     }
 }
 

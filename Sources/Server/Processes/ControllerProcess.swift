@@ -96,11 +96,15 @@ package struct ControllerProcess {
     }
 
     private var settings: ControllerSettings {
-        ControllerSettings(
+        var settings = ControllerSettings(
             cluster: cluster.name, partitions: cluster.partitions, policy: cluster.policy,
             nodes: cluster.nodes.map(\.name), heartbeatMilliseconds: cluster.heartbeat.milliseconds,
             failAfterMilliseconds: cluster.failAfter.milliseconds,
             replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
             bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
+        for node in cluster.nodes where !node.publicURL.hasSuffix("://\(node.advertise)") {
+            settings.publicURLs[node.name] = node.publicURL
+        }
+        return settings
     }
 }

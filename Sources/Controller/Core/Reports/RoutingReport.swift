@@ -29,13 +29,13 @@ struct RoutingReport {
         let map = try view.currentMap()
         let leaders = view.leaders()
         return MapDocument(
-            cluster: map.name, epoch: map.epoch,
+            cluster: map.name, clusterID: String(map.cluster), epoch: map.epoch,
             policy: MapDocument.Policy(
                 replicas: map.policy.replicas, writeQuorum: map.policy.write, readQuorum: map.policy.read),
             nodes: map.nodes.map { node in
                 MapDocument.Node(
                     name: node.name, id: node.id.rawValue, address: node.address, peerAddress: node.peerAddress,
-                    zone: node.zone, draining: node.isDraining)
+                    zone: node.zone, draining: node.isDraining, publicURL: view.settings.publicURLs[node.name])
             },
             partitions: map.partitions.enumerated().map { index, membership in
                 MapDocument.Partition(
@@ -63,8 +63,13 @@ struct RoutingReport {
             }
             let report = view.reports[member.id]
             let others = view.state.members.filter { $0.id != member.id && view.detector.isLive($0.id) }
-            let isAlone = !others.isEmpty && others.allSatisfy { report?.unreachable?.contains($0.id) == true }
-            return report?.isStopping == true || isAlone || view.isUnresponsive(member.id)
+            // A link needs both directions, and only the node that dials reports a failure.
+            let lost = others.filter { other in
+                report?.unreachable?.contains(other.id) == true
+                    || view.reports[other.id]?.unreachable?.contains(member.id) == true
+            }
+            let isInMinority = 2 * lost.count > others.count
+            return report?.isStopping == true || isInMinority || view.isUnresponsive(member.id)
                 || now - status.lastHeard > latest
         }
         return Set(doubtful.map(\.name))
