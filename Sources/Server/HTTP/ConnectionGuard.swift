@@ -18,6 +18,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private static let endingTimeout = Duration.seconds(5)
     /// How long an idle connection stays open when the server stops.
     private static let lastCall = Duration.milliseconds(300)
+    /// How long a dismissed connection discards input, unless the client closes it first.
+    private static let linger = TimeAmount.milliseconds(500)
 
     private let common: ServerCommons
     private var context: ChannelHandlerContext?
@@ -37,6 +39,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private var isOldClient = false
     /// The server stops: the connection closes with its next answer, or soon if no request follows.
     private var isLast = false
+    /// The head of the current response was written without `Connection: close`, so another request may follow.
+    private var hasPromisedKeepAlive = false
     /// When the client last sent or read something, or was last answered.
     private var lastActivity = NIODeadline.now()
     /// The written bytes that the operating system had not taken at the last check.
@@ -87,6 +91,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         let idle = NIODeadline.now() - lastActivity
         if unsent == 0, !isEnding, answersOwed > (isReceiving ? 1 : 0) {
             checkIdle(after: limit)
+        } else if idle >= limit, unsent == 0, answersOwed == 0, !isReceiving, !isEnding {
+            dismiss(.idleTimeout, context)
         } else if idle >= limit {
             tellOfCutOff(context)
             context.close(promise: nil)
@@ -132,15 +138,30 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if isLast, isHead { context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
     }
 
-    /// Waits before closing an idle connection, because a request may be in flight: if the connection closed at once,
-    /// its client could not know whether the request was applied.
+    /// Gives a busy client the chance to have one more request served before its connection is dismissed.
     private func awaitLastCall(_ context: ChannelHandlerContext) {
         let wait = TimeAmount(ConnectionGuard.lastCall) - (NIODeadline.now() - lastActivity)
-        guard wait > .zero else { return context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+        guard wait > .zero else { return dismiss(.shuttingDown, context) }
         context.eventLoop.assumeIsolated().scheduleTask(in: wait) { [weak self] in
             // A request that arrives meanwhile is the last one, and its answer closes the connection.
             guard let self, let context = self.context, !isEnding, answersOwed == 0 else { return }
             awaitLastCall(context)
+        }
+    }
+
+    /// Closes a connection that owes no response. A request may be in flight, so a `not_applied` response is sent in
+    /// advance and further input is discarded. The close is staged, because a reset could discard that response
+    /// (RFC 9112, 9.6).
+    private func dismiss(_ problem: Problem, _ context: ChannelHandlerContext) {
+        guard !isEnding, let encoder else { return }
+        isEnding = true
+        let id = common.requestIDs.make()
+        let bytes = common.bytes(of: problem.document(requestID: id), requestID: id, isHead: false, ends: true)
+        encoder.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenSuccess { context.close(mode: .output, promise: nil) }
+        idleCheck?.cancel()
+        idleCheck = context.eventLoop.assumeIsolated().scheduleTask(in: ConnectionGuard.linger) { [weak self] in
+            guard let self, let context = self.context else { return }
+            close(context: context, mode: .all, promise: nil)
         }
     }
 
@@ -172,6 +193,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is ChannelShouldQuiesceEvent {
             isLast = true
+            if hasPromisedKeepAlive { return }
             return answersOwed > 0 ? context.fireUserInboundEventTriggered(event) : awaitLastCall(context)
         }
         if let event = event as? ChannelEvent, event == .inputClosed { tellOfCutOff(context) }
@@ -219,10 +241,19 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         case .body(let body):
             context.write(data, promise: charging(body.readableBytes, until: promise, context))
         case .head:
+            hasPromisedKeepAlive = true
             context.write(data, promise: promise)
         case .end:
             context.write(data, promise: promise)
             answered()
+            if isLast, hasPromisedKeepAlive {
+                if answersOwed == 0 {
+                    awaitLastCall(context)
+                } else {
+                    context.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent())
+                }
+            }
+            hasPromisedKeepAlive = false
         }
     }
 

@@ -137,6 +137,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             return true
         }
         guard found.isPlain, connection.owesNothing,
+            found.head.clusterID.map({ common.cluster.recognizes($0) }) ?? true,
             let fast = routes.first(where: { $0.route.takes(found.head.path) }),
             found.head.contentLength <= fast.path.maximumBodyLength, fast.path.takes(found.head),
             fast.route.honours(found.head), isAccepted(found.head.host), isAdmitted(&found.head, fast.route)

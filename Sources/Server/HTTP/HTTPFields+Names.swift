@@ -7,6 +7,8 @@ extension HTTPField.Name {
     package static let kvLeader = fixed("KV-Leader")
     /// The time in milliseconds since 1970 from which a raw value counts as deleted.
     package static let kvExpiresAt = fixed("KV-Expires-At")
+    /// The cluster for which a request is meant.
+    static let kvClusterID = fixed("KV-Cluster-ID")
     package static let requestID = fixed("X-Request-Id")
     package static let lastEventID = fixed("Last-Event-ID")
     static let frameOptions = fixed("X-Frame-Options")

@@ -22,11 +22,12 @@ package struct HTTPServer: Service {
     ///   - port: 0 selects any free port.
     ///   - hosts: the names by which clients may call this server.
     ///   - responses: the budget that the fast paths of `routes` use, if there are any.
+    ///   - clusterID: looks up the ID with which `KV-Cluster-ID` is compared; `nil` without a cluster map.
     ///   - onBound: receives the port before the first request is answered.
     package init(
         host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts = AcceptedHosts(),
         security: ServerSecurity, routes: Routes, responses: ResponseBudget? = nil, eventLoopGroup: any EventLoopGroup,
-        logger: Logger,
+        logger: Logger, clusterID: @escaping @Sendable () async -> String? = { nil },
         onBound: @escaping @Sendable (Int) async -> Void
     ) {
         self.host = host
@@ -36,7 +37,7 @@ package struct HTTPServer: Service {
         common = ServerCommons(
             limits: limits, hosts: hosts,
             metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses),
-            security: security, responses: responses)
+            security: security, responses: responses, cluster: ClusterGuard(clusterID))
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
         self.onBound = onBound
@@ -65,6 +66,7 @@ package struct HTTPServer: Service {
             })
         do {
             try await service.run()
+            await common.windingDown.awaitSockets()
         } catch let error as IOError {
             throw HTTPServerError(host: host, port: port, errno: error.errnoCode)
         }
@@ -113,6 +115,8 @@ package struct HTTPServer: Service {
 
     private func respond(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async -> Response {
         do {
+            // First, because the client would take any other rejection for one by its own cluster.
+            try await common.cluster.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, common.hosts)
             try request.requirePlainBody()
             request.grant = try await common.security.admit(request, route.access, over: channel)

@@ -10,8 +10,10 @@ internal import Darwin
 /// Answers clients whose connections the operating system has accepted, but the server has not when it closes its
 /// socket. They may have sent a request already, and without an answer could not know whether it was applied.
 enum LastCalls {
-    /// How long a client may take to read that it must ask another server.
-    private static let timeout = timeval(tv_sec: 0, tv_usec: 200_000)
+    /// How long all clients together may take to read that they must use another server.
+    private static let timeout = TimeAmount.milliseconds(500)
+    /// How long TCP handshakes in progress may take to complete.
+    private static let handshakeMicroseconds: UInt32 = 100_000
 
     private static let queue = DispatchQueue(label: "kv.http.last-calls", attributes: .concurrent)
 
@@ -28,13 +30,28 @@ enum LastCalls {
                 fcntl($0, F_DUPFD_CLOEXEC, 0)
             }
         }
-        channel.closeFuture.and(copy).whenSuccess { _, socket in
-            guard let socket, socket >= 0 else { return }
-            queue.async { answer(socket, common) }
+        common.windingDown.socketOpened()
+        channel.closeFuture.and(copy).whenComplete { result in
+            queue.async {
+                if case .success((_, let socket?)) = result, socket >= 0 { answer(socket, common) }
+                common.windingDown.socketClosed()
+            }
         }
     }
 
+    /// Closing a listener resets connections that their clients already consider established. A listener that is bound
+    /// to a nonexistent interface refuses new connections, but completes those. This needs Linux 5.7.
+    private static func refuseNewConnections(_ listener: CInt) -> Bool {
+        #if os(Linux)
+        var interface = CInt.max
+        return setsockopt(listener, SOL_SOCKET, SO_BINDTOIFINDEX, &interface, socklen_t(MemoryLayout<CInt>.size)) == 0
+        #else
+        return false
+        #endif
+    }
+
     private static func answer(_ listener: CInt, _ common: ServerCommons) {
+        if refuseNewConnections(listener) { usleep(handshakeMicroseconds) }
         var clients: [CInt] = []
         while true {
             let client = accept(listener, nil, nil)
@@ -48,23 +65,27 @@ enum LastCalls {
         // On an encrypted connection nothing can be sent before the TLS handshake.
         if common.security.certificates == nil {
             let id = common.requestIDs.make()
-            let document = Problem.serviceUnavailable("not_ready", "the server is shutting down; use another server")
-                .document(requestID: id)
+            let document = Problem.shuttingDown.document(requestID: id)
             let bytes = common.bytes(of: document, requestID: id, isHead: false, ends: true)
-            for client in clients { tell(client, Array(bytes.readableBytesView)) }
+            let told = clients.filter { tell($0, Array(bytes.readableBytesView)) }
+            let deadline = NIODeadline.now() + timeout
+            for client in told { drain(client, until: deadline) }
         }
         for client in clients { close(client) }
     }
 
-    /// Answers a client. Its request is read before the connection is closed, as the answer would otherwise be lost.
-    private static func tell(_ client: CInt, _ bytes: [UInt8]) {
-        var limit = timeout
-        setsockopt(client, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
-        setsockopt(client, SOL_SOCKET, SO_SNDTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
-        guard send(client, bytes, bytes.count, noSignal) == bytes.count else { return }
-        shutdown(client, CInt(SHUT_WR))
-        var buffer = [UInt8](repeating: 0, count: 16 << 10)
-        var rounds = 64
-        while rounds > 0, recv(client, &buffer, buffer.count, 0) > 0 { rounds -= 1 }
+    private static func tell(_ client: CInt, _ bytes: [UInt8]) -> Bool {
+        send(client, bytes, bytes.count, noSignal | CInt(MSG_DONTWAIT)) == bytes.count
+            && shutdown(client, CInt(SHUT_WR)) == 0
+    }
+
+    /// Closing a socket with unread input resets the connection, which can discard the response.
+    private static func drain(_ client: CInt, until deadline: NIODeadline) {
+        var buffer = [UInt8](repeating: 0, count: 64 << 10)
+        var input = pollfd(fd: client, events: Int16(POLLIN), revents: 0)
+        repeat {
+            let milliseconds = max(0, (deadline - NIODeadline.now()).nanoseconds / 1_000_000)
+            guard poll(&input, 1, CInt(milliseconds)) > 0, recv(client, &buffer, buffer.count, 0) > 0 else { return }
+        } while NIODeadline.now() < deadline
     }
 }

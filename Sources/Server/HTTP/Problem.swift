@@ -139,6 +139,14 @@ extension Problem {
         Problem(.serviceUnavailable, code, detail, outcome: .notApplied, headers: [.retryAfter: "1"])
     }
 
+    static let shuttingDown = serviceUnavailable("not_ready", "the server is shutting down; use another server")
+
+    /// Shares its code with `bodyTooSlow`, which released clients already retry.
+    static let idleTimeout = Problem(
+        .requestTimeout, "body_too_slow",
+        "the connection timed out before a request arrived; retry on a new connection",
+        outcome: .notApplied)
+
     package static let responsesFull = serviceUnavailable("overloaded", ResponseBudget.exhaustedMessage)
 
     package static func forbidden(_ detail: String) -> Problem {

@@ -165,6 +165,10 @@ private struct HeadReader {
         case 13 where isName(name, "content-range"), 16 where isName(name, "content-encoding"): isPlain = false
         case 13 where isName(name, "if-none-match"): take(value, &head.ifNoneMatch)
         case 13 where isName(name, "authorization"): take(value, &head.authorization)
+        case 13 where isName(name, "kv-cluster-id"):
+            let id = ClusterGuard.parse(bytes[value])
+            if id == nil || head.clusterID != nil { isPlain = false }
+            head.clusterID = id
         case 14 where isName(name, "content-length"):
             // Parsers differ in what they tolerate around a length.
             guard !hasLength, value.upperBound == line.upperBound, let length = number(value) else {

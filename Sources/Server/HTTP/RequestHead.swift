@@ -17,6 +17,8 @@ package struct RequestHead: Sendable {
     package internal(set) var requestID: String?
     package internal(set) var contentLength = 0
     var authorization: String?
+    /// The `KV-Cluster-ID` field; set by `find` only.
+    var clusterID: UInt64?
     /// The sender's rights.
     package internal(set) var grant = Grant.nothing
     /// The client wants the connection to close after the answer. Set by `find` only.

@@ -43,6 +43,8 @@ package struct RouteInputs: OptionSet, Sendable {
         switch field.name.canonicalName {
         case "if-match" where contains(.ifMatch), "if-none-match" where contains(.ifNoneMatch): return
         case "last-event-id" where contains(.lastEventID): return
+        // `ClusterGuard` checks this one on every route and on both paths.
+        case "kv-cluster-id": return
         // Caches add these to reads, and the full response is a correct result for them (RFC 9110, 13.1 and 14.2).
         case "if-none-match" where isRead && field.value != "*": return
         case "if-modified-since" where isRead, "if-range" where isRead, "range" where isRead: return

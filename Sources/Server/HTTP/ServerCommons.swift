@@ -10,6 +10,7 @@ struct ServerCommons: Sendable {
     let metrics: RequestMetrics
     let security: ServerSecurity
     var responses = ResponseBudget()
+    var cluster = ClusterGuard()
     let requestIDs = RequestIDs()
     let dates = DateField()
     let windingDown = WindingDown()

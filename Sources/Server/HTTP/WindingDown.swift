@@ -4,8 +4,22 @@ internal import Synchronization
 /// does.
 final class WindingDown: Sendable {
     private let isBegun = Atomic<Bool>(false)
+    private let sockets = Atomic(0)
 
     var isUnderWay: Bool { isBegun.load(ordering: .relaxed) }
 
     func begin() { isBegun.store(true, ordering: .relaxed) }
+
+    func socketOpened() { sockets.add(1, ordering: .relaxed) }
+
+    func socketClosed() { sockets.subtract(1, ordering: .relaxed) }
+
+    /// Hummingbird does not wait for connections that arrived at the last moment, and exiting would reset them. Waits
+    /// for up to 5 s, or until the task is cancelled.
+    func awaitSockets() async {
+        let deadline = ContinuousClock.now + .seconds(5)
+        while sockets.load(ordering: .relaxed) > 0, ContinuousClock.now < deadline {
+            do { try await Task.sleep(for: .milliseconds(5)) } catch { return }
+        }
+    }
 }

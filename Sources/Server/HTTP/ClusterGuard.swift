@@ -1,0 +1,48 @@
+internal import HTTPTypes
+internal import Synchronization
+
+/// Rejects requests whose `KV-Cluster-ID` names another cluster. Behind a tunnel or NAT, an address from one cluster's
+/// map can lead to a different cluster.
+final class ClusterGuard: Sendable {
+    private let lookUp: @Sendable () async -> String?
+    /// The result of the last lookup, or 0.
+    private let cached = Atomic<UInt64>(0)
+
+    /// - Parameter lookUp: returns the ID in decimal, or `nil` while the server has no cluster map.
+    init(_ lookUp: @escaping @Sendable () async -> String? = { nil }) { self.lookUp = lookUp }
+
+    /// Costs one atomic load. If it returns `false`, `check` decides.
+    func recognizes(_ id: UInt64) -> Bool { id != 0 && id == cached.load(ordering: .relaxed) }
+
+    /// - Throws: 400 for a malformed ID, 421 for another cluster's, and 503 while this server has none.
+    func check(_ field: String?) async throws(Problem) {
+        guard let field else { return }
+        guard let wanted = Self.parse(field.utf8) else {
+            throw Problem(
+                .badRequest, "bad_parameter", "KV-Cluster-ID is invalid; use the cluster_id from /map or /health",
+                outcome: .notApplied)
+        }
+        if recognizes(wanted) { return }
+        guard let text = await lookUp(), let own = Self.parse(text.utf8) else {
+            throw .serviceUnavailable("no_map", "cannot check KV-Cluster-ID without a cluster map; use another server")
+        }
+        cached.store(own, ordering: .relaxed)
+        guard own == wanted else {
+            throw Problem(
+                .misdirectedRequest, "wrong_cluster",
+                "this server does not belong to the cluster \(wanted); check tunnels and port mappings",
+                outcome: .notApplied)
+        }
+    }
+
+    /// A decimal number that fits in 64 bits.
+    static func parse(_ digits: some Collection<UInt8>) -> UInt64? {
+        var id: UInt64 = 0
+        for byte in digits {
+            let digit = UInt64(byte &- UInt8(ascii: "0"))
+            guard digit < 10, id <= (UInt64.max - digit) / 10 else { return nil }
+            id = id * 10 + digit
+        }
+        return digits.isEmpty ? nil : id
+    }
+}
