@@ -14,6 +14,22 @@ struct Attempts: Sendable {
     /// The remaining time, and never zero, because the caller has already decided to try.
     var left: Duration { max(.milliseconds(1), deadline - .now) }
 
+    var isRetry: Bool { next != Attempts.pauses.first }
+
+    /// How long the preferred server may take to respond to a probe before another is used.
+    var headStart: Duration { min(.milliseconds(100), limit / 8) }
+
+    /// The time that one server gets. A node without a quorum holds a request for as long as it is allowed to.
+    func share(isWrite: Bool, leavesTime: Bool) -> Duration {
+        if leavesTime { return min(left, limit / (isWrite ? 2 : 3)) }
+        return isWrite ? left : min(left, max(.seconds(1), limit / 3))
+    }
+
+    /// With too little time left, the response to a write could arrive too late to show that it was not applied.
+    func hasTime(after pause: Duration) -> Bool {
+        ContinuousClock.now + pause + min(.milliseconds(500), limit / 4) < deadline
+    }
+
     /// The last attempt made progress, so the next one gets the full time.
     mutating func succeeded() { self = Attempts(within: limit) }
 
@@ -21,8 +37,7 @@ struct Attempts: Sendable {
     /// - Returns: whether there is time for one, and the task is not cancelled.
     mutating func pause() async -> Bool {
         let pause = takePause()
-        // With less time left, the answer to a write could arrive too late to show that it was not applied.
-        guard ContinuousClock.now + pause + min(.milliseconds(500), limit / 4) < deadline else { return false }
+        guard hasTime(after: pause) else { return false }
         return await Attempts.wait(pause)
     }
 
@@ -36,7 +51,8 @@ struct Attempts: Sendable {
         return next * Double.random(in: 0.5...1)
     }
 
-    private static func wait(_ pause: Duration) async -> Bool {
+    /// - Returns: whether the task is not cancelled.
+    static func wait(_ pause: Duration) async -> Bool {
         do { try await Task.sleep(for: pause) } catch { return false }
         return true
     }

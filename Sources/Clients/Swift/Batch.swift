@@ -99,6 +99,9 @@ extension StoreClient {
                 let documents = try reply.document(BatchResultsDocument.self).results
                 let results = zip(items, documents).compactMap { item, document in item.result(document) }
                 guard results.count == items.count, documents.count == items.count else { throw reply.isForeign() }
+                if let error = results.compactMap(\.error).first(where: \.isPassing) {
+                    report(error, at: reply.address)
+                }
                 return results
             }
         } catch {

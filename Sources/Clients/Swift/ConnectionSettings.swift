@@ -4,7 +4,7 @@ package import NIOSSL
 
 /// The settings of an HTTP client. The client library, the CLI, the controller and nodes all create theirs here.
 package struct ConnectionSettings: Sendable {
-    /// Servers close idle connections after 15 s, and a request sent at that moment would have an unknown outcome.
+    /// Well below the idle timeouts of servers and proxies, because a request can race with their close.
     private static let idleTimeout = TimeAmount.seconds(5)
 
     private let timeout: HTTPClient.Configuration.Timeout

@@ -65,6 +65,7 @@ struct Reply {
     }
 
     static let absent = "not_found"
+    static let wrongCluster = "wrong_cluster"
 
     // MARK: Failures
 
@@ -94,7 +95,7 @@ struct Reply {
             case (412, "condition_failed"): .conflict
             case (401, _), (403, _), (429, _), (_, "encryption_required"): .refused
             case _ where isWrite && isUnknown: .outcomeUnknown
-            case (500..., _), (_, "body_too_slow"), (_, "body_cut_off"), (_, cutOff):
+            case (500..., _), (_, "body_too_slow"), (_, "body_cut_off"), (_, cutOff), (_, wrongCluster):
                 isWrite ? .notApplied : .unavailable
             default: .invalid
             }

@@ -4,7 +4,7 @@ package import NIOHTTP1
 package struct ServerAnswer: Sendable {
     package var status: Int
     package var body: [UInt8]
-    private var headers: HTTPHeaders
+    package private(set) var headers: HTTPHeaders
 
     package init(status: Int, body: [UInt8], headers: HTTPHeaders) {
         (self.status, self.body, self.headers) = (status, body, headers)

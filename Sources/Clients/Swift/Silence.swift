@@ -26,7 +26,8 @@ package struct Silence: Error, Hashable {
         case let error as HTTPClientError:
             let isWrong = Silence.wrongAddress.contains(error)
             reason = Silence.reason(of: error)
-            isUnsent = isWrong || error == .connectTimeout || error == .getConnectionFromPoolTimeout
+            isUnsent =
+                isWrong || [.connectTimeout, .getConnectionFromPoolTimeout, .tlsHandshakeTimeout].contains(error)
             isLate = error == .deadlineExceeded || error == .readTimeout
             isCancelled = error == .cancelled
             isTransient = !isWrong && !isCancelled
@@ -45,6 +46,10 @@ package struct Silence: Error, Hashable {
         case is NIOTooManyBytesError:
             reason = "the response exceeds \(Transport.maximumAnswerLength >> 20) MiB"
             isTransient = false
+        case NIOSSLError.handshakeFailed(let cause) where Silence.isDisconnect(cause):
+            // A port forwarder accepts and closes connections while its server is down.
+            reason = "the connection was closed during the TLS handshake"
+            isUnsent = true
         case NIOSSLError.handshakeFailed, NIOSSLError.noCertificateToValidate, NIOSSLError.unableToValidateCertificate,
             is NIOSSLExtraError:
             reason = "the TLS handshake failed or the server's certificate is not trusted"
@@ -66,9 +71,17 @@ package struct Silence: Error, Hashable {
         }
     }
 
+    private static func isDisconnect(_ error: BoringSSLError) -> Bool {
+        switch error {
+        case .sslError(let stack): stack.contains(.eofDuringHandshake)
+        case .zeroReturn, .syscallError: true
+        default: false
+        }
+    }
+
     private static func reason(of error: HTTPClientError) -> String {
         switch error {
-        case .connectTimeout, .getConnectionFromPoolTimeout: "the connection timed out"
+        case .connectTimeout, .getConnectionFromPoolTimeout, .tlsHandshakeTimeout: "the connection timed out"
         case .deadlineExceeded, .readTimeout: "the request timed out"
         case .remoteConnectionClosed: "the server closed the connection before responding"
         default: error.shortDescription

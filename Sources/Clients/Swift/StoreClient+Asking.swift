@@ -1,4 +1,4 @@
-internal import KVDocuments
+internal import KVProtocols
 
 /// The common part of all calls: the choice of servers, retries, and the error when there is no answer.
 extension StoreClient {
@@ -16,94 +16,89 @@ extension StoreClient {
     ) async throws(StoreError) -> Result {
         while true {
             do throws(StoreError) {
-                try await learn(attempts, isWrite: request.isWrite)
-                guard let address = directory.read({ $0.choose(request.key, .now) }) else {
-                    throw StoreError(request.isWrite ? .notApplied : .unavailable, "no endpoint is available")
-                }
-                return try read(try await exchange(request, address, attempts))
+                let server = try await select(request.key, isCautious: request.isWrite || attempts.isRetry, attempts)
+                return try await exchange(request, server, attempts, read)
             } catch {
                 guard error.isPassing else { throw error }
                 if await attempts.pause() { continue }
-                throw Task.isCancelled ? StoreError(error.kind, error.message, code: StoreError.cancelled) : error
+                throw StoreError(
+                    request.isWrite ? .notApplied : error.kind, error.message,
+                    code: Task.isCancelled ? StoreError.cancelled : error.code)
             }
         }
+    }
+
+    /// The server for one attempt.
+    struct Selection: Sendable {
+        var address: ServerAddress
+        var headers: [(String, String)]
+        /// Whether the attempt must leave time for another server.
+        var leavesTime: Bool
+    }
+
+    /// Waits until a server is usable. Probes outlive the call, so a slow address delays only the first request.
+    func select(_ key: Key?, isCautious: Bool, _ attempts: Attempts) async throws(StoreError) -> Selection {
+        let search = ServerSelector.Search(
+            key: key, isCautious: isCautious, began: .now, headStart: attempts.headStart, isRetry: attempts.isRetry)
+        while !Task.isCancelled {
+            let (decision, probes) = directory.update { $0.step(search, .now) }
+            for probe in probes { Task { await probe.run(for: self) } }
+            switch decision {
+            case .use(let address):
+                return directory.read {
+                    Selection(
+                        address: address, headers: Transport.headers(clusterID: $0.topology.requiredID(at: address)),
+                        leavesTime: $0.topology.all.count > 1 && !attempts.isRetry)
+                }
+            case .fail(let error): throw error
+            case .wait:
+                guard attempts.hasTime(after: .zero) else { throw directory.read { $0.failure } }
+                let waited = ContinuousClock.now - search.began
+                _ = await Attempts.wait(min(max(.microseconds(250), waited / 4), .milliseconds(20)))
+            }
+        }
+        throw StoreError(.unavailable, "the call was cancelled before its request was sent")
     }
 
     /// Sends the request once.
-    private func exchange(
-        _ request: Request, _ address: ServerAddress, _ attempts: Attempts
-    ) async throws(StoreError) -> Reply {
-        // When a node hangs, another one can still answer a read in time.
-        let limit = request.isWrite ? attempts.left : min(attempts.left, max(.seconds(1), timeout / 3))
-        let answer: ServerAnswer
-        do throws(Silence) {
-            answer = try await transport.send(
-                request.method, request.target(within: limit), to: address, headers: request.headers,
-                body: request.body, within: limit)
-        } catch {
-            if !error.isCancelled { directory.update { $0.failed(address, .now) } }
-            throw StoreError(error, from: address, isWrite: request.isWrite)
-        }
-        let leader = answer.header("kv-leader")
-        directory.update {
-            $0.worked(address)
-            if let key = request.key, !leader.isEmpty { $0.heard(key, ledBy: leader) }
-        }
-        let reply = Reply(answer: answer, address: address, isWrite: request.isWrite)
-        guard answer.status >= 400 else { return reply }
-        let failure = reply.failure()
-        // Only the call can interpret a missing value.
-        guard failure.code == Reply.absent else { throw failure }
-        return reply
-    }
-
-    // MARK: The map
-
-    /// Fetches the cluster's map, or a newer one, when that is due.
-    /// - Throws: `StoreError` when no server is known, and none of the given addresses belongs to this store.
-    func learn(_ attempts: Attempts, isWrite: Bool) async throws(StoreError) {
-        let sources = directory.update { $0.sources(.now) }
-        guard !sources.isEmpty else { return }
-        var errors: [StoreError] = []
-        for address in sources {
-            do throws(StoreError) {
-                if try await look(address, attempts) { break }
+    private func exchange<Result>(
+        _ request: Request, _ server: Selection, _ attempts: Attempts, _ read: (Reply) throws(StoreError) -> Result
+    ) async throws(StoreError) -> Result {
+        let limit = attempts.share(isWrite: request.isWrite, leavesTime: server.leavesTime)
+        do throws(StoreError) {
+            let answer: ServerAnswer
+            do throws(Silence) {
+                // Only the server may end a write early, because only it knows whether the write was applied.
+                answer = try await transport.send(
+                    request.method, request.target(within: limit), to: server.address,
+                    headers: request.headers + server.headers, body: request.body,
+                    within: request.isWrite ? attempts.left : limit)
             } catch {
-                errors.append(error)
+                throw StoreError(error, from: server.address, isWrite: request.isWrite)
             }
+            let leader = answer.header("kv-leader")
+            directory.update {
+                if answer.status < 500, answer.isOfNode { $0.worked(server.address, .now) }
+                if let key = request.key, !leader.isEmpty { $0.heard(key, ledBy: leader) }
+            }
+            let reply = Reply(answer: answer, address: server.address, isWrite: request.isWrite)
+            if answer.status >= 400 {
+                let failure = reply.failure()
+                // Only the call can interpret a missing value.
+                guard failure.code == Reply.absent else { throw failure }
+            }
+            return try read(reply)
+        } catch {
+            report(error, at: server.address)
+            throw error
         }
-        guard !directory.read({ $0.isKnown }), let first = errors.first else { return }
-        // An unreachable server may return, but a foreign one stays foreign.
-        var error = errors.first(where: \.isPassing) ?? first
-        if isWrite, error.kind == .unavailable { error.kind = .notApplied }
-        throw error
     }
 
-    /// Finds out which server has this address.
-    /// - Returns: whether it was the controller, which has the map.
-    private func look(_ address: ServerAddress, _ attempts: Attempts) async throws(StoreError) -> Bool {
-        let request = Request(.get, "/map", isTimed: false)
-        let limit = min(attempts.left, max(.seconds(1), timeout / 3))
-        let answer: ServerAnswer
-        do throws(Silence) {
-            answer = try await transport.send(.get, request.target(within: limit), to: address, within: limit)
-        } catch {
-            if !error.isCancelled { directory.update { $0.failed(address, .now) } }
-            throw StoreError(error, from: address, isWrite: false)
-        }
-        directory.update { $0.worked(address) }
-        let reply = Reply(answer: answer, address: address, isWrite: false)
-        if answer.status >= 400 {
-            let error = reply.failure()
-            guard error.code == "unknown_path", answer.isOfNode else { throw error }
-            directory.update { $0.take(node: answer.header("kv-served-by"), at: address) }
-            return false
-        }
-        let map = try reply.document(MapDocument.self)
-        guard directory.update({ $0.take(map, from: address, access: transport.access) }) else {
-            throw reply.isForeign()
-        }
-        return true
+    /// Avoids the address if another server might not have this error.
+    func report(_ error: StoreError, at address: ServerAddress) {
+        guard ![.conflict, .invalid, .refused].contains(error.kind), !error.isCancelled, error.code != Reply.cutOff
+        else { return }
+        directory.update { $0.failed(address, error, .now) }
     }
 }
 

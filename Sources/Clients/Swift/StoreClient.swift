@@ -23,8 +23,7 @@ public struct StoreClient: Sendable {
     let transport: Transport
     let directory: Directory
 
-    /// Creates a client without connecting. The first call asks the addresses, in this order, for the map of the
-    /// cluster.
+    /// Creates a client without connecting. The first call asks all addresses for the cluster map.
     /// - Parameters:
     ///   - addresses: of the controller or of nodes: `host:port`, `http://...` or `https://...`. One is enough to
     ///     begin; more keep the client working when that one is down. Without a scheme they are encrypted when `access`
@@ -35,6 +34,14 @@ public struct StoreClient: Sendable {
     ///   token that would be sent over a network unencrypted.
     public init(
         _ addresses: [String], access: Access = Access(), timeout: Duration = .seconds(10)
+    ) throws(StoreError) {
+        try self.init(addresses, access: access, timeout: timeout, discoversNodes: true)
+    }
+
+    /// As above. If `discoversNodes` is `false`, the client connects only to `addresses`, never to the addresses in the
+    /// cluster map.
+    public init(
+        _ addresses: [String], access: Access = Access(), timeout: Duration = .seconds(10), discoversNodes: Bool
     ) throws(StoreError) {
         guard timeout > .zero, timeout <= .seconds(86_400) else {
             throw StoreError(.invalid, "the timeout must be greater than 0 and at most 24 hours")
@@ -48,7 +55,7 @@ public struct StoreClient: Sendable {
             }
             given.append(address)
         }
-        self.init(given, Transport(access), timeout)
+        self.init(given, Transport(access, timeout: timeout), timeout, discoversNodes: discoversNodes)
     }
 
     /// As above, with the addresses as separate arguments.
@@ -59,8 +66,9 @@ public struct StoreClient: Sendable {
     }
 
     /// Creates a client that shares its connections with others.
-    package init(_ addresses: [ServerAddress], _ transport: Transport, _ timeout: Duration) {
-        directory = Directory(addresses)
+    package init(_ addresses: [ServerAddress], _ transport: Transport, _ timeout: Duration, discoversNodes: Bool = true)
+    {
+        directory = Directory(addresses, discoversNodes: discoversNodes)
         self.transport = transport
         self.timeout = timeout
     }

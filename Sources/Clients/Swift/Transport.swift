@@ -21,13 +21,15 @@ package final class Transport: Sendable {
     private let requests: HTTPClient
     private let streams: HTTPClient
 
-    package init(_ access: Access) {
+    /// - Parameter timeout: that of calls. Connecting gives up earlier, so that a write is known to be unsent.
+    package init(_ access: Access, timeout: Duration = .seconds(10)) {
+        let connecting = min(Transport.connecting, TimeAmount(timeout * 0.75))
         self.access = access
         let group = HTTPClient.defaultEventLoopGroup
-        requests = ConnectionSettings(connectTimeout: Transport.connecting, connectionsPerHost: Transport.connections)
+        requests = ConnectionSettings(connectTimeout: connecting, connectionsPerHost: Transport.connections)
             .makeClient(on: group, tls: access.encryption)
         streams = ConnectionSettings(
-            connectTimeout: Transport.connecting, readTimeout: Transport.silence,
+            connectTimeout: connecting, readTimeout: Transport.silence,
             connectionsPerHost: Transport.streamsOfServer
         ).makeClient(on: group, tls: access.encryption)
     }
@@ -54,27 +56,20 @@ package final class Transport: Sendable {
         _ method: Method, _ target: String, to address: ServerAddress, headers: [(String, String)] = [],
         body: [UInt8]? = nil, within limit: Duration
     ) async throws(Silence) -> ServerAnswer {
-        let request = request(method, target, address, headers, body)
+        let request: HTTPClient.Request
         do {
-            return try await withThrowingTaskGroup(of: ServerAnswer?.self) { [requests] group in
-                group.addTask {
-                    let response = try await requests.execute(request, deadline: .now() + TimeAmount(limit))
-                    return try await Transport.whole(response)
-                }
-                // The HTTP client's own deadline covers only the head of an answer.
-                group.addTask {
-                    try await Task.sleep(for: limit)
-                    return nil
-                }
-                defer { group.cancelAll() }
-                guard let first = try await group.next(), let answer = first else {
-                    throw HTTPClientError.deadlineExceeded
-                }
-                return answer
-            }
+            request = try HTTPClient.Request(
+                url: address.url + target, method: HTTPMethod(rawValue: method.rawValue), headers: fields(headers),
+                body: body.map { .byteBuffer(ByteBuffer(bytes: $0)) })
         } catch {
             throw Silence(error)
         }
+        return try await requests.sendOnce(request, until: .now() + TimeAmount(limit))
+    }
+
+    /// The headers that make every other cluster reject a request.
+    package static func headers(clusterID: String?) -> [(String, String)] {
+        clusterID.map { [("kv-cluster-id", $0)] } ?? []
     }
 
     /// Begins to read server-sent events.
@@ -83,11 +78,13 @@ package final class Transport: Sendable {
     ///   - limit: the timeout for the beginning. Afterwards the stream ends after 10 s without data.
     /// - Returns: the events, or the server's answer in their place.
     package func events(
-        _ target: String, from address: ServerAddress, after id: String?, within limit: Duration
+        _ target: String, from address: ServerAddress, headers: [(String, String)] = [], after id: String?,
+        within limit: Duration
     ) async throws(Silence) -> EventAnswer {
-        var headers = [("accept", "text/event-stream")]
+        var headers = headers + [("accept", "text/event-stream")]
         if let id { headers.append(("last-event-id", id)) }
-        let request = request(.get, target, address, headers, nil)
+        var request = HTTPClientRequest(url: address.url + target)
+        request.headers = fields(headers)
         do {
             let response = try await streams.execute(request, deadline: .now() + TimeAmount(limit))
             let type = response.headers.first(name: "content-type") ?? ""
@@ -105,15 +102,10 @@ package final class Transport: Sendable {
         case answer(ServerAnswer)
     }
 
-    private func request(
-        _ method: Method, _ target: String, _ address: ServerAddress, _ headers: [(String, String)], _ body: [UInt8]?
-    ) -> HTTPClientRequest {
-        var request = HTTPClientRequest(url: address.url + target)
-        request.method = HTTPMethod(rawValue: method.rawValue)
-        if let token = access.token { request.headers.add(name: "authorization", value: "Bearer \(token)") }
-        for (name, value) in headers { request.headers.add(name: name, value: value) }
-        if let body { request.body = .bytes(ByteBuffer(bytes: body)) }
-        return request
+    private func fields(_ headers: [(String, String)]) -> HTTPHeaders {
+        var fields = HTTPHeaders(headers)
+        if let token = access.token { fields.add(name: "authorization", value: "Bearer \(token)") }
+        return fields
     }
 
     private static func whole(_ response: HTTPClientResponse) async throws -> ServerAnswer {

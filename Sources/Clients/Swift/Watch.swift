@@ -133,25 +133,26 @@ public final class Watch: AsyncSequence, Sendable {
     }
 
     private func connect(_ attempts: Attempts) async throws(StoreError) -> EventStream {
-        try await client.learn(attempts, isWrite: false)
-        guard let address = client.directory.read({ $0.choose(nil, .now) }) else {
-            throw StoreError(.unavailable, "no endpoint is available")
-        }
+        let server = try await client.select(nil, isCautious: true, attempts)
+        let address = server.address
         let after = position
         let target = Request(.get, "/watch", query, isTimed: false).target(within: attempts.left)
         let answer: Transport.EventAnswer
         do throws(Silence) {
-            answer = try await client.transport.events(target, from: address, after: after, within: attempts.left)
+            answer = try await client.transport.events(
+                target, from: address, headers: server.headers, after: after,
+                within: attempts.share(isWrite: false, leavesTime: server.leavesTime))
         } catch {
-            if !error.isCancelled { client.directory.update { $0.failed(address, .now) } }
-            throw StoreError(error, from: address, isWrite: false)
+            let failure = StoreError(error, from: address, isWrite: false)
+            client.report(failure, at: address)
+            throw failure
         }
-        client.directory.update { $0.worked(address) }
         switch answer {
         case .events(let events): return events
         case .answer(let answer):
             let reply = Reply(answer: answer, address: address, isWrite: false)
             let error = answer.status >= 400 ? reply.failure() : reply.isForeign()
+            client.report(error, at: address)
             guard error.code == "bad_event_id", after != nil else { throw error }
             // The store no longer knows this position; without one, a reset comes first.
             place.withLock { $0 = Place() }

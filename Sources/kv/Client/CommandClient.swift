@@ -64,12 +64,16 @@ final class CommandClient: Sendable {
         do throws(Silence) { return try await events.next() } catch { throw current.failure(error, isWrite: false) }
     }
 
-    /// A client for bulk writes, which sends each request to the key's leader. It gets only the endpoints that respond
-    /// now, because it would wait for each hung one in turn.
+    /// A client for bulk writes, which sends each request to the key's leader. Guessed endpoints, and URLs with a
+    /// path, are included only if they pass the probe.
     func store() async throws(CommandFailure) -> StoreClient {
         let selected = try await select(excluding: [])
         let others = await withTaskGroup(of: Result<Endpoint, CommandFailure>.self) { [probe] group in
             for (index, endpoint) in endpoints.enumerated() where index != selected.index {
+                guard probe.defaultController != nil || endpoint.hasPath || probe.destination != .anyServer else {
+                    group.addTask { .success(endpoint) }
+                    continue
+                }
                 group.addTask { await probe.resolve(endpoint.limited(to: .seconds(1))) }
             }
             var responding: [Endpoint] = []
@@ -113,11 +117,11 @@ final class CommandClient: Sendable {
     }
 
     /// Each attempt gets the whole timeout, because cutting a write short would make its outcome unknown. To bound the
-    /// total, failover stops once half of the timeout has passed.
+    /// total, failover stops once the timeout has passed. A node without a quorum rejects a write before that.
     private func oneAtATime<Value>(
         isWrite: Bool, _ attempt: (Endpoint) async throws(CommandFailure) -> Value
     ) async throws(CommandFailure) -> Value {
-        let cutoff = ContinuousClock.now + timeout / 2
+        let cutoff = ContinuousClock.now + timeout
         var failed: [Int] = []
         var failures: [CommandFailure] = []
         repeat {

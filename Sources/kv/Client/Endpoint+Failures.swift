@@ -38,6 +38,7 @@ extension Endpoint {
         // An unknown path or node, or a node without a replica, says nothing about whether the key exists.
         case 404 where problem.code == "not_found": return CommandFailure(.notFound, message)
         case 412: return CommandFailure(.preconditionFailed, message)
+        case 408, 421: return CommandFailure(.error, message, isTransient: true)
         case 503:
             let isQuorum = noQuorumCodes.contains(problem.code ?? "")
             return CommandFailure(isQuorum ? .noQuorum : .error, message, isTransient: true)

@@ -10,6 +10,8 @@ struct Endpoint: Sendable {
     /// `http://host:port`, without a slash at the end; the given text when that is no address.
     let url: String
     private(set) var timeout: Duration
+    /// Set for a discovered address, so that another cluster rejects the requests.
+    var clusterID: String?
     private let address: Result<ServerAddress, CommandFailure>
     /// The first request reports an error in it.
     private let transport: Result<Transport, CommandFailure>
@@ -65,7 +67,9 @@ struct Endpoint: Sendable {
     ) async throws(CommandFailure) -> ServerAnswer {
         let (address, transport) = try connections()
         do throws(Silence) {
-            return try await transport.send(method, target, to: address, headers: headers, body: body, within: timeout)
+            return try await transport.send(
+                method, target, to: address, headers: headers + Transport.headers(clusterID: clusterID), body: body,
+                within: timeout)
         } catch {
             throw failure(error, isWrite: method != .get)
         }
@@ -91,7 +95,8 @@ struct Endpoint: Sendable {
         let (address, transport) = try connections()
         let answer: Transport.EventAnswer
         do throws(Silence) {
-            answer = try await transport.events(target, from: address, after: id, within: timeout)
+            answer = try await transport.events(
+                target, from: address, headers: Transport.headers(clusterID: clusterID), after: id, within: timeout)
         } catch {
             throw failure(error, isWrite: false)
         }

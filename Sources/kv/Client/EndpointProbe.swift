@@ -10,19 +10,6 @@ struct EndpointProbe: Sendable {
         case node(String)
     }
 
-    /// The relevant fields of both health documents. Only nodes send `node` and `controller`.
-    private struct Identity: Decodable {
-        var cluster: String
-        var node: String?
-        var controller: String?
-        var clusterID: String?
-
-        private enum CodingKeys: String, CodingKey {
-            case cluster, node, controller
-            case clusterID = "cluster_id"
-        }
-    }
-
     /// A node that is not ready is a last resort: it can still serve local reads and report what is wrong.
     private static let notReadyDelay = Duration.seconds(1)
 
@@ -46,9 +33,9 @@ struct EndpointProbe: Sendable {
 
     private func probe(_ endpoint: Endpoint) async throws(CommandFailure) -> Endpoint {
         let answer = try await endpoint.send(.get, "/health", headers: [("accept", "application/json")])
-        let identity: Identity
+        let identity: ServerHealth
         do throws(CommandFailure) {
-            identity = try endpoint.decode(Identity.self, from: answer)
+            identity = try endpoint.decode(ServerHealth.self, from: answer)
         } catch {
             // Under a path such as /kv the probe reads a key, and a put would silently write the wrong key.
             if endpoint.hasPath, answer.isOfNode, [200, 404].contains(answer.status) {
@@ -64,12 +51,12 @@ struct EndpointProbe: Sendable {
         }
         guard let node = identity.node, destination != .node(node) else { return endpoint }
         guard destination == .anyServer else { return try await controller(of: node, identity, at: endpoint) }
-        if answer.status != 200, hasAlternatives { await Race.pause(Self.notReadyDelay) }
+        if answer.status != 200 || identity.isInMinority, hasAlternatives { await Race.pause(Self.notReadyDelay) }
         return endpoint
     }
 
     private func controller(
-        of node: String, _ identity: Identity, at endpoint: Endpoint
+        of node: String, _ identity: ServerHealth, at endpoint: Endpoint
     ) async throws(CommandFailure) -> Endpoint {
         func failure(_ cause: String, isTransient: Bool = false) -> CommandFailure {
             CommandFailure(
@@ -80,11 +67,11 @@ struct EndpointProbe: Sendable {
         guard let url = identity.controller else {
             throw failure("the node does not report its controller, possibly because it runs an older release")
         }
-        let controller = endpoint.sibling(at: url)
+        var controller = endpoint.sibling(at: url)
         guard controller.usesTLS || !endpoint.usesTLS else { throw failure("\(url) does not use TLS") }
-        let found: Identity
+        let found: ServerHealth
         do throws(CommandFailure) {
-            found = try await controller.document("/health", as: Identity.self)
+            found = try await controller.document("/health", as: ServerHealth.self)
         } catch {
             throw failure(error.message, isTransient: error.isTransient)
         }
@@ -94,6 +81,7 @@ struct EndpointProbe: Sendable {
                 "either the node or \(url) has no cluster ID yet, so they cannot be matched", isTransient: true)
         }
         guard found.clusterID == identity.clusterID else { throw failure("\(url) belongs to another cluster") }
+        controller.clusterID = identity.clusterID
         return controller
     }
 }

@@ -1,6 +1,7 @@
 """What the client makes of answers, those of this store and others."""
 
 import contextlib
+import decimal
 import json
 import random
 import unittest
@@ -261,7 +262,7 @@ class HostileTests(unittest.TestCase):
             {"nodes": [], "partitions": [{"leader": 5}] * 3},
         ]
         for document in maps:
-            greeting = answer(200, json.dumps(document).encode(), "application/json")
+            greeting = answer(200, json.dumps(document | {"cluster_id": "7"}).encode(), "application/json")
             with self.subTest(document=document), Mock(value(), greeting=greeting) as mock, mock.client(0.3) as client:
                 try:
                     self.assertEqual(client.get("k").value, b"value")
@@ -292,6 +293,9 @@ class ArgumentTests(unittest.TestCase):
                 lambda: client.put("k", b"", if_version='1.1.1"\r\nA: b'),
                 lambda: client.put("k", b"", if_version="1.1.1", if_absent=True),
                 lambda: client.increment("k", 1 << 63),
+                lambda: client.increment("k", 19.99 * 100),
+                lambda: client.increment("k", decimal.Decimal("NaN")),
+                lambda: client.batch([kvstore.Increment("k", decimal.Decimal("9.99"))]),
                 lambda: client.watch(after="a\r\nb"),
                 lambda: mock.client(token="a\r\nb"),
                 lambda: mock.client(0),

@@ -203,14 +203,14 @@ class CallTests(unittest.TestCase):
         self.assertEqual(self.client.get("shared").value, b"400")
 
     def test_leaders_are_asked_directly(self):
-        """The one that was last heard to lead the key: that may change at any time."""
-        directory = self.client._directory
+        def is_direct(key):
+            request = kvstore._protocol._Request("GET", kvstore._validation._path(key), key=key)
+            answer = self.client._call(request, lambda answer: answer)
+            return answer.address.port == store.http[answer.fields["kv-leader"]][1]
+
         for key in KEYS:
             self.client.put(key, b"")
-            heard = directory._leaders[directory._index(key)]
-            request = kvstore._protocol._Request("GET", kvstore._validation._path(key), key=key)
-            answer = self.client._exchange(directory.choose(key), request, float("inf"))
-            self.assertEqual(answer.fields["kv-served-by"], heard, f"{key[:20]!r}; resting: {directory._rests}")
+        eventually(lambda: all(is_direct(key) for key in KEYS * 3), "every request goes to its leader")
 
     def test_forked_process_has_connections_of_its_own(self):
         self.client.put("k", b"")

@@ -34,7 +34,7 @@ class SecurityTests(unittest.TestCase):
                 waiting.start()
                 watch.close()
                 waiting.join()
-                self.assertEqual(len(client._pool._connections), 1 if address.startswith("https") else 2)
+                self.assertEqual(len(client._router.pool._connections), 1 if address.startswith("https") else 2)
 
     def test_strict_rules_for_certificates(self):
         """Python 3.13 has them by default."""

@@ -2,30 +2,27 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import os
 import ssl
-import threading
-import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
-from ._connection import _Connection, _CutOff, _Pool, _speaks_tls
+from ._connection import _Pool
 from ._errors import (
     Invalid,
     NotApplied,
     NotThisStore,
-    OutcomeUnknown,
-    Refused,
     StoreError,
     Unavailable,
-    _Garbled,
     _Missing,
-    _reason,
 )
 from ._protocol import Parsed, _Answer, _comparison, _is_cut, _Item, _repeatable, _Request
-from ._routing import _Address, _Attempts, _Directory
+from ._router import _Router
+from ._routing import _Address, _Attempts
+from ._topology import _Topology
 from ._types import Comparison, Entry, Operation, Result, Transacted
 from ._validation import (
     _TOKEN,
@@ -49,7 +46,7 @@ _BATCH_OPERATIONS, _BATCH_BYTES = 1_000, 2 << 20
 
 
 class Client:
-    """A thread-safe client for one cluster. A forked process opens its own connections."""
+    """A thread-safe client for one cluster. A forked or unpickled copy opens its own connections."""
 
     def __init__(
         self,
@@ -58,11 +55,12 @@ class Client:
         token: str | None = None,
         ca: str | os.PathLike[str] | None = None,
         timeout: float = 10.0,
+        discover: bool = True,
     ) -> None:
         """Creates a client without connecting.
 
-        The first call tries the addresses in order until the controller returns the cluster map. If you omit the
-        controller, list every node that should receive requests directly.
+        The first call asks all addresses for the cluster map. If you omit the controller, list every node
+        that should receive requests directly.
 
         Args:
             addresses: the controller or nodes, as `host:port`, `http://...` or `https://...`. One is enough; more
@@ -72,6 +70,7 @@ class Client:
                 scheme use TLS if `token` or `ca` is set.
             timeout: the time limit of a call in seconds, including retries but not DNS lookups, up to one day. It
                 applies to each page of a listing and to each 1000 operations of a batch.
+            discover: if False, the client connects only to `addresses`, never to the addresses in the cluster map.
 
         Raises:
             Invalid: an address, the token or the timeout is invalid.
@@ -91,10 +90,14 @@ class Client:
                 warnings.warn(f"the token is sent to {address} without TLS; use https://", stacklevel=2)
         tls = ssl.create_default_context(cafile=ca) if any(address.is_encrypted for address in given) else None
         self._timeout = timeout
-        self._fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        self._directory = _Directory(given, has_token=token is not None)
-        self._pool = _Pool(tls)
-        self._learning = threading.Lock()
+        fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
+        self._router = _Router(_Topology(given, token is not None, discover), _Pool(tls), fields, timeout)
+        urls, path = [str(address) for address in given], ca and os.path.abspath(ca)
+        self._recreate = functools.partial(type(self), urls, token=token, ca=path, timeout=timeout, discover=discover)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickles the arguments, including the token, so that `multiprocessing` can pass a client to its workers."""
+        return self._recreate, ()
 
     def __enter__(self) -> Client:
         return self
@@ -104,7 +107,7 @@ class Client:
 
     def close(self) -> None:
         """Closes idle connections. The client remains usable and reconnects when needed."""
-        self._pool.clear()
+        self._router.pool.clear()
 
     # Keys
 
@@ -186,7 +189,7 @@ class Client:
             ttl: seconds until the key expires, if this call creates it. An existing key keeps its expiry.
 
         Raises:
-            Invalid: the stored value is not an integer, or the result overflows 64 bits.
+            Invalid: `by` or the stored value is not an integer, or the result overflows 64 bits.
         """
         name = _key(key)
         body = json.dumps({"by": _number(by)} | ({} if ttl is None else {"ttl": _ttl(ttl)})).encode()
@@ -282,7 +285,11 @@ class Client:
 
             def parse(answer: _Answer, chosen: list[_Item] = chosen) -> list[Result]:
                 found = _documents(answer.document(), "results")
-                return [item.result(document) for item, document in zip(chosen, found, strict=True)]
+                parsed = [item.result(document) for item, document in zip(chosen, found, strict=True)]
+                for result in parsed:
+                    if result.error is not None:
+                        self._router.report(answer.address, result.error)
+                return parsed
 
             try:
                 found = self._call(request, parse, attempts)
@@ -360,102 +367,10 @@ class Client:
         attempts = attempts or _Attempts(self._timeout)
         while True:
             try:
-                self._learn(attempts.deadline)
-                address = self._directory.choose(request.key)
-                answer = self._exchange(address, request, attempts.deadline)
-                return answer.read(parse)
+                return self._router.attempt(request, parse, attempts)
             except (NotApplied, Unavailable) as error:
                 if not attempts.pause():
                     if request.is_write and isinstance(error, Unavailable):
-                        # Nobody was found to ask.
+                        # The request was not sent.
                         raise NotApplied(str(error), code=error.code) from error
                     raise
-
-    def _exchange(self, address: _Address, request: _Request, deadline: float) -> _Answer:
-        """Sends the request once. Raises NotApplied or Unavailable when it may be sent again."""
-        connection = self._connect(address, deadline, request.is_write)
-        # Where a node hangs, another one can still answer a read in time.
-        patience = deadline if request.is_write else min(deadline, time.monotonic() + max(1.0, self._timeout / 3))
-        try:
-            answer = connection.ask(request, self._fields, patience, deadline)
-        except OSError as error:
-            self._directory.failed(address)
-            message = f"no response from {address}: {_reason(error)}"
-            if not request.is_write:
-                raise Unavailable(message) from error
-            raise (OutcomeUnknown if connection.has_sent else NotApplied)(message) from error
-        except _Garbled as error:
-            message = f"{address} did not return a kvstore response: {error}"
-            raise NotThisStore(message, outcome=request.outcome) from error
-        finally:
-            if connection.is_reusable:
-                self._pool.give_back(connection)
-            else:
-                connection.close()
-        self._directory.worked(address)
-        if request.key is not None and "kv-leader" in answer.fields:
-            self._directory.heard(request.key, answer.fields["kv-leader"])
-        return answer
-
-    def _connect(self, address: _Address, deadline: float, is_write: bool) -> _Connection:
-        try:
-            return self._pool.take(address, deadline)
-        except OSError as error:
-            self._directory.failed(address)
-            message = f"cannot connect to {address}: {_reason(error)}"
-            raise (NotApplied if is_write else Unavailable)(message) from error
-
-    def _learn(self, deadline: float) -> None:
-        """Fetches or refreshes the cluster map when that is due."""
-        if not self._directory.is_due:
-            return
-        # Whoever knows something already need not wait for news.
-        patience = 0.0 if self._directory.is_known else max(0.0, deadline - time.monotonic())
-        if not self._learning.acquire(timeout=patience):
-            if self._directory.is_known:
-                return
-            raise Unavailable("no server has responded yet")
-        try:
-            if self._directory.is_due:
-                self._ask_for_map(deadline)
-        finally:
-            self._learning.release()
-
-    def _ask_for_map(self, deadline: float) -> None:
-        """Raises StoreError if no server is known and none responds at the given addresses."""
-        errors: list[StoreError] = []
-        for address in self._directory.sources():
-            try:
-                if self._look(address, deadline):
-                    break
-            except StoreError as error:
-                errors.append(self._explained(error, address, deadline))
-        self._directory.looked()
-        if self._directory.is_known:
-            return
-        final = [error for error in errors if isinstance(error, (NotThisStore, Refused))]
-        raise final[0] if len(final) == len(errors) else errors[0]
-
-    def _look(self, address: _Address, deadline: float) -> bool:
-        """Identifies the server at an address. Returns whether it is the controller."""
-        answer = self._exchange(address, _Request("GET", "/map", is_timed=False), deadline)
-        try:
-            answer.read(lambda answer: self._directory.take_map(answer.document(), address))
-        except Invalid as error:
-            if error.code != "unknown_path" or "kv-served-by" not in answer.fields:
-                raise
-            self._directory.take_node(answer.fields["kv-served-by"], address)
-            return False
-        return True
-
-    def _explained(self, error: StoreError, address: _Address, deadline: float) -> StoreError:
-        """Distinguishes a TLS misconfiguration from an outage, because only an outage is worth retrying."""
-        cause = error.__cause__
-        if isinstance(cause, ssl.SSLError) and not isinstance(cause, (ssl.SSLEOFError, ssl.SSLZeroReturnError)):
-            return NotThisStore(f"{address} cannot be trusted: {_reason(cause)}; set `ca` to the cluster's ca.crt")
-        # Some servers that speak TLS close the connection without a word when they are asked in plain text.
-        is_cut = isinstance(cause, (_CutOff, ConnectionResetError)) and not address.is_encrypted
-        if is_cut and _speaks_tls(address, deadline):
-            message = f"{address} accepts only encrypted (TLS) connections: use https:// and set `ca`"
-            return Refused(message, code="encryption_required")
-        return error

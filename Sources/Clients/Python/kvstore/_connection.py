@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import re
 import socket
@@ -11,6 +12,7 @@ import threading
 import time
 from collections.abc import Iterator
 
+from . import _fork
 from ._errors import _Garbled
 from ._protocol import _Answer, _Request
 from ._routing import _Address
@@ -18,9 +20,10 @@ from ._validation import LONGEST_TIMEOUT
 
 _LONGEST_HEAD = 64 << 10
 """The size limit of all header lines of a response, in bytes."""
+_SEND_BYTES = 1 << 18
 _CONNECT_SECONDS = 2.0
 _IDLE_SECONDS = 5.0
-"""Well below the server's idle timeout: a write that races with the close has an unknown outcome."""
+"""Well below the idle timeouts of servers and proxies, because a request can race with their close."""
 _KEPT_CONNECTIONS = 16
 """The maximum number of idle connections per server."""
 _STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9]\d\d)(?: .*)?")
@@ -42,12 +45,12 @@ class _Connection:
     def __init__(self, address: _Address, tls: ssl.SSLContext | None, deadline: float) -> None:
         """Raises OSError when there is no connection."""
         self.is_reusable = self.has_sent = False
-        """Whether another request may follow, and whether the server may have received part of this one."""
+        """Whether another request may follow, and whether the server may have received all of this one."""
         self.deadline = deadline
         self.patience = LONGEST_TIMEOUT
         """The timeout of each socket call, in seconds."""
         self.process = os.getpid()
-        self.used_at = 0.0
+        self.opened_at = self.used_at = time.monotonic()
         self.address = address
         self._buffer = bytearray()
         seconds = max(0.001, min(_CONNECT_SECONDS, deadline - time.monotonic()))
@@ -87,11 +90,12 @@ class _Connection:
         return False
 
     def ask(self, request: _Request, common: dict[str, str], patience: float, deadline: float) -> _Answer:
-        """Sends a request once. The response must start by `patience` and end by `deadline`, both monotonic times.
+        """Sends a request once. The server gets until `patience`, and the response must end by `deadline`.
 
         Raises OSError if the response is missing or truncated, and _Garbled if it is malformed or too long.
         """
-        answer = self.begin(request, common, patience)
+        # Only the server may end a write early, because only it knows whether the write was applied.
+        answer = self.begin(request, common, patience, deadline if request.is_write else patience)
         self.deadline = deadline
         answer.body = self.body(answer)
         is_last = "close" in answer.fields.get("connection", "").lower()
@@ -99,16 +103,17 @@ class _Connection:
         self.used_at = time.monotonic()
         return answer
 
-    def begin(self, request: _Request, common: dict[str, str], deadline: float) -> _Answer:
-        """Sends a request and reads the response headers."""
+    def begin(self, request: _Request, common: dict[str, str], patience: float, deadline: float) -> _Answer:
+        """Sends a request and reads the response headers by `deadline`. The server gets until `patience`."""
         self.is_reusable = self.has_sent = False
         self.deadline = deadline
-        head = request.head(self.address, common, deadline - time.monotonic())
+        head = request.head(self.address, common, patience - time.monotonic())
         rest = memoryview(head + (request.body or b""))
         while rest:
             self._await()
-            self.has_sent = True
-            rest = rest[self._socket.send(rest[: 1 << 18]) :]
+            # Servers never apply a truncated request.
+            self.has_sent = len(rest) <= _SEND_BYTES
+            rest = rest[self._socket.send(rest[:_SEND_BYTES]) :]
         left = _LONGEST_HEAD
         while True:
             line = self._line(left)
@@ -216,6 +221,12 @@ class _Pool:
         self._tls = tls
         self._lock = threading.Lock()
         self._connections: dict[_Address, list[_Connection]] = {}
+        self._cleared_at = -math.inf
+        _fork.register(self)
+
+    def _after_fork(self) -> None:
+        self._lock = threading.Lock()
+        self.clear()
 
     def take(self, address: _Address, deadline: float) -> _Connection:
         """Returns an idle connection or opens one. Raises OSError."""
@@ -235,7 +246,8 @@ class _Pool:
     def give_back(self, connection: _Connection) -> None:
         with self._lock:
             kept = self._connections.setdefault(connection.address, [])
-            if len(kept) < _KEPT_CONNECTIONS:
+            # A probe can finish after the client was closed.
+            if connection.is_reusable and connection.opened_at >= self._cleared_at and len(kept) < _KEPT_CONNECTIONS:
                 kept.append(connection)
                 return
         connection.close()
@@ -243,6 +255,7 @@ class _Pool:
     def clear(self) -> None:
         with self._lock:
             connections, self._connections = self._connections, {}
+            self._cleared_at = time.monotonic()
         for kept in connections.values():
             for connection in kept:
                 connection.close()

@@ -167,7 +167,7 @@ def _problem(document: dict[str, Any], is_write: bool, version: str | None) -> S
         return Refused(message, code=code)
     if is_write and (outcome == "unknown" or (status >= 500 and outcome != "not_applied")):
         return OutcomeUnknown(message, code=code)
-    if status >= 500 or code in ("body_too_slow", "body_cut_off", "batch_answer_full"):
+    if status >= 500 or code in ("body_too_slow", "body_cut_off", "batch_answer_full", "wrong_cluster"):
         return (NotApplied if is_write else Unavailable)(message, code=code)
     return Invalid(message, code=code)
 

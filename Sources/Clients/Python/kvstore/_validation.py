@@ -49,8 +49,12 @@ def _value(value: bytes) -> bytes:
 
 
 def _number(by: int) -> int:
-    if not -(1 << 63) <= by < 1 << 63:
-        raise Invalid("an increment must fit in a signed 64-bit integer")
+    try:
+        is_valid = -(1 << 63) <= by < 1 << 63 and by == int(by)
+    except ArithmeticError:  # Decimal("NaN") cannot be compared.
+        is_valid = False
+    if not is_valid:
+        raise Invalid("an increment must be a whole number that fits in a signed 64-bit integer")
     return int(by)
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import json
 import math
 import threading
-import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from . import _fork
 from ._connection import _Connection
 from ._errors import Invalid, NotThisStore, StoreError, Unavailable, _Garbled, _reason
 from ._protocol import _LONG_BODY, _Request
@@ -47,6 +47,7 @@ class Watch(Iterator[Change | Reset]):
         self._events: Iterator[_Event] = iter(())
         self._ending = threading.Event()
         self._busy = threading.RLock()
+        _fork.register(self)
         if after is not None and not _TOKEN.fullmatch(after):
             raise Invalid("`after` must be the position of an earlier watch")
 
@@ -79,7 +80,7 @@ class Watch(Iterator[Change | Reset]):
             while not self._ending.is_set():
                 try:
                     if self._connection is None:
-                        self._connect(attempts.deadline)
+                        self._connect(attempts)
                     for event in self._events:
                         if self._ending.is_set():
                             break
@@ -111,35 +112,43 @@ class Watch(Iterator[Change | Reset]):
             self._position = self._reached = event.id
         return None
 
-    def _connect(self, deadline: float) -> None:
+    def _connect(self, attempts: _Attempts) -> None:
         if self._has_begun:
-            deadline = time.monotonic() + _SILENCE_SECONDS
-        client = self._client
-        client._learn(deadline)
-        address = client._directory.choose(None)
+            attempts = _Attempts(_SILENCE_SECONDS)
+        router = self._client._router
+        server = router.select(None, True, attempts)
+        deadline = attempts.share(False, server.leaves_time)
         fields = {} if self._position is None else {"Last-Event-ID": self._position}
         request = _Request("GET", "/watch", query=self._query, fields=fields, is_timed=False)
         try:
-            self._connection = connection = client._pool.open(address, deadline)
-            answer = connection.begin(request, client._fields, deadline)
-        except OSError:
-            client._directory.failed(address)
+            self._connection = connection = router.pool.open(server.address, deadline)
+            answer = connection.begin(request, server.fields, deadline, deadline)
+        except OSError as error:
+            router.report(server.address, Unavailable(f"no response from {server.address}: {_reason(error)}"))
             raise
         if answer.status != 200:
             answer.body = connection.body(answer)
             try:
                 answer.read(lambda answer: answer.expect(200))
-            except Invalid as error:
+            except StoreError as error:
+                router.report(server.address, error)
                 if error.code != "bad_event_id" or self._position is None:
                     raise
                 # Nobody knows this position any more; without one, a Reset comes first.
                 self._position = self._reached = None
                 raise Unavailable("the watch position is no longer valid") from error
         answer.read(lambda answer: answer.expect(200, "text/event-stream"))
-        client._directory.worked(address)
         connection.deadline, connection.patience = math.inf, _SILENCE_SECONDS
         self._events = _events(connection.pieces(answer))
         self._has_begun = True
+
+    def _after_fork(self) -> None:
+        """The child resumes on its own connection. Using the inherited one would break the parent."""
+        is_closed = self._ending.is_set()
+        self._ending, self._busy = threading.Event(), threading.RLock()
+        if is_closed:
+            self._ending.set()
+        self._disconnect()
 
     def _disconnect(self) -> None:
         if self._connection is not None:

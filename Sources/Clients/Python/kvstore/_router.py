@@ -1,0 +1,186 @@
+"""Sends each attempt of a call to a usable server, and probes the others in the background."""
+
+from __future__ import annotations
+
+import json
+import random
+import ssl
+import threading
+import time
+from collections.abc import Callable
+from typing import NamedTuple
+
+from . import _fork
+from ._connection import _CutOff, _Pool, _speaks_tls
+from ._errors import (
+    Invalid,
+    NotApplied,
+    NotThisStore,
+    OutcomeUnknown,
+    Refused,
+    StoreError,
+    Unavailable,
+    _Garbled,
+    _reason,
+)
+from ._protocol import Parsed, _Answer, _Request
+from ._routing import _Address, _Attempts
+from ._selector import _Probe, _Search, _Selector
+from ._topology import _Topology
+
+
+class _Selection(NamedTuple):
+    """The server for one attempt."""
+
+    address: _Address
+    fields: dict[str, str]
+    leaves_time: bool = False
+    """Whether the attempt must leave time for another server."""
+
+
+class _Router:
+    """Thread-safe. `fields` are the headers of every request."""
+
+    def __init__(self, topology: _Topology, pool: _Pool, fields: dict[str, str], timeout: float) -> None:
+        self.pool = pool
+        self._topology, self._fields = topology, fields
+        self._probe_seconds = min(max(2.0, timeout / 3), 10.0)
+        self._selector, self._changed = _Selector(topology), threading.Condition()
+        _fork.register(self)
+
+    def _after_fork(self) -> None:
+        self._selector, self._changed = _Selector(self._topology), threading.Condition()
+
+    def attempt(self, request: _Request, parse: Callable[[_Answer], Parsed], attempts: _Attempts) -> Parsed:
+        """Sends the request at most once. Raises NotApplied or Unavailable if it may be sent again."""
+        server = self.select(request.key, request.is_write or attempts.is_retry, attempts)
+        try:
+            share = attempts.share(request.is_write, server.leaves_time)
+            answer = self._exchange(server, request, share, attempts.deadline)
+            with self._changed:
+                if answer.status < 500 and "kv-served-by" in answer.fields:
+                    self._selector.worked(server.address, time.monotonic())
+                if request.key is not None and "kv-leader" in answer.fields:
+                    self._selector.heard(request.key, answer.fields["kv-leader"])
+            return answer.read(parse)
+        except StoreError as error:
+            self.report(server.address, error)
+            raise
+
+    def select(self, key: str | None, is_cautious: bool, attempts: _Attempts) -> _Selection:
+        """Waits until a server is usable. Probes outlive the call, so a slow address delays only the first request."""
+        search = _Search(
+            key, is_cautious, time.monotonic(), attempts.head_start, random.getrandbits(30), attempts.is_retry
+        )
+        with self._changed:
+            while True:
+                address, probes = self._selector.step(search, time.monotonic())
+                for probe in probes:
+                    self._start(probe)
+                if address is not None:
+                    fields = self._fields_for(self._topology.required_id(address))
+                    return _Selection(address, fields, len(self._topology.all) > 1 and not attempts.is_retry)
+                if not attempts.has_time(0):
+                    raise self._selector.failure()
+                self._changed.wait(search.head_start / 4)
+
+    def report(self, address: _Address, error: StoreError) -> None:
+        """Avoids the address if another server might not have this error."""
+        is_local = isinstance(error, (NotApplied, Unavailable, OutcomeUnknown, NotThisStore))
+        if is_local and error.code != "batch_answer_full":
+            with self._changed:
+                self._selector.failed(address, error, time.monotonic())
+
+    def _fields_for(self, cluster_id: str | None) -> dict[str, str]:
+        return self._fields if cluster_id is None else self._fields | {"KV-Cluster-ID": cluster_id}
+
+    def _exchange(self, server: _Selection, request: _Request, share: float, deadline: float) -> _Answer:
+        address = server.address
+        try:
+            connection = self.pool.take(address, share)
+        except OSError as error:
+            raise Unavailable(f"cannot connect to {address}: {_reason(error)}") from error
+        try:
+            return connection.ask(request, server.fields, share, deadline)
+        except OSError as error:
+            kind = OutcomeUnknown if request.is_write and connection.has_sent else Unavailable
+            raise kind(f"no response from {address}: {_reason(error)}") from error
+        except _Garbled as error:
+            message = f"{address} did not return a kvstore response: {error}"
+            raise NotThisStore(message, outcome=request.outcome) from error
+        finally:
+            self.pool.give_back(connection)
+
+    # Probes
+
+    def _start(self, probe: _Probe) -> None:
+        try:
+            threading.Thread(target=self._run, args=(probe,), name="kvstore-probe", daemon=True).start()
+        except RuntimeError:
+            # No thread can start while the interpreter exits, but `atexit` handlers may still use the client.
+            self._run(probe)
+
+    def _run(self, probe: _Probe) -> None:
+        failure: StoreError | None = Unavailable(f"the probe of {probe.address} was interrupted")
+        try:
+            is_controller = probe.asks_for_map and self._identify(probe)
+            if probe.checks_health and not is_controller:
+                self._check_health(probe)
+            failure = None
+        except StoreError as error:
+            failure = _explained(error, probe.address, time.monotonic() + self._probe_seconds)
+        finally:
+            with self._changed:
+                self._selector.probed(probe.address, failure, time.monotonic())
+                self._changed.notify_all()
+
+    def _get(self, probe: _Probe, path: str) -> _Answer:
+        server = _Selection(probe.address, self._fields_for(probe.required_id))
+        deadline = time.monotonic() + self._probe_seconds
+        return self._exchange(server, _Request("GET", path, is_timed=False), deadline, deadline)
+
+    def _identify(self, probe: _Probe) -> bool:
+        """Returns whether the server is a controller."""
+        answer = self._get(probe, "/map")
+        with self._changed:
+            try:
+                answer.read(lambda answer: self._topology.take_map(answer.document(), probe.address))
+            except Invalid as error:
+                if error.code != "unknown_path" or "kv-served-by" not in answer.fields:
+                    raise
+                self._topology.take_node(answer.fields["kv-served-by"], probe.address)
+                return False
+        return True
+
+    def _check_health(self, probe: _Probe) -> None:
+        answer = self._get(probe, "/health")
+        try:
+            health = json.loads(answer.body)
+            peers = health.get("peers", {"connected": 0, "total": 0})
+            # A node reports that it is in a minority well before it stops being ready.
+            is_ready = answer.status == 200 and 2 * peers["connected"] >= peers["total"]
+        except (AttributeError, LookupError, RecursionError, TypeError, ValueError):
+            health, is_ready = {}, False
+        # Older releases ignore the request header, so the response must confirm the ID.
+        if probe.required_id not in (None, health.get("cluster_id")):
+            raise Unavailable(f"{probe.address} did not confirm the cluster ID", code="wrong_cluster")
+        if "cluster" in health and not is_ready:
+            raise Unavailable(f"{probe.address} is not ready or has lost its peers", code="not_ready")
+        # Other statuses are accepted, because a proxy may expose only some routes.
+        if answer.status >= 500:
+            answer.read(_Answer.document)
+
+
+def _explained(error: StoreError, address: _Address, deadline: float) -> StoreError:
+    """Distinguishes a TLS misconfiguration from an outage, because only an outage is worth retrying."""
+    cause = error.__cause__
+    if isinstance(cause, ssl.SSLError) and not isinstance(
+        cause, (ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError)
+    ):
+        return NotThisStore(f"{address} cannot be trusted: {_reason(cause)}; set `ca` to the cluster's ca.crt")
+    # Some servers that speak TLS close the connection without a word when they are asked in plain text.
+    is_cut = isinstance(cause, (_CutOff, ConnectionResetError)) and not address.is_encrypted
+    if is_cut and _speaks_tls(address, deadline):
+        message = f"{address} accepts only encrypted (TLS) connections: use https:// and set `ca`"
+        return Refused(message, code="encryption_required")
+    return error

@@ -1,0 +1,65 @@
+internal import KVDocuments
+
+/// Finds out which server is at an address and whether it can serve, using only requests without side effects.
+struct Probe: Sendable {
+    let address: ServerAddress
+    /// Set for a discovered address.
+    let requiredID: String?
+    let asksForMap: Bool
+    let checksHealth: Bool
+
+    /// Records the result in the client's directory.
+    func run(for client: StoreClient) async {
+        do throws(StoreError) {
+            let isController = asksForMap ? try await identify(client) : false
+            if checksHealth, !isController { try await checkHealth(client) }
+            client.directory.update { $0.probed(address, nil, .now) }
+        } catch {
+            client.directory.update { $0.probed(address, error, .now) }
+        }
+    }
+
+    /// - Returns: whether the server is a controller.
+    private func identify(_ client: StoreClient) async throws(StoreError) -> Bool {
+        let reply = try await get("/map", client)
+        if reply.answer.status >= 400 {
+            let error = reply.failure()
+            guard error.code == "unknown_path", reply.answer.isOfNode else { throw error }
+            client.directory.update { $0.topology.take(node: reply.answer.header("kv-served-by"), at: address) }
+            return false
+        }
+        let map = try reply.document(MapDocument.self)
+        guard client.directory.update({ $0.topology.take(map, from: address, access: client.transport.access) }) else {
+            throw reply.isForeign()
+        }
+        return true
+    }
+
+    private func checkHealth(_ client: StoreClient) async throws(StoreError) {
+        let reply = try await get("/health", client)
+        let health = ServerHealth(reply.answer.body)
+        // Older releases ignore the request header, so the response must confirm the ID.
+        if let requiredID, health?.clusterID != requiredID {
+            throw StoreError(.unavailable, "\(address) did not confirm the cluster ID", code: Reply.wrongCluster)
+        }
+        guard let health else {
+            // A proxy may expose only some routes.
+            if reply.answer.status < 500 { return }
+            throw reply.failure()
+        }
+        guard reply.answer.status == 200, !health.isInMinority else {
+            throw StoreError(.unavailable, "\(address) is not ready or has lost its peers", code: "not_ready")
+        }
+    }
+
+    private func get(_ path: String, _ client: StoreClient) async throws(StoreError) -> Reply {
+        do throws(Silence) {
+            let answer = try await client.transport.send(
+                .get, path, to: address, headers: Transport.headers(clusterID: requiredID),
+                within: min(max(.seconds(2), client.timeout / 3), .seconds(10)))
+            return Reply(answer: answer, address: address, isWrite: false)
+        } catch {
+            throw StoreError(error, from: address, isWrite: false)
+        }
+    }
+}

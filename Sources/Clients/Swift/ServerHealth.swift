@@ -1,0 +1,29 @@
+internal import Foundation
+
+/// The fields that clients need from the `/health` of a node or a controller.
+package struct ServerHealth: Decodable, Sendable {
+    private struct Peers: Decodable {
+        var connected: UInt32
+        var total: UInt32
+    }
+
+    private var cluster: String
+    private var peers: Peers?
+    package var clusterID: String?
+    /// Only nodes send `node` and `controller`.
+    package var node: String?
+    package var controller: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case cluster, peers, node, controller
+        case clusterID = "cluster_id"
+    }
+
+    /// `nil` if the body is not a health document.
+    init?(_ body: [UInt8]) {
+        do { self = try JSONDecoder().decode(Self.self, from: Data(body)) } catch { return nil }
+    }
+
+    /// Whether the node reaches at most half of all nodes. It reports this well before it stops being ready.
+    package var isInMinority: Bool { peers.map { 2 * Int($0.connected) < Int($0.total) } ?? false }
+}

@@ -1,0 +1,78 @@
+internal import KVDocuments
+internal import KVProtocols
+
+/// The addresses of a cluster's servers and the leaders of its keys, as far as a client knows them.
+struct Topology: Sendable {
+    /// The addresses from the application. They define which cluster is meant.
+    let given: [ServerAddress]
+    let discoversNodes: Bool
+    /// Every address once, those of nodes first.
+    private(set) var all: [ServerAddress]
+    /// Each node's addresses in order of preference.
+    private(set) var nodes: [String: [ServerAddress]] = [:]
+    /// The given addresses that have responded as a server of the store.
+    private(set) var identified: Set<ServerAddress> = []
+    private var givenNodes: [ServerAddress: String] = [:]
+    private var discovered: [String: [ServerAddress]] = [:]
+    private var clusterID: String?
+    /// By partition, or by slot until the number of partitions is known.
+    private var leaders = [String?](repeating: nil, count: Slot.count)
+
+    init(_ addresses: [ServerAddress], discoversNodes: Bool) {
+        given = Self.unique(addresses)
+        all = given
+        self.discoversNodes = discoversNodes
+    }
+
+    /// The given addresses that are, or may be, controllers.
+    var mapSources: [ServerAddress] { given.filter { givenNodes[$0] == nil } }
+
+    /// The cluster ID that a discovered address must have; `nil` for a given address.
+    func requiredID(at address: ServerAddress) -> String? { given.contains(address) ? nil : clusterID }
+
+    func leader(of key: Key) -> [ServerAddress]? { leaders[index(of: key)].flatMap { nodes[$0] } }
+
+    mutating func note(leader: String, of key: Key) { leaders[index(of: key)] = nodes[leader] == nil ? nil : leader }
+
+    mutating func take(node name: String, at address: ServerAddress) {
+        givenNodes[address] = name
+        rebuild(identifying: address)
+    }
+
+    /// Adopts a controller's map, without the addresses that are malformed or would expose the token.
+    /// - Returns: whether the document is a valid map.
+    mutating func take(_ map: MapDocument, from address: ServerAddress, access: Access) -> Bool {
+        let count = map.partitions.count
+        guard 1...Slot.count ~= count, count.nonzeroBitCount == 1 else { return false }
+        leaders = map.partitions.map(\.leader)
+        discovered = [:]
+        // Without an ID, as in older releases, a node cannot be distinguished from one of another cluster.
+        if discoversNodes, let id = map.clusterID.flatMap({ UInt64($0) }) {
+            clusterID = String(id)
+            for node in map.nodes {
+                for case let text? in [node.address, node.publicURL] {
+                    let found: ServerAddress
+                    do { found = try ServerAddress(text, isEncrypted: address.isEncrypted) } catch { continue }
+                    guard access.mayBeSent(to: found), found.isEncrypted || !address.isEncrypted else { continue }
+                    discovered[node.name, default: []].append(found)
+                }
+            }
+        }
+        rebuild(identifying: address)
+        return true
+    }
+
+    private mutating func rebuild(identifying address: ServerAddress) {
+        identified.insert(address)
+        nodes = discovered
+        for (address, name) in givenNodes { nodes[name] = Self.unique([address] + nodes[name, default: []]) }
+        all = Self.unique(nodes.values.shuffled().flatMap { $0 } + given)
+    }
+
+    private func index(of key: Key) -> Int { Int(Slot(of: key).rawValue) / (Slot.count / leaders.count) }
+
+    private static func unique(_ addresses: [ServerAddress]) -> [ServerAddress] {
+        var seen: Set<ServerAddress> = []
+        return addresses.filter { seen.insert($0).inserted }
+    }
+}

@@ -1,0 +1,83 @@
+package import AsyncHTTPClient
+package import NIOCore
+internal import NIOHTTP1
+internal import Synchronization
+
+extension HTTPClient {
+    /// Sends a request once and collects the response, up to `Transport.maximumAnswerLength`.
+    ///
+    /// The error alone does not show whether a request was sent: a reset or an unreachable host can occur before or
+    /// after. Only the delegate API of the HTTP client reports that.
+    package func sendOnce(_ request: HTTPClient.Request, until deadline: NIODeadline) async throws(Silence)
+        -> ServerAnswer
+    {
+        let tracker = TrackedRequest()
+        let task = execute(request: request, delegate: tracker, deadline: deadline)
+        do {
+            return try await withTaskCancellationHandler {
+                try await task.futureResult.get()
+            } onCancel: {
+                task.cancel()
+            }
+        } catch {
+            var silence = Silence(error)
+            // A deadline or a cancellation can overtake the report that the request was sent. Other errors cannot.
+            if !silence.isLate, !silence.isCancelled { silence.isUnsent = !tracker.isSent.load(ordering: .acquiring) }
+            throw silence
+        }
+    }
+
+    /// Like `sendOnce`, but streams the response. The request counts as unsent if its body, which must not be empty,
+    /// was withheld.
+    package func stream(
+        _ request: HTTPClientRequest, body: ByteBuffer, until deadline: NIODeadline
+    ) async throws(Silence) -> HTTPClientResponse {
+        let pending = PendingBody(body)
+        var request = request
+        request.body = .stream(
+            AsyncStream<ByteBuffer>(unfolding: { pending.take() }), length: .known(Int64(body.readableBytes)))
+        do {
+            return try await execute(request, deadline: deadline)
+        } catch {
+            var silence = Silence(error)
+            silence.isUnsent = pending.take() != nil
+            throw silence
+        }
+    }
+}
+
+/// A body that is either sent or withdrawn, whichever comes first.
+private final class PendingBody: Sendable {
+    private let body: Mutex<ByteBuffer?>
+
+    init(_ body: ByteBuffer) { self.body = Mutex(body) }
+
+    func take() -> ByteBuffer? { body.withLock { $0.take() } }
+}
+
+private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
+    typealias Response = ServerAnswer
+
+    let isSent = Atomic(false)
+    private let answer = Mutex(ServerAnswer(status: 0, body: [], headers: [:]))
+
+    func didSendRequestHead(task: HTTPClient.Task<ServerAnswer>, _ head: HTTPRequestHead) {
+        isSent.store(true, ordering: .releasing)
+    }
+
+    func didReceiveHead(task: HTTPClient.Task<ServerAnswer>, _ head: HTTPResponseHead) -> EventLoopFuture<Void> {
+        answer.withLock { $0 = ServerAnswer(status: Int(head.status.code), body: [], headers: head.headers) }
+        return task.eventLoop.makeSucceededVoidFuture()
+    }
+
+    func didReceiveBodyPart(task: HTTPClient.Task<ServerAnswer>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
+        let length = answer.withLock { answer in
+            answer.body.append(contentsOf: buffer.readableBytesView)
+            return answer.body.count
+        }
+        guard length > Transport.maximumAnswerLength else { return task.eventLoop.makeSucceededVoidFuture() }
+        return task.eventLoop.makeFailedFuture(NIOTooManyBytesError(maxBytes: Transport.maximumAnswerLength))
+    }
+
+    func didFinishRequest(task: HTTPClient.Task<ServerAnswer>) throws -> ServerAnswer { answer.withLock { $0 } }
+}
