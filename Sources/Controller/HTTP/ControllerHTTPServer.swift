@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import KVDocuments
 internal import KVSecurity
 package import KVHTTP
 package import Logging
@@ -60,7 +61,8 @@ public struct ControllerHTTPServer: Service {
         let server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security,
             routes: Routes(service, passThrough, StateStreams(service: service, streams: streams)),
-            eventLoopGroup: eventLoopGroup, logger: logger, onBound: onBound)
+            eventLoopGroup: eventLoopGroup, logger: logger,
+            clusterID: { [service] in await service.health().clusterID }, onBound: onBound)
         do {
             try await withGracefulShutdownHandler {
                 try await server.run()

@@ -18,7 +18,7 @@ struct NodeCall: Sendable {
     let hasGets: Bool
     private let uri: String
     private let fields: [(name: String, value: String)]
-    private let body: ByteBuffer
+    let body: ByteBuffer
     let deadline: NIODeadline
     let client: EventStreams.Client
     let isStream: Bool

@@ -20,6 +20,8 @@ struct NodeCaller: Sendable {
         var response: Response
         /// Whether the node can't take the call for reasons that may not apply to others.
         var isOwnLimit = false
+        /// Whether the node is starting or stopping and did not apply the write.
+        var isDismissal = false
     }
 
     /// Streams have connections of their own, because they last, and must not occupy those of other requests.
@@ -49,7 +51,9 @@ struct NodeCaller: Sendable {
         let client = call.isStream ? streamClient : client
         var request = call.request(to: node, scheme)
         request.tlsConfiguration = certificates?.renewedClient
-        let answer = try await client.execute(request, deadline: call.deadline)
+        let answer =
+            call.isRead
+            ? try await client.execute(request, deadline: call.deadline) : try await write(request, call)
         var headers = HTTPFields()
         headers.reserveCapacity(16)
         for name in NodeCaller.keptFields {
@@ -67,7 +71,8 @@ struct NodeCaller: Sendable {
             let body = try await answer.body.collect(upTo: NodeCaller.collectedLength)
             return Answer(
                 response: Response(status: status, headers: headers, body: ResponseBody(byteBuffer: body)),
-                isOwnLimit: status == .serviceUnavailable && NodeCaller.isOwnLimit(body))
+                isOwnLimit: status == .serviceUnavailable && NodeCaller.isOwnLimit(body),
+                isDismissal: status == .serviceUnavailable && NodeCaller.isDismissal(body))
         }
         if call.isStream, status == .ok { return Answer(response: try watch(answer, headers, for: call.client)) }
         return Answer(
@@ -77,6 +82,24 @@ struct NodeCaller: Sendable {
                     for try await part in answer.body { try await writer.write(part) }
                     try await writer.finish(nil)
                 }))
+    }
+
+    /// Sends a write such that a failure shows whether it was sent. Only gets can make its response large.
+    private func write(_ request: HTTPClientRequest, _ call: NodeCall) async throws -> HTTPClientResponse {
+        if call.hasGets { return try await client.stream(request, body: call.body, until: call.deadline) }
+        let answer = try await client.sendOnce(
+            HTTPClient.Request(
+                url: request.url, method: request.method, headers: request.headers,
+                body: request.body == nil ? nil : .byteBuffer(call.body), tlsConfiguration: request.tlsConfiguration),
+            until: call.deadline)
+        return HTTPClientResponse(
+            status: .init(statusCode: answer.status), headers: answer.headers,
+            body: .bytes(ByteBuffer(bytes: answer.body)))
+    }
+
+    private static func isDismissal(_ body: ByteBuffer) -> Bool {
+        let problem = ProblemDocument(Array(body.readableBytesView))
+        return problem?.code == "not_ready" && problem?.outcome == "not_applied"
     }
 
     private static func isOwnLimit(_ body: ByteBuffer) -> Bool {
@@ -112,7 +135,7 @@ enum CallFailure {
     case late
 
     init(_ error: any Error) {
-        let silence = Silence(error)
+        let silence = error as? Silence ?? Silence(error)
         self = silence.isUnsent ? .notSent : silence.isLate || silence.isCancelled ? .late : .broken
     }
 }

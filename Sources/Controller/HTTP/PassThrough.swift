@@ -131,7 +131,7 @@ final class PassThrough: Sendable {
         case .answered(let node, let answer):
             doubts.remove(node)
             progress.open.removeAll { $0 == node }
-            guard call.isRead, answer.isOwnLimit else { return answer.response }
+            guard call.isRead ? answer.isOwnLimit : answer.isDismissal else { return answer.response }
             progress.refusal = answer.response
             asksNext = true
         case .waited(let node):

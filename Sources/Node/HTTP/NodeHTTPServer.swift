@@ -51,7 +51,8 @@ public struct NodeHTTPServer: Service {
         server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security, routes: routes,
             responses: service.responses,
-            eventLoopGroup: eventLoopGroup, logger: logger, onBound: onBound)
+            eventLoopGroup: eventLoopGroup, logger: logger,
+            clusterID: { await service.status().clusterID.map { String($0) } }, onBound: onBound)
     }
 
     /// Makes clients open new connections, which may lead to other nodes. To be called when the process was told to

@@ -144,9 +144,20 @@ import Testing
     @Test func `a request that does not arrive ends its connection`() async throws {
         try await withServer(limits: HTTPServerLimits(idleTimeout: .milliseconds(200))) {
             (http: RawHTTP, _: ScriptedNode) async throws in
-            #expect(try await http.sendRaw(Array("GET /kv/a HTT".utf8)).isEmpty)
+            #expect(try await http.sendRaw(Array("GET /kv/a HTT".utf8)).starts(with: "HTTP/1.1 408".utf8))
             #expect(
                 try await http.sendRaw(Array("PUT /kv/a HTTP/1.1\r\nContent-Length: 5\r\n\r\nab".utf8)).count < 2_000)
+        }
+    }
+
+    @Test func `an idle connection is closed with a response for a request in flight`() async throws {
+        let limits = HTTPServerLimits(idleTimeout: .seconds(1), keepAlive: .seconds(1))
+        try await withServer(limits: limits) { (http: RawHTTP, _: ScriptedNode) async throws in
+            let text = try await http.connected { idle in
+                idle.send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
+                return String(decoding: idle.receive(upTo: .max), as: UTF8.self)
+            }
+            #expect(text.contains("HTTP/1.1 408") && text.contains("not_applied"), "\(text)")
         }
     }
 
