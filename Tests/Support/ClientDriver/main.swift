@@ -1,0 +1,36 @@
+import Foundation
+import KVClient
+
+// Runs the Swift library for Tests/System/Failover: kv-client-driver SECONDS discover|given ADDRESS...
+// Each input line is an operation and a key. Each output line is the result, or the kind of the error.
+
+func perform(_ operation: String, _ key: String, _ store: StoreClient) async throws(StoreError) -> String {
+    switch operation {
+    case "incr": return String(try await store.increment(key))
+    case "get": return try await store.get(key).map { String(decoding: $0.value, as: UTF8.self) } ?? "absent"
+    case "ls":
+        var keys: [String] = []
+        for try await found in store.keys(key) { keys.append(found) }
+        return keys.joined(separator: " ")
+    case "watch":
+        var events = store.watch(key).makeAsyncIterator()
+        while let event = try await events.next() {
+            if case .change(let change) = event { return change.key }
+        }
+        return "ended"
+    default: return "unknown operation"
+    }
+}
+
+let arguments = CommandLine.arguments
+let environment = ProcessInfo.processInfo.environment
+let client = try StoreClient(
+    Array(arguments[3...]), access: Access(token: environment["KV_TOKEN"], authority: environment["KV_CA"]),
+    timeout: .seconds(Double(arguments[1]) ?? 0), discoversNodes: arguments[2] == "discover")
+while let words = readLine()?.split(separator: " ").map(String.init) {
+    var result: String
+    do throws(StoreError) { result = try await perform(words[0], words[1], client) } catch {
+        result = "\(error.mayHaveHappened ? "unknown" : "failed"): \(error)"
+    }
+    FileHandle.standardOutput.write(Data((result + "\n").utf8))
+}
