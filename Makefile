@@ -29,6 +29,7 @@ KV_EXECUTABLE=.build/debug/kv Tests/System/Packages/run
 Tests/System/Compatibility/run --self-test
 KV_EXECUTABLE=.build/debug/kv $(UI_TEST)
 KV_EXECUTABLE=.build/debug/kv Tests/System/PythonClient/run --seconds 20
+KV_EXECUTABLE=.build/debug/kv Tests/System/Failover/run
 Tests/Bench/smoke --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
 Tests/System/Nemesis/run --self-test

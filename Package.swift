@@ -239,6 +239,9 @@ let package = Package(
             name: "kv-conformance-worker",
             dependencies: ["KVConformance", "KVBackends", "KVBrokenEngine", "KVProtocols"],
             path: "Tests/Support/ConformanceWorker", swiftSettings: strict),
+        .executableTarget(
+            name: "kv-client-driver", dependencies: ["KVClient"], path: "Tests/Support/ClientDriver",
+            swiftSettings: strict),
         tests("KVProtocolsTests", ["KVProtocols"]),
         tests("KVConfigurationTests", ["KVConfiguration", "KVProtocols"]),
         tests(

@@ -47,6 +47,7 @@ def every_server(ask):
             ask(method, path, 200)
     ask("GET", "/nothing", 404, "unknown_path")
     ask("GET", "/version", 403, "foreign_host", headers={"Host": "kv.example.com"})
+    ask("GET", "/version", 421, "wrong_cluster", headers={"KV-Cluster-ID": "1"})
     ask("GET", "/version", 431, "headers_too_large", headers={"Long": "long" * 10_000})
 
 
