@@ -133,8 +133,10 @@ struct ServerSelector: Sendable {
 
     private func isUsable(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {
         guard let state = health[address], let time = state.respondedAt else { return false }
-        if topology.all.count == 1 || time >= search.began - (search.isRetry ? .zero : Self.recently) { return true }
-        return !search.isCautious && state.probingSince == nil
+        if topology.all.count == 1 { return true }
+        // An unanswered probe outweighs earlier responses.
+        if let since = state.probingSince, time < since { return false }
+        return !search.isCautious || time >= search.began - (search.isRetry ? .zero : Self.recently)
     }
 
     private func isAwaited(_ address: ServerAddress, _ search: Search, _ now: Instant) -> Bool {

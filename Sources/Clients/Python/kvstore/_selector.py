@@ -149,10 +149,13 @@ class _Selector:
         health = self._health[address]
         if health.responded_at is None:
             return False
-        since = search.began - (0 if search.is_retry else _RECENT_SECONDS)
-        if len(self.topology.all) == 1 or health.responded_at >= since:
+        if len(self.topology.all) == 1:
             return True
-        return not search.is_cautious and health.probing_since is None
+        # An unanswered probe outweighs earlier responses.
+        if health.probing_since is not None and health.responded_at < health.probing_since:
+            return False
+        since = search.began - (0 if search.is_retry else _RECENT_SECONDS)
+        return not search.is_cautious or health.responded_at >= since
 
     def _is_awaited(self, address: _Address, search: _Search, now: float) -> bool:
         since = self._health[address].probing_since
