@@ -32,6 +32,7 @@ Tests/System/Compatibility/run --self-test
 KV_EXECUTABLE=.build/debug/kv $(UI_TEST)
 KV_EXECUTABLE=.build/debug/kv Tests/System/PythonClient/run --seconds 20
 KV_EXECUTABLE=.build/debug/kv Tests/System/Rollback/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Failover/run
 Tests/Bench/smoke --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
 Tests/System/Nemesis/run --self-test

@@ -16,6 +16,9 @@ extension ControllerSettings {
             replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
             bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
         joinTemplate = JoinConfiguration.template(of: cluster)
+        for node in cluster.nodes where !node.publicURL.hasSuffix("://\(node.advertise)") {
+            publicURLs[node.name] = node.publicURL
+        }
     }
 }
 
