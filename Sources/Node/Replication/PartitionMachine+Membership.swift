@@ -50,7 +50,7 @@ extension PartitionMachine {
             replica.wipe(store: &turn.store)
         }
         replica.state.membership = membership
-        beginRecovery(store: &turn.store)
+        beginRecovery(wasMember: old.contains(replica.me), store: &turn.store)
         turn.store.save(replica.state)
         replica.electorate = Electorate(membership, policy: replica.policy)
         turn.output.statusChanged = true
@@ -129,13 +129,15 @@ extension PartitionMachine {
 
     /// Called with the newly adopted membership, before it is saved. Ballots continue above all that were ever issued,
     /// including those that the members have forgotten, so that no version is issued twice.
-    private mutating func beginRecovery(store: inout some ReplicaStore) {
+    private mutating func beginRecovery(wasMember: Bool, store: inout some ReplicaStore) {
         let membership = replica.state.membership
-        guard membership.previousQuorum == .recovery else { return }
+        let isRecoveryMove = membership.previousQuorum == .recovery
+        // A partition that lost all replicas is recovered without a move. Only a recovery adds members at epoch 0.
+        guard isRecoveryMove || !wasMember && membership.joinEpoch(of: replica.me) == 0 else { return }
         replica.state.promised = max(replica.state.promised, Ballot(counter: membership.epoch, node: NodeID(0)))
         highestSeen = max(highestSeen, replica.state.promised.counter)
         // The folders date from different moments: nobody can tell what happened between them.
-        guard membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
+        guard isRecoveryMove, membership.joined.allSatisfy({ $0.epoch == 0 }) else { return }
         replica.recent = RecentChanges(capacity: replica.settings.recentChanges)
         // An operator has accepted a loss, so whatever is left in a corrupt replica is the best data there is.
         guard isQuarantined, membership.previous?.contains(replica.me) == true else { return }
