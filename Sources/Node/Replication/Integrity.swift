@@ -87,7 +87,11 @@ struct Integrity: Sendable {
         return .intact(store.walked(WalkPage(entries: Array(entries), next: page.next), after: after))
     }
 
-    private mutating func verify(after: Key?, keys: Int, store: some ReplicaStore) -> Attestation<WalkPage> {
+    /// The exclusive lower bound of the key's range.
+    func start(ofRangeWith key: Key) -> Key? { ranges.start(ofRangeWith: key) }
+
+    /// The keys and versions of the next ranges. The page can start before `after`.
+    mutating func verify(after: Key?, keys: Int, store: some ReplicaStore) -> Attestation<WalkPage> {
         switch ranges.verify(after: after, keys: keys, store: store) {
         case .intact(let page):
             cached = (after, page)

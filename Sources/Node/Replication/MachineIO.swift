@@ -12,6 +12,8 @@ public enum Input: Sendable {
     case membership(Membership)
     /// The cluster is being recovered: memberships below this epoch are rejected, whatever their source.
     case fence(UInt64)
+    /// A snapshot is being restored: a leader with a lower ballot counter seeks re-election with at least this one.
+    case versionFloor(UInt64)
     /// The cluster's policy, which applies to memberships without quorum sizes of their own.
     case policy(ReplicationPolicy)
     /// The connection to a peer closed, or the peer is silent: a hint to elect a leader, and not to count on that peer.

@@ -2,9 +2,9 @@ import KVProtocols
 
 /// How a member handles messages: the fences of every rule, and the promises and stores of rules 1, 2, 8 and 9.
 extension PartitionMachine {
-    /// Counters of ballots and epochs only grow, by one at a time, so no real cluster reaches this number. A peer that
+    /// Counters of ballots and epochs stay far below this number, even after restores and recoveries. A peer that
     /// claims it is wrong, and believing it would leave no next number.
-    private static let counterLimit: UInt64 = 1 << 62
+    static let counterLimit: UInt64 = 1 << 62
 
     private static func isPlausible(_ header: Header, _ message: Message) -> Bool {
         var largest = max(header.ballot.counter, header.purgeEpoch)

@@ -64,6 +64,8 @@ public struct PartitionMachine: Sendable {
             consider(membership, in: &turn)
         case .fence(let epoch):
             raiseFence(to: epoch)
+        case .versionFloor(let counter):
+            raiseBallot(to: counter, in: &turn)
         case .policy(let policy):
             count(by: policy, in: &turn)
         case .peerLost(let node):
@@ -109,6 +111,7 @@ public struct PartitionMachine: Sendable {
 
     private mutating func tick(in turn: inout Turn<some ReplicaStore>) {
         replica.integrity.dropCache()
+        replica.backups.dropIdle(now: turn.now)
         if isQuarantined, !isMember, !replica.state.membership.isJoint, replica.state != .empty {
             // Records of a partition that this node has left have reappeared. No rebuild would remove them.
             replica.wipe(store: &turn.store)
@@ -156,6 +159,7 @@ public struct PartitionMachine: Sendable {
         guard let leadership else { return }
         self.leadership = nil
         replica.claims = VersionClaims()
+        replica.backups = BackupScans()
         if leader == replica.me { leader = nil }
         turn.output.statusChanged = true
         leadership.end(.notLeader(leader: leader), electorate: replica.electorate, in: &turn)

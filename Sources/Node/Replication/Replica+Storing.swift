@@ -6,6 +6,7 @@ extension Replica {
         _ key: Key, _ record: Record, replacing held: Found<Version>, origin: RecentRecords.Origin = .written,
         store: inout some ReplicaStore
     ) {
+        if !backups.isEmpty { backups.preserve(key, held, before: record.version, store: store) }
         recent.record(key, from: held.known, to: record.version)
         recent.keep(key, record, origin)
         claims.wrote(key, record.version)

@@ -14,6 +14,8 @@ struct Replica: Sendable {
     var integrity: Integrity
     /// Empty unless this node leads. It is kept here because every write to the store has to update it.
     var claims = VersionClaims()
+    /// Empty unless this node leads, and kept here for the same reason.
+    var backups = BackupScans()
     var verifiesReads = false
     /// The number of claims whose versions differed from this replica's although the digests agreed.
     var mismatches: UInt64 = 0

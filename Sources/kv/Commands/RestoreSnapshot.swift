@@ -18,8 +18,9 @@ struct RestoreSnapshot: AsyncParsableCommand {
             With --overwrite, stop other clients from writing these keys. A write with an unknown outcome is \
             retried and may take effect late, overwriting another client's newer value.
 
-            Restored keys get new versions and keep their expiry times. The whole snapshot is verified before the \
-            first write, unless it is read from standard input.
+            Restored keys keep their expiry times and get new versions, higher than those of the original cluster. \
+            The whole snapshot is verified before the first write, unless it is read from a pipe. Transactions \
+            are complete only when the restore has finished.
             """)
 
     /// The number of concurrent requests.
@@ -29,20 +30,37 @@ struct RestoreSnapshot: AsyncParsableCommand {
     @Flag(help: "Overwrite existing keys, possibly including concurrent writes by other clients.")
     var overwrite = false
 
+    @Option(
+        help: ArgumentHelp(
+            "Also raise versions above those of the cluster that issued this version.", valueName: "version"))
+    var above: String?
+
     @Argument(help: "The snapshot file, or - for standard input.", completion: .file()) var file: String
+
+    func validate() throws {
+        if let above, KVProtocols.Version(above) == nil {
+            throw ValidationError("--above needs a version, such as 2.3.4")
+        }
+    }
 
     func run() async throws {
         let client = target.client()
-        let total = try verify()
+        let input = try SnapshotInput(file)
+        let (total, highest) = try verify(input)
         // A wrong address must not look like a temporarily busy cluster.
         _ = try await client.document("/health", as: ClusterNameDocument.self)
-        let input = try SnapshotInput(file)
         var reader = try SnapshotReader(read: input.read)
+        var floor = try await RestoreFloor(client: client, isRequired: above != nil)
+        let named = above.flatMap { KVProtocols.Version($0) }?.ballot.counter ?? 0
+        // A pipe from an older release reveals its versions only as it is read.
+        var counter = max(highest, named, reader.head.counter ?? 0)
         let writer = RestoreWriter(store: try await client.store(), overwrites: overwrite)
         let bar = ProgressBar()
         defer { bar.end() }
         var counts = RestoreWriter.Counts()
-        while let records = try reader.next() {
+        while let records = try RestoreSnapshot.next(from: &reader, written: counts.written) {
+            counter = max(counter, RestoreSnapshot.highestCounter(in: records))
+            try await floor?.raise(above: counter)
             let now = WallClock.milliseconds()
             let live = records.filter {
                 !$0.record.isTombstone && ($0.record.expiresAt == 0 || $0.record.expiresAt > now)
@@ -51,6 +69,8 @@ struct RestoreSnapshot: AsyncParsableCommand {
             try await RestoreSnapshot.restore(live, writer, &counts)
             bar.show("restoring", UInt64(counts.all), of: total)
         }
+        // The snapshot may be empty.
+        try await floor?.raise(above: counter)
         bar.end()
         Output.note(
             "\(counts.written) written, \(counts.present) already present"
@@ -67,14 +87,29 @@ struct RestoreSnapshot: AsyncParsableCommand {
         }
     }
 
-    /// Reads a file to its end before anything is written, and counts its records. 0 for standard input, which can be
-    /// read only once.
-    private func verify() throws -> UInt64 {
-        guard file != "-" else { return 0 }
-        let input = try SnapshotInput(file)
+    /// Reads a file to its end before anything is written. Returns zeros for a pipe, which can be read only once.
+    private func verify(_ input: SnapshotInput) throws -> (records: UInt64, highestCounter: UInt64) {
+        guard input.canRewind else { return (0, 0) }
         var reader = try SnapshotReader(read: input.read)
-        while try reader.next() != nil {}
-        return reader.end?.records ?? 0
+        var highest: UInt64 = 0
+        while let records = try reader.next() { highest = max(highest, RestoreSnapshot.highestCounter(in: records)) }
+        try input.rewind()
+        return (reader.end?.records ?? 0, highest)
+    }
+
+    private static func highestCounter(in records: [SnapshotRecord]) -> UInt64 {
+        records.reduce(0) { max($0, $1.record.version.ballot.counter) }
+    }
+
+    private static func next(from reader: inout SnapshotReader, written: Int) throws -> [SnapshotRecord]? {
+        do {
+            return try reader.next()
+        } catch let error as SnapshotError where written > 0 {
+            throw CommandFailure(
+                .error,
+                "\(error.description). The restore stopped after \(counted(written, "key")), so transactions may be "
+                    + "incomplete until you restore an intact copy")
+        }
     }
 
     private static func restore(

@@ -12,13 +12,11 @@ struct SaveSnapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "save", abstract: "Save a snapshot of a cluster, a node or a stopped node's data directory.",
         discussion: """
-            A cluster snapshot contains a linearizable read of each key. Writes continue while it is saved.
-
-            Warning: a snapshot is not a point-in-time copy. It can contain only part of a transaction that \
-            commits while it is being saved. If keys must be consistent with each other, pause transactions first.
+            A cluster snapshot contains a point-in-time copy of each partition, so it never contains part of a \
+            transaction. Writes continue while it is saved.
 
             With --node, the snapshot contains that node's replicas. With --data-dir, it contains a stopped node's \
-            records, including tombstones and versions.
+            records, including tombstones and versions. Both can be stale and contain parts of transactions.
             """)
 
     /// How long a page is retried while some partition can't answer.
@@ -39,6 +37,12 @@ struct SaveSnapshot: AsyncParsableCommand {
 
     @Option(help: "Save only keys with this prefix.")
     var prefix: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Where to buffer partitions over 32 MiB. Defaults to the file's directory, or TMPDIR for a pipe.",
+            valueName: "dir"), completion: .directory)
+    var tempDir: String?
 
     @Flag(help: "Replace the file if it exists.")
     var replace = false
@@ -91,6 +95,41 @@ struct SaveSnapshot: AsyncParsableCommand {
         let head = SnapshotHead(
             source: node == nil ? .cluster : .node, name: node ?? health.cluster, createdAt: WallClock.milliseconds(),
             prefix: prefix ?? "")
+        if node == nil {
+            if let support = try await BackupSupport.fetch(from: client) {
+                return try await savePartitions(head, support, from: client, to: output)
+            }
+            Output.note(
+                "warning: this snapshot can contain parts of concurrent transactions; for point-in-time snapshots, "
+                    + "upgrade the cluster and run `kv upgrade finish`")
+        }
+        return try await saveListing(head, from: client, to: output)
+    }
+
+    private func savePartitions(
+        _ head: SnapshotHead, _ support: BackupSupport, from client: CommandClient, to output: SnapshotOutput
+    ) async throws -> SnapshotEnd {
+        let download = PartitionDownload(
+            client: client, target: target, prefix: prefix, temporaryDirectory: tempDir ?? output.temporaryDirectory,
+            retry: Retry(for: SaveSnapshot.retryTimeout))
+        let bar = ProgressBar()
+        defer { bar.end() }
+        var first = Optional(try await download.fetch(0) { bar.show("saving", $0, of: 0) })
+        var head = head
+        (head.isPointInTime, head.counter) = (true, first?.counter)
+        var writer = try SnapshotWriter(head, write: output.write)
+        // Taking the pages frees their temporary file before the next partition needs the space.
+        try first.take()?.pages.write(to: &writer)
+        for partition in 1..<support.partitions {
+            let saved = writer.counts.records
+            try await download.fetch(partition) { bar.show("saving", saved &+ $0, of: 0) }.pages.write(to: &writer)
+        }
+        return try writer.finish()
+    }
+
+    private func saveListing(
+        _ head: SnapshotHead, from client: CommandClient, to output: SnapshotOutput
+    ) async throws -> SnapshotEnd {
         var writer = try SnapshotWriter(head, write: output.write)
         let bar = ProgressBar()
         defer { bar.end() }

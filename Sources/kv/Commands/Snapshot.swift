@@ -46,7 +46,8 @@ struct InspectSnapshot: AsyncParsableCommand {
             encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
             let document = InspectSnapshot.Document(
                 source: head.source.rawValue, name: head.name, createdAt: head.createdAt, prefix: head.prefix,
-                records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: content)
+                records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: content,
+                isPointInTime: head.isPointInTime == true)
             return Terminal.write(Output.json(Array(try encoder.encode(document))))
         }
         let date = Date(timeIntervalSince1970: Double(head.createdAt) / 1_000)
@@ -58,6 +59,7 @@ struct InspectSnapshot: AsyncParsableCommand {
         table.add("tombstones", String(end.tombstones))
         table.add("bytes of keys and values", String(end.bytes))
         table.add("content", content)
+        table.add("point-in-time", head.isPointInTime == true ? "per partition" : "no")
         table.print()
     }
 
@@ -71,10 +73,12 @@ struct InspectSnapshot: AsyncParsableCommand {
         var bytes: UInt64
         /// Hexadecimal; equal for equal keys and values.
         var content: String
+        var isPointInTime: Bool
 
         private enum CodingKeys: String, CodingKey {
             case source, name, prefix, records, tombstones, bytes, content
             case createdAt = "created_at"
+            case isPointInTime = "point_in_time"
         }
     }
 }

@@ -24,6 +24,14 @@ enum SnapshotFormat {
         static let end: UInt8 = 3
     }
 
+    static func append(_ key: Key, _ record: Record, to bytes: inout [UInt8]) {
+        bytes.append(UInt8(key.bytes.count & 0xFF))
+        bytes.append(UInt8(key.bytes.count >> 8))
+        bytes += key.bytes
+        bytes += RecordHeader(record).bytes
+        bytes += record.value ?? []
+    }
+
     static func checksum(_ number: UInt64, _ kind: UInt8, _ payload: [UInt8]) -> UInt32 {
         var crc = CRC32C()
         crc.update(number)
@@ -36,7 +44,7 @@ enum SnapshotFormat {
 /// The description at the beginning of a snapshot.
 public struct SnapshotHead: Hashable, Sendable, Codable {
     public enum Source: String, Hashable, Sendable, Codable {
-        /// Every key's value, each as it was at some moment while the snapshot was taken, linearizable per key.
+        /// Committed values from the leaders: see `isPointInTime`.
         case cluster
         /// The content of one running node.
         case node
@@ -52,6 +60,10 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     public var createdAt: UInt64
     /// The prefix of the keys; empty for all.
     public var prefix: String
+    /// Whether each partition was read at a single moment. Older releases neither write nor read the optional fields.
+    public var isPointInTime: Bool?
+    /// The first component of the versions that partition 0 was assigning, which the records alone may not reveal.
+    public var counter: UInt64?
 
     public init(source: Source, name: String, createdAt: UInt64, prefix: String = "") {
         self.source = source
@@ -61,7 +73,8 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case format, source, name, prefix
+        case format, source, name, prefix, counter
+        case isPointInTime = "point_in_time"
         case createdAt = "created_at"
     }
 }

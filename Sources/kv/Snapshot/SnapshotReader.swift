@@ -58,7 +58,7 @@ public struct SnapshotReader {
         }
     }
 
-    private static func records(_ payload: [UInt8]) throws -> [SnapshotRecord] {
+    static func records(_ payload: [UInt8]) throws -> [SnapshotRecord] {
         var records: [SnapshotRecord] = []
         var rest = payload[...]
         while !rest.isEmpty {

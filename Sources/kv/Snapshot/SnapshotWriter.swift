@@ -27,11 +27,7 @@ public struct SnapshotWriter {
     public mutating func add(_ key: Key, _ record: Record) throws {
         let value = record.value ?? []
         if !pending.isEmpty, pending.count + key.bytes.count + value.count > SnapshotFormat.frameBytes { try flush() }
-        pending.append(UInt8(key.bytes.count & 0xFF))
-        pending.append(UInt8(key.bytes.count >> 8))
-        pending += key.bytes
-        pending += RecordHeader(record).bytes
-        pending += value
+        SnapshotFormat.append(key, record, to: &pending)
         end.count(key, record)
     }
 

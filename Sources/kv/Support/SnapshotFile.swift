@@ -25,6 +25,14 @@ struct SnapshotInput {
         }
     }
 
+    /// `false` for standard input and for named pipes.
+    var canRewind: Bool { descriptor != STDIN_FILENO && lseek(descriptor, 0, SEEK_CUR) >= 0 }
+
+    func rewind() throws(CommandFailure) {
+        guard lseek(descriptor, 0, SEEK_SET) != 0 else { return }
+        throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errno)))")
+    }
+
     /// Reads up to `count` bytes, and none only at the end. The descriptor stays open as long as the process runs.
     func read(_ count: Int) throws -> [UInt8] {
         let descriptor = descriptor
@@ -50,14 +58,24 @@ struct SnapshotInput {
 
 /// The target of a snapshot: a file that gets its name only when it is complete and durable.
 struct SnapshotOutput {
-    /// `nil` for standard output.
+    /// `nil` for a stream.
     private let file: FileReplacement?
+    private var stream = STDOUT_FILENO
+    private let path: String
 
-    /// A file that does not exist yet, or standard output for `-`.
+    /// A file that does not exist yet, a named pipe or character device, or standard output for `-`.
     init(_ path: String, replacing: Bool) throws(CommandFailure) {
-        guard path != "-" else {
+        self.path = path
+        guard path != "-", path != "/dev/stdout" else {
             file = nil
             return
+        }
+        var status = stat()
+        if stat(path, &status) == 0, [S_IFIFO, S_IFCHR].contains(status.st_mode & S_IFMT) {
+            file = nil
+            stream = open(path, O_WRONLY | O_CLOEXEC)
+            if stream >= 0 { return }
+            throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
         }
         if !replacing, access(path, F_OK) == 0 {
             throw CommandFailure(.error, "\(path) already exists; choose another name or pass --replace")
@@ -69,10 +87,18 @@ struct SnapshotOutput {
         }
     }
 
+    /// The file's own directory is preferred, because /tmp is often small or in memory.
+    var temporaryDirectory: String {
+        if file != nil { return path.lastIndex(of: "/").map { String(path[...$0]) } ?? "." }
+        let configured = getenv("TMPDIR").map { String(cString: $0) } ?? ""
+        return configured.isEmpty ? "/tmp" : configured
+    }
+
     func write(_ bytes: [UInt8]) throws {
         guard let file else {
-            if Terminal.writeAll(bytes, to: STDOUT_FILENO) { return }
-            throw CommandFailure(.error, "cannot write standard output: \(String(cString: strerror(errno)))")
+            if Terminal.writeAll(bytes, to: stream) { return }
+            let name = path == "-" ? "standard output" : path
+            throw CommandFailure(.error, "cannot write \(name): \(String(cString: strerror(errno)))")
         }
         do throws(StorageError) { try file.append(bytes) } catch { throw SnapshotOutput.failure(error) }
     }

@@ -1,0 +1,76 @@
+public import KVProtocols
+public import KVReplication
+import KVSystem
+import KVTransport
+
+/// Backup and restore requests for any partition, which the node forwards to its leader. Safe from any thread.
+public protocol BackupSource: Sendable {
+    /// `nil` until the node has joined a cluster.
+    func clusterMap() async -> ClusterMap?
+
+    /// About 4 MiB of a point-in-time scan at most, plus one value. Needs `ClusterLevel.backups`.
+    /// `.complete` means that all records of the scan are committed.
+    func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply
+
+    /// Durably makes the first component of the partition's future versions at least `counter`. Needs
+    /// `ClusterLevel.backups`. Returns `false` if that was not confirmed within two seconds; it may still take effect.
+    func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool
+}
+
+extension Node: BackupSource {
+    private static let backupPageBytes = 3 << 20
+    /// Well below the time after which the controller repeats a read at another node.
+    private static let backupPageMilliseconds: UInt64 = 100
+
+    public func clusterMap() async -> ClusterMap? { await core.perform { $0.cluster.map } ?? nil }
+
+    /// Collects many short steps, so that neither the leader's other work nor a distant client has to wait long.
+    public func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply {
+        let began = Clocks.monotonicMilliseconds()
+        let deadline = began + Self.questionMilliseconds
+        var (request, page, bytes) = (request, BackupReply(.waiting), 0)
+        while true {
+            var step = BackupReply(.notLeader)
+            if case .backup(let reply)? = await askLeader(
+                of: partition, .backup(partition, request), deadline: deadline)
+            {
+                step = reply
+            }
+            switch step.state {
+            case .complete, .busy, .lost, .overflowed: return step
+            case .waiting, .notLeader: break
+            case .scanning, .scanned:
+                page.records += step.records
+                (page.state, page.next, request.cursor) = (step.state, step.next, step.next)
+                bytes += step.records.reduce(0) { $0 + BackupReply.cost(of: $1) }
+            }
+            let limit = page.state == .waiting ? deadline : began + Self.backupPageMilliseconds
+            guard page.state != .scanned, bytes < Self.backupPageBytes, Clocks.monotonicMilliseconds() < limit else {
+                return page
+            }
+            // The pause leaves most of the leader's time to clients.
+            do { try await Task.sleep(for: .milliseconds(step.next == nil ? 20 : 1)) } catch { return page }
+        }
+    }
+
+    public func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool {
+        let deadline = Clocks.monotonicMilliseconds() + Self.questionMilliseconds
+        while Clocks.monotonicMilliseconds() < deadline {
+            let reply = await askLeader(of: partition, .versionFloor(partition, counter), deadline: deadline)
+            if reply == .outcome(.passed) { return true }
+            do { try await Task.sleep(for: .milliseconds(20)) } catch { break }
+        }
+        return false
+    }
+
+    private func askLeader(of partition: PartitionID, _ request: PeerRequest, deadline: UInt64) async -> PeerReply? {
+        guard let leader = await core.perform({ $0.operations.leader(of: partition) }) ?? nil else { return nil }
+        let reply = await core.ask(leader, request, deadline: deadline)
+        switch reply {
+        case nil, .outcome(.refused(.notLeader))?: core.put(.distrust(leader, [partition]))
+        case .backup(let step)? where step.state == .notLeader: core.put(.distrust(leader, [partition]))
+        default: break
+        }
+        return reply
+    }
+}

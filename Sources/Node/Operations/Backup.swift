@@ -1,0 +1,67 @@
+public import KVProtocols
+
+/// A position in the records of one point-in-time scan.
+public struct BackupCursor: Hashable, Sendable {
+    /// Identifies the scan: the leader's ballot and a serial number.
+    public var scan: Version
+    /// The number of records before this position.
+    public var offset: UInt64
+
+    public init(scan: Version, offset: UInt64) { (self.scan, self.offset) = (scan, offset) }
+}
+
+/// Requests the next records of a partition's point-in-time scan. Repeating a request is harmless.
+public struct BackupRequest: Hashable, Sendable {
+    /// Chosen at random by the client for each attempt, so that a repeated first request starts no second scan.
+    public var id: UInt64
+    public var prefix: [UInt8]
+    /// `nil` starts the scan.
+    public var cursor: BackupCursor?
+    /// The number of records that the client has received, which the leader may discard.
+    public var acknowledged: UInt64
+
+    /// Acknowledges all records before `cursor`.
+    public init(id: UInt64, prefix: [UInt8], cursor: BackupCursor?) {
+        (self.id, self.prefix, self.cursor, acknowledged) = (id, prefix, cursor, cursor?.offset ?? 0)
+    }
+}
+
+public struct BackupReply: Hashable, Sendable {
+    /// The raw values are part of the peer protocol.
+    public enum State: UInt8, Sendable, CaseIterable {
+        case scanning = 1
+        /// No records follow these. The client must acknowledge them.
+        case scanned = 2
+        /// All records are acknowledged. They are valid once the same leader has passed a barrier.
+        case complete = 3
+        /// No progress is possible at the moment.
+        case waiting = 4
+        case notLeader = 5
+        /// The node has reached its limit of scans.
+        case busy = 6
+        /// The scan no longer exists, and the client must discard its records.
+        case lost = 7
+        /// Like `lost`, because keys were overwritten faster than the client fetched their old values.
+        case overflowed = 8
+    }
+
+    public var state: State
+    /// In no particular order. A scan returns each key at most once.
+    public var records: [KeyRecord]
+    /// The position after `records`; `nil` without a scan.
+    public var next: BackupCursor?
+
+    public init(_ state: State, records: [KeyRecord] = [], next: BackupCursor? = nil) {
+        (self.state, self.records, self.next) = (state, records, next)
+    }
+
+    /// The approximate memory of a record, in bytes. All limits of backups use this measure.
+    public static func cost(of entry: KeyRecord) -> Int {
+        entry.key.bytes.count + (entry.record.value?.count ?? 0) + 128
+    }
+}
+
+extension ClusterLevel {
+    /// The first level with point-in-time scans and version floors.
+    public static let backups = 8
+}

@@ -1,0 +1,46 @@
+import KVProtocols
+
+/// The numbered records of a scan that its client has not acknowledged.
+struct BackupQueue: Sendable {
+    /// A larger record has a reply of its own.
+    private static let replyBytes = 1 << 20
+
+    private var records: [KeyRecord] = []
+    /// The number of the first record.
+    private var base: UInt64 = 0
+    private var sentCount = 0
+    private(set) var unsentBytes = 0
+
+    var isEmpty: Bool { records.isEmpty }
+    var end: UInt64 { base + UInt64(records.count) }
+    var firstUnsent: UInt64 { base + UInt64(sentCount) }
+
+    mutating func append(_ entry: KeyRecord) {
+        records.append(entry)
+        unsentBytes += BackupReply.cost(of: entry)
+    }
+
+    /// Discards the records before `acknowledged`. Returns `false` if reading cannot continue at `offset`.
+    mutating func seek(to offset: UInt64, acknowledged: UInt64) -> Bool {
+        guard base <= acknowledged, acknowledged <= offset, offset <= firstUnsent else { return false }
+        let count = Int(acknowledged - base)
+        records.removeFirst(count)
+        (base, sentCount) = (acknowledged, sentCount - count)
+        // A finished scan is kept for retries, and must not keep its capacity.
+        if records.isEmpty { records = [] }
+        return true
+    }
+
+    /// - Parameter offset: must have passed `seek`.
+    mutating func read(from offset: UInt64) -> [KeyRecord] {
+        let start = Int(offset - base)
+        var (index, bytes) = (start, 0)
+        while index < records.count {
+            let cost = BackupReply.cost(of: records[index])
+            guard index == start || bytes + cost <= Self.replyBytes else { break }
+            if index == sentCount { (sentCount, unsentBytes) = (index + 1, unsentBytes - cost) }
+            (index, bytes) = (index + 1, bytes + cost)
+        }
+        return Array(records[start..<index])
+    }
+}

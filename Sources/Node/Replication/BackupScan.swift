@@ -1,0 +1,144 @@
+import KVProtocols
+
+/// The leader's store at one moment. It has either all writes of a transaction or none.
+struct BackupCut: Sendable {
+    private let next: Version
+    /// Transactions that are not committed have their sequence numbers already, but their writes are stored later.
+    private let held: Set<UInt64>
+    /// Milliseconds since 1970. Expiry is evaluated at this time for the whole scan.
+    let wall: UInt64
+
+    init(_ leadership: Leadership, wall: UInt64) {
+        next = Version(ballot: leadership.ballot, sequence: leadership.proposals.next)
+        held = Set(leadership.transactions.open.filter { !$0.isChosen }.flatMap(\.writes))
+        self.wall = wall
+    }
+
+    func includes(_ version: Version) -> Bool {
+        version < next && !(version.ballot == next.ballot && held.contains(version.sequence))
+    }
+}
+
+/// Reads a partition as of a cut while writes continue, by copy-on-write.
+///
+/// The first write to a key ahead of the scan queues the old record for the client, and the scan skips records that are
+/// newer than the cut. Each key is therefore returned once, and no list of changed keys is needed.
+struct BackupScan: Sendable {
+    private static let maximumUnsentBytes = 64 << 20
+    /// The limits of one step, which delays the node's other work.
+    private static let stepBytes = 256 << 10
+    private static let stepKeys = 4_096
+    private static let readAhead = 32
+    /// After this many steps without progress, a read blocks: prefetched values may be evicted before they are used.
+    private static let maximumStalls = 256
+
+    let id: UInt64
+    let prefix: [UInt8]
+    let name: Version
+    private let cut: BackupCut
+    /// All keys up to this one have been scanned.
+    private var position: Key?
+    private var isScanned = false
+    private var queue = BackupQueue()
+    private var failure: BackupReply.State?
+    private var writesSinceStep = 0
+    private var stalls = 0
+    var usedAt: UInt64 = 0
+    /// A corrupt record at which the scan waits.
+    var damaged: Key?
+
+    init(_ request: BackupRequest, name: Version, cut: BackupCut, after position: Key?) {
+        (id, prefix) = (request.id, request.prefix)
+        (self.name, self.cut, self.position) = (name, cut, position)
+    }
+
+    /// Whether the scan holds records or may still queue some.
+    var isActive: Bool { failure == nil && !(isScanned && queue.isEmpty) }
+
+    /// Must be called before the key's record is replaced by one with `version`.
+    mutating func preserve(_ key: Key, _ held: Found<Version>, before version: Version, store: some ReplicaStore) {
+        // A write within the cut repairs a corrupt record, which the scan then reads.
+        guard failure == nil, !isScanned, isAhead(key), key.bytes.starts(with: prefix), !cut.includes(version) else {
+            return
+        }
+        writesSinceStep += 1
+        guard held.isTold else { return fail(.lost) }
+        guard let old = held.value, cut.includes(old) else { return }
+        guard queue.unsentBytes < Self.maximumUnsentBytes else { return fail(.overflowed) }
+        guard let record = store.record(of: key).value, record.version == old else { return fail(.lost) }
+        enqueue(key, record)
+    }
+
+    /// - Parameter keys: how many keys to scan if there were no writes since the last step.
+    mutating func step(
+        _ request: BackupRequest, keys: Int, integrity: inout Integrity, store: some ReplicaStore
+    ) -> BackupReply {
+        if let failure { return BackupReply(failure) }
+        let offset = request.cursor?.offset ?? 0
+        // A delayed duplicate also ends here, so the scan itself must survive.
+        guard queue.seek(to: offset, acknowledged: request.acknowledged) else { return BackupReply(.lost) }
+        let before = position
+        if offset == queue.firstUnsent {
+            // The scan has to outpace inserts, or it would follow them forever.
+            advance(keys: min(Self.stepKeys, keys + 2 * writesSinceStep), integrity: &integrity, store: store)
+            writesSinceStep = 0
+        }
+        let records = queue.read(from: offset)
+        let next = BackupCursor(scan: name, offset: offset + UInt64(records.count))
+        if isScanned, next.offset == queue.end {
+            return BackupReply(queue.isEmpty ? .complete : .scanned, records: records, next: next)
+        }
+        return BackupReply(records.isEmpty && position == before ? .waiting : .scanning, records: records, next: next)
+    }
+
+    private mutating func advance(keys: Int, integrity: inout Integrity, store: some ReplicaStore) {
+        var remaining = keys
+        // Pages end at range boundaries, so they are usually a little shorter than requested.
+        while remaining > keys / 2, !isScanned, queue.unsentBytes < Self.stepBytes {
+            guard case .intact(let page) = integrity.verify(after: position, keys: remaining, store: store),
+                copy(page.entries, integrity: &integrity, store: store)
+            else { return }
+            position = page.next
+            isScanned =
+                page.next.map { !$0.bytes.starts(with: prefix) && prefix.lexicographicallyPrecedes($0.bytes) } ?? true
+            remaining -= max(8, page.entries.count)
+        }
+    }
+
+    /// Returns whether it got through all entries.
+    private mutating func copy(_ entries: [WalkPage.Entry], integrity: inout Integrity, store: some ReplicaStore)
+        -> Bool
+    {
+        let wanted = entries.filter { isAhead($0.key) && $0.key.bytes.starts(with: prefix) && cut.includes($0.version) }
+        for (index, entry) in wanted.enumerated() {
+            guard queue.unsentBytes < Self.stepBytes else { return false }
+            guard stalls >= Self.maximumStalls || store.prefetch(entry.key, value: true) else {
+                for later in wanted[index...].prefix(Self.readAhead) { _ = store.prefetch(later.key, value: true) }
+                stalls += 1
+                return false
+            }
+            switch store.record(of: entry.key) {
+            case .found(let record) where record.version == entry.version:
+                enqueue(entry.key, record)
+                (position, stalls) = (entry.key, 0)
+            case .found, .absent:
+                integrity.condemn(store: store)
+                return false
+            case .damaged:
+                damaged = entry.key
+                return false
+            case .unreadable:
+                return false
+            }
+        }
+        return true
+    }
+
+    private func isAhead(_ key: Key) -> Bool { position.map { $0 < key } ?? true }
+
+    private mutating func enqueue(_ key: Key, _ record: Record) {
+        if record.isLive(at: cut.wall) { queue.append(KeyRecord(key: key, record: record)) }
+    }
+
+    private mutating func fail(_ state: BackupReply.State) { (failure, queue) = (state, BackupQueue()) }
+}

@@ -1,0 +1,51 @@
+import KVProtocols
+
+/// The point-in-time scans of one leadership.
+struct BackupScans: Sendable {
+    /// Finished scans are included, because their last request may be repeated.
+    private static let maximumCount = 32
+    private static let idleMilliseconds: UInt64 = 60_000
+
+    private var scans: [BackupScan] = []
+    private var serial: UInt64 = 0
+
+    var isEmpty: Bool { scans.isEmpty }
+    var activeCount: Int { scans.count { $0.isActive } }
+
+    func contains(_ request: BackupRequest) -> Bool { index(of: request) != nil }
+
+    /// Returns `false` at the limit.
+    mutating func begin(_ request: BackupRequest, ballot: Ballot, cut: BackupCut, after position: Key?) -> Bool {
+        if scans.count >= Self.maximumCount {
+            guard let finished = scans.firstIndex(where: { !$0.isActive }) else { return false }
+            scans.remove(at: finished)
+        }
+        serial += 1
+        scans.append(BackupScan(request, name: Version(ballot: ballot, sequence: serial), cut: cut, after: position))
+        return true
+    }
+
+    mutating func step(
+        _ request: BackupRequest, keys: Int, now: UInt64, integrity: inout Integrity, store: some ReplicaStore
+    ) -> (reply: BackupReply, damaged: Key?) {
+        guard let index = index(of: request) else { return (BackupReply(.lost), nil) }
+        scans[index].usedAt = now
+        let reply = scans[index].step(request, keys: keys, integrity: &integrity, store: store)
+        return (reply, scans[index].damaged.take())
+    }
+
+    mutating func preserve(_ key: Key, _ held: Found<Version>, before version: Version, store: some ReplicaStore) {
+        for index in scans.indices { scans[index].preserve(key, held, before: version, store: store) }
+    }
+
+    mutating func dropIdle(now: UInt64) {
+        if !scans.isEmpty { scans.removeAll { now >= $0.usedAt + Self.idleMilliseconds } }
+    }
+
+    /// The prefix must match, because permissions were checked against it.
+    private func index(of request: BackupRequest) -> Int? {
+        scans.firstIndex { scan in
+            scan.id == request.id && scan.prefix == request.prefix && scan.name == (request.cursor?.scan ?? scan.name)
+        }
+    }
+}

@@ -1,0 +1,39 @@
+public import KVProtocols
+
+/// The leader's part in saving and restoring snapshots.
+extension PartitionMachine {
+    /// The number of point-in-time scans that use memory.
+    public var activeBackups: Int { replica.backups.activeCount }
+
+    /// Starts or continues a point-in-time scan, reading a bounded number of keys.
+    ///
+    /// The records may not be committed yet. After `.complete`, the caller must pass a barrier under the same ballot.
+    /// - Parameter wall: milliseconds since 1970.
+    /// - Returns: the reply, and a corrupt record that has to be repaired before the scan can continue.
+    public mutating func backUp(
+        _ request: BackupRequest, mayBegin: Bool, now: UInt64, wall: UInt64, store: some ReplicaStore
+    ) -> (reply: BackupReply, damaged: Key?) {
+        guard let leadership else { return (BackupReply(.notLeader), nil) }
+        guard isSynced, !isQuarantined else { return (BackupReply(.waiting), nil) }
+        if request.cursor == nil, !replica.backups.contains(request) {
+            let start =
+                request.prefix.isEmpty ? nil : replica.integrity.start(ofRangeWith: Key(unchecked: request.prefix))
+            let cut = BackupCut(leadership, wall: wall)
+            guard mayBegin, replica.backups.begin(request, ballot: leadership.ballot, cut: cut, after: start) else {
+                return (BackupReply(.busy), nil)
+            }
+        }
+        return replica.backups.step(
+            request, keys: 4 * replica.settings.rangeKeys, now: now, integrity: &replica.integrity, store: store)
+    }
+
+    /// An ordinary re-election, as if a member had reported a higher promise. The promises make the floor durable.
+    mutating func raiseBallot(to counter: UInt64, in turn: inout Turn<some ReplicaStore>) {
+        // A leader that could not be re-elected must keep serving reads.
+        guard let ballot = leadingBallot, ballot.counter < counter, counter <= Self.counterLimit / 2,
+            !replica.diskIsFull, replica.quorumRefusal(isWrite: true) == nil
+        else { return }
+        highestSeen = max(highestSeen, counter - 1)
+        close(.ballot, in: &turn)
+    }
+}

@@ -1,0 +1,76 @@
+package import KVLimits
+internal import KVNode
+package import KVOperations
+package import KVProtocols
+package import KVSecurity
+
+/// Checks permissions and limits for the requests of `kv snapshot`. Safe from any thread.
+package final class BackupService: Sendable {
+    /// Far below the protocol's limit, so that elections and recoveries can continue from there.
+    package static let floors = 1...(1 << 61)
+    /// Versions never decrease, so only an administrator may raise them to where a `Double` is about to lose precision.
+    private static let highestUnprivilegedFloor = 1 << 52
+
+    private let node: any NodeService
+    private let rules: RequestRules
+    private let pages = ReadQueue(concurrency: 16)
+
+    init(node: any NodeService, rules: RequestRules) { (self.node, self.rules) = (node, rules) }
+
+    package func map() async throws(ServiceError) -> ClusterMap {
+        if let map = await node.clusterMap() { return map }
+        throw ServiceError(.noMap, "\(node.name) has not received the cluster map yet; retry later")
+    }
+
+    /// A floor affects all keys, so it needs write permission for all keys.
+    package func mayRaiseVersions(_ grant: Grant) -> Bool { grant.rights >= .write && grant.prefix.isEmpty }
+
+    /// The next page of a point-in-time scan. Conditions that the client can wait out are thrown.
+    package func page(
+        of partition: Int, _ request: BackupRequest, as grant: Grant, lease: ResponseLease
+    ) async throws(ServiceError) -> BackupReply {
+        try rules.authorize(request.prefix, grant)
+        let id = try await checked(partition)
+        try await pages.enter()
+        defer { pages.leave() }
+        let reply = await node.backUp(id, request)
+        switch reply.state {
+        case .waiting, .notLeader:
+            throw ServiceError(.noPartition, "partition \(partition) is unavailable or is being repaired; retry later")
+        case .busy:
+            throw ServiceError(
+                .overloaded, "the leader of partition \(partition) is running too many backups; retry later")
+        case .scanning, .scanned, .complete, .lost, .overflowed:
+            guard lease.add(reply.records.reduce(0) { $0 + BackupReply.cost(of: $1) }) else { throw .responsesFull }
+            return reply
+        }
+    }
+
+    /// Makes the first component of the partition's future versions at least `counter`. Idempotent.
+    package func raiseVersions(in partition: Int, to counter: Int, as grant: Grant) async throws(ServiceError) {
+        try rules.authorize([], isWrite: true, grant)
+        guard Self.floors.contains(counter) else {
+            throw ServiceError(.badParameter, "the floor must be from 1 to 2^61")
+        }
+        guard counter <= Self.highestUnprivilegedFloor || grant.rights == .admin else {
+            throw ServiceError(.forbidden, "permission denied: raising versions above 2^52 requires admin permission")
+        }
+        let id = try await checked(partition)
+        if await node.raiseVersions(in: id, to: UInt64(counter)) { return }
+        throw ServiceError(.noPartition, "partition \(partition) has no write quorum or no disk space; retry later")
+    }
+
+    private func checked(_ partition: Int) async throws(ServiceError) -> PartitionID {
+        let map = try await map()
+        guard map.level >= ClusterLevel.backups else {
+            throw ServiceError(
+                .upgradeUnfinished,
+                "this request needs cluster level \(ClusterLevel.backups); upgrade all nodes and run `kv upgrade finish`"
+            )
+        }
+        guard map.partitions.indices.contains(partition) else {
+            throw ServiceError(.badParameter, "the partition must be from 0 to \(map.partitions.count - 1)")
+        }
+        return PartitionID(UInt16(partition))
+    }
+}

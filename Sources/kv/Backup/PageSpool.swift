@@ -1,0 +1,59 @@
+import Foundation
+import KVSnapshot
+
+/// Holds the pages of one partition until it is complete: the first 32 MiB in memory, and the rest in a temporary file.
+///
+/// A pipe cannot take back the pages of a scan that has to restart, and a slow pipe must not delay the scan.
+final class PageSpool {
+    private static let memoryLimit = 32 << 20
+
+    private let directory: String
+    private var pages: [[UInt8]] = []
+    private var bytes = 0
+    private var file: FileHandle?
+    private var lengthsInFile: [Int] = []
+
+    init(directory: String) { self.directory = directory }
+
+    func append(_ page: [UInt8]) throws {
+        bytes += page.count
+        guard bytes > Self.memoryLimit else { return pages.append(page) }
+        let file = try file ?? createFile()
+        self.file = file
+        do { try file.write(contentsOf: page) } catch { throw failure(error.localizedDescription) }
+        lengthsInFile.append(page.count)
+    }
+
+    func write(to writer: inout SnapshotWriter) throws {
+        try replay { page in
+            for entry in try BackupPage(page).records() { try writer.add(entry.key, entry.record) }
+        }
+    }
+
+    private func replay(_ body: ([UInt8]) throws -> Void) throws {
+        for page in pages { try body(page) }
+        guard let file else { return }
+        try file.seek(toOffset: 0)
+        for length in lengthsInFile {
+            guard let page = try file.read(upToCount: length), page.count == length else {
+                throw failure("the file is truncated")
+            }
+            try body(Array(page))
+        }
+    }
+
+    /// Only the owner can read the file. It is unlinked immediately, so that it disappears with the process.
+    private func createFile() throws -> FileHandle {
+        var path = Array("\(directory)/.kv-snapshot-XXXXXX".utf8CString)
+        let descriptor = mkstemp(&path)
+        guard descriptor >= 0, unlink(path) == 0 else { throw failure(String(cString: strerror(errno))) }
+        return FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
+    }
+
+    private func failure(_ cause: String) -> CommandFailure {
+        CommandFailure(
+            .error,
+            "cannot use a temporary file in \(directory): \(cause); pass --temp-dir with a directory that has space "
+                + "for the largest partition")
+    }
+}

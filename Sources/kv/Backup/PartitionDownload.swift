@@ -1,0 +1,57 @@
+import KVClient
+import KVSnapshot
+
+/// Fetches point-in-time copies of partitions, and restarts a partition whose scan was lost.
+struct PartitionDownload {
+    private static let maximumAttempts = 20
+
+    let client: CommandClient
+    let target: TargetOptions
+    let prefix: String?
+    let temporaryDirectory: String
+    let retry: Retry
+
+    /// - Parameter progress: receives the number of records that the current attempt has fetched.
+    /// - Returns: the pages, and the first component of the partition's current versions.
+    func fetch(_ partition: Int, progress: (UInt64) -> Void) async throws -> (pages: PageSpool, counter: UInt64?) {
+        var cause = ""
+        for _ in 0..<Self.maximumAttempts {
+            if !cause.isEmpty { Output.note("restarting partition \(partition): \(cause)") }
+            let spool = PageSpool(directory: temporaryDirectory)
+            let last = try await scan(partition, into: spool, progress: progress)
+            if last.state == .complete { return (spool, last.counter) }
+            cause =
+                last.state == .overflowed
+                ? "its keys were overwritten faster than they were downloaded"
+                : "its leader changed or its scan was interrupted"
+        }
+        throw CommandFailure(
+            .noQuorum,
+            "cannot save partition \(partition) after \(Self.maximumAttempts) attempts: \(cause); check `kv status`, "
+                + "or use a faster connection to the cluster")
+    }
+
+    /// Returns the header of the page that ended the scan.
+    private func scan(_ partition: Int, into spool: PageSpool, progress: (UInt64) -> Void) async throws
+        -> BackupPage.Header
+    {
+        let id = String(Int.random(in: 0...Int.max))
+        var cursor: String?
+        var records: UInt64 = 0
+        while true {
+            let path = target.query(
+                "/backup/page", [("partition", String(partition)), ("id", id), ("prefix", prefix), ("cursor", cursor)])
+            let body = try await retry.run {
+                "cannot save a complete snapshot: \($0); run `kv status` for details"
+            } _: {
+                try await client.request(.get, path).body
+            }
+            let header = try BackupPage(body).header
+            if header.records > 0 { try spool.append(body) }
+            guard header.state == .more else { return header }
+            records &+= UInt64(header.records)
+            progress(records)
+            cursor = header.cursor
+        }
+    }
+}

@@ -1,0 +1,62 @@
+import KVClient
+import KVServer
+import KVSnapshot
+
+/// Raises the target cluster's versions above the original's before a restore writes keys.
+///
+/// The original itself is no exception, because it may have forgotten its versions along with its data.
+struct RestoreFloor {
+    private static let concurrency = 16
+
+    private let client: CommandClient
+    private let partitions: Int
+    private let startedAt = WallClock.milliseconds()
+    private var floor: UInt64 = 0
+
+    /// `nil` if the versions cannot be raised, which is a warning unless `isRequired` is set.
+    init?(client: CommandClient, isRequired: Bool) async throws {
+        let support = try await BackupSupport.fetch(from: client)
+        guard let support, support.mayRaiseVersions else {
+            let message =
+                "cannot raise versions above those of the original cluster, so old ETags and fencing tokens are unsafe; "
+                + (support == nil
+                    ? "upgrade this cluster and run `kv upgrade finish` before restoring"
+                    : "restore with a token that has write permission for all keys")
+            if isRequired { throw CommandFailure(.error, message) }
+            Output.note("warning: \(message)")
+            return nil
+        }
+        (self.client, partitions) = (client, support.partitions)
+    }
+
+    /// Covers all partitions, because keys that are not in the snapshot, such as released locks, also had versions.
+    mutating func raise(above counter: UInt64) async throws {
+        guard let wanted = VersionFloor.above(counter, now: startedAt) else {
+            throw CommandFailure(.error, "cannot raise versions above \(counter): the limit is about 2^61")
+        }
+        guard wanted > floor else { return }
+        // Snapshot headers record the counter of partition 0, so it must not lag after an interrupted restore.
+        try await Self.raise(0, to: wanted, client)
+        try await withThrowingTaskGroup(of: Void.self) { [client, partitions] group in
+            for partition in 1..<partitions {
+                if partition > Self.concurrency { try await group.next() }
+                group.addTask { try await Self.raise(partition, to: wanted, client) }
+            }
+            try await group.waitForAll()
+        }
+        floor = wanted
+    }
+
+    /// The request is idempotent, so an unknown outcome can be retried.
+    private static func raise(_ partition: Int, to counter: UInt64, _ client: CommandClient) async throws {
+        try await Retry(for: .seconds(60)).run {
+            "cannot raise the cluster's versions: \($0). Run the same command again to resume"
+        } _: {
+            let answer = try await client.request(.post, "/restore/floor?partition=\(partition)&counter=\(counter)")
+            // A success status from a proxy or login page must not pass for a confirmation.
+            _ = try client.decode(Confirmation.self, from: answer)
+        }
+    }
+
+    private struct Confirmation: Decodable { let counter: UInt64 }
+}

@@ -1,0 +1,69 @@
+internal import Foundation
+package import KVProtocols
+
+/// The response to `GET /backup`.
+package struct BackupSupport: Codable, Sendable {
+    package let partitions: Int
+    /// Whether the cluster level allows point-in-time scans and version floors.
+    package let isAvailable: Bool
+    package let mayRaiseVersions: Bool
+
+    package init(partitions: Int, isAvailable: Bool, mayRaiseVersions: Bool) {
+        self.partitions = partitions
+        (self.isAvailable, self.mayRaiseVersions) = (isAvailable, mayRaiseVersions)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case partitions
+        case isAvailable = "available"
+        case mayRaiseVersions = "may_raise_versions"
+    }
+}
+
+/// The response to `GET /backup/page`: a line of JSON, followed by records in the encoding of snapshot files. The
+/// records keep the checksums with which they were stored.
+package struct BackupPage: Sendable {
+    package enum State: String, Codable, Sendable {
+        case more, complete
+        /// The client must discard the partition's pages and start again.
+        case lost, overflowed
+    }
+
+    package struct Header: Codable, Sendable {
+        package let state: State
+        package let cursor: String?
+        /// The first component of the versions that the partition currently assigns.
+        package let counter: UInt64?
+        package let records: Int
+    }
+
+    private static let maximumHeaderBytes = 4_096
+
+    package let header: Header
+    private let payload: ArraySlice<UInt8>
+
+    package static func encode(_ state: State, cursor: String?, counter: UInt64?, records: [KeyRecord]) throws
+        -> [UInt8]
+    {
+        let header = Header(state: state, cursor: cursor, counter: counter, records: records.count)
+        var bytes = Array(try JSONEncoder().encode(header)) + [UInt8(ascii: "\n")]
+        for entry in records { SnapshotFormat.append(entry.key, entry.record, to: &bytes) }
+        return bytes
+    }
+
+    /// Parses only the header.
+    package init(_ bytes: [UInt8]) throws(SnapshotError) {
+        let invalid = SnapshotError(.foreign, "the response is not a backup page; check the URL and any proxies")
+        guard let end = bytes.prefix(Self.maximumHeaderBytes).firstIndex(of: UInt8(ascii: "\n")) else { throw invalid }
+        do { header = try JSONDecoder().decode(Header.self, from: Data(bytes[..<end])) } catch { throw invalid }
+        guard header.records >= 0, header.state != .more || header.cursor != nil else { throw invalid }
+        payload = bytes[(end + 1)...]
+    }
+
+    /// Parses and verifies the records.
+    package func records() throws -> [SnapshotRecord] {
+        let records = try SnapshotReader.records(Array(payload))
+        guard records.count == header.records else { throw SnapshotError(.cutOff, "a backup page is truncated") }
+        return records
+    }
+}
