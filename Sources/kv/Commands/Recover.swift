@@ -18,7 +18,7 @@ struct Recover: AsyncParsableCommand {
     @Flag(help: "Apply the recovery plan.")
     var yes = false
 
-    @Flag(help: "Recover from the remaining data even if recent writes may be lost.")
+    @Flag(help: "Recover from the remaining data even if recent writes or parts of transactions may be lost.")
     var acceptLoss = false
 
     @Option(
@@ -49,6 +49,9 @@ struct Recover: AsyncParsableCommand {
             )
         }
         table.print()
+        if !document.incomplete.isEmpty {
+            Output.line("transactions may be incomplete in these partitions: \(numberRanges(document.incomplete))")
+        }
         for line in sentences(document) { Output.line(line) }
     }
 

@@ -27,8 +27,8 @@ struct RecoveryDraft {
             throw ControllerError(
                 .conflict,
                 "The remaining replicas of \(Wording.partitions(answer.incomplete.count)) may lack the latest "
-                    + "writes. Start the nodes that are down, or accept the loss with kv recover --yes "
-                    + "--accept-loss.\(off)")
+                    + "writes or parts of transactions. Start the nodes that are down, or accept the loss with "
+                    + "kv recover --yes --accept-loss.\(off)")
         }
     }
 
@@ -49,7 +49,8 @@ struct RecoveryDraft {
             "The cluster was recovered from \(records.count) nodes"
                 + (answer.incomplete.isEmpty
                     ? "; no acknowledged writes were lost"
-                    : "; the latest writes to \(Wording.partitions(answer.incomplete.count)) may be lost"),
+                    : "; the latest writes to \(Wording.partitions(answer.incomplete.count)) may be lost, "
+                        + "and their transactions may be incomplete"),
             code: .recoveryNeeded)
         var answer = answer
         answer.done = true
