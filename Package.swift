@@ -160,7 +160,7 @@ let package = Package(
             "KVNodeHTTP", "Node/HTTP",
             [
                 "KVProtocols", "KVDocuments", "KVNode", "KVOperations", "KVService", "KVHTTP", "KVSecurity", "KVLimits",
-                hummingbirdCore,
+                "KVSnapshot", hummingbirdCore,
                 httpTypes, lifecycle,
                 logging, nioCore,
             ]),

@@ -20,6 +20,8 @@ extension Routes {
         let routes: [Route] = [
             passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single),
             passedOn("/replicas", .single),
+            passedOn("/backup", .single), passedOn("/backup/page", .single),
+            passedOn("/restore/floor", .single, inputs: [.post: []]),
             // Nodes check the rights for each operation.
             passedOn("/batch", .batch, access: .reading(orChanging: .read), inputs: [.post: .body]),
             passedOn("/txn", .transaction, access: .reading(orChanging: .read), inputs: [.post: .body]),

@@ -47,7 +47,8 @@ final class NodeCore {
             context: context, cluster: cluster, peers: peers, replicas: replicas, operations: operations)
         reads = LocalReads(context: context, replicas: replicas, operations: operations, auditor: auditor)
         requests = PeerRequests(
-            context: context, peers: peers, replicas: replicas, operations: operations, reads: reads)
+            context: context, peers: peers, replicas: replicas, operations: operations, reads: reads,
+            backups: BackupRequests(context: context, replicas: replicas, operations: operations, auditor: auditor))
         repairs = RepairLimiter(partitions: settings.partitions)
         replicas.start(
             Replicas.Observers(

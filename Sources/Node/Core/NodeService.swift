@@ -3,7 +3,7 @@ public import KVReplication
 
 /// What a node offers to the HTTP server: access to any key of the cluster, wherever its leader is. Safe from any
 /// thread.
-public protocol NodeService: Sendable {
+public protocol NodeService: BackupSource {
     /// The node's name in the configuration.
     var name: String { get }
     /// The cluster's level, as far as this node knows: see `ClusterLevel`.

@@ -14,11 +14,13 @@ struct OperationPrefetch {
     var ids: [UInt64] { queue.items.map(\.id) }
 
     /// Starts the operation's reads. Returns whether it was queued.
-    mutating func defers(_ id: UInt64, _ operation: Operation, in partition: PartitionID, storage: NodeStorage) -> Bool
-    {
+    /// - Parameter isBackingUp: whether a backup may need the value that a write replaces.
+    mutating func defers(
+        _ id: UInt64, _ operation: Operation, in partition: PartitionID, storage: NodeStorage, isBackingUp: Bool
+    ) -> Bool {
         let needsValues =
             switch operation {
-            case .put(_, _, _, .none), .delete(_, .none): false
+            case .put(_, _, _, .none), .delete(_, .none): isBackingUp
             default: true
             }
         let keys = operation.keys

@@ -104,7 +104,8 @@ final class OperationRunner {
         guard let replica = replicas[partition] else { return finish(id, .refused(.notLeader(leader: nil))) }
         if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
             if context.prefetcher.isBacklogged(.client) { return finish(id, .refused(.overloaded)) }
-            if prefetch.defers(id, operation, in: partition, storage: context.storage) {
+            let isBackingUp = replica.machine.activeBackups > 0
+            if prefetch.defers(id, operation, in: partition, storage: context.storage, isBackingUp: isBackingUp) {
                 return router.note(id, isPrefetching: true)
             }
         }

@@ -10,12 +10,16 @@ final class PeerRequests {
     private let replicas: Replicas
     private let operations: OperationRunner
     private let reads: LocalReads
+    private let backups: BackupRequests
     private var questions = PeerQuestions()
     private var watches = Watches()
 
-    init(context: CoreContext, peers: Peers, replicas: Replicas, operations: OperationRunner, reads: LocalReads) {
+    init(
+        context: CoreContext, peers: Peers, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
+        backups: BackupRequests
+    ) {
         (self.context, self.peers, self.replicas) = (context, peers, replicas)
-        (self.operations, self.reads) = (operations, reads)
+        (self.operations, self.reads, self.backups) = (operations, reads, backups)
     }
 
     // MARK: Asking
@@ -60,7 +64,7 @@ final class PeerRequests {
             readReplica(partition, key) { [peers] reply in
                 if let reply { peers.post(.reply(id: id, reply), to: node) }
             }
-        case .list, .watch:
+        case .list, .watch, .backup, .versionFloor:
             answer(request, deadline: context.now + 5_000) { [links = peers.links] reply in
                 if let reply { links.send([.reply(id: id, reply)], to: node) }
             }
@@ -107,6 +111,10 @@ final class PeerRequests {
                     deadline: min(deadline, context.now + UInt64(wait)), completion: completion))
         case .replica(let partition, let key):
             readReplica(partition, key, completion: completion)
+        case .backup(let partition, let request):
+            backups.scan(partition, request, deadline: deadline, completion: completion)
+        case .versionFloor(let partition, let counter):
+            completion(.outcome(backups.raiseVersions(in: partition, to: counter)))
         }
     }
 

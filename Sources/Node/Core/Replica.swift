@@ -26,6 +26,12 @@ final class Replica {
         machine.changes(after: version, limit: limit, now: now, store: turn.store)
     }
 
+    func backUp(_ request: BackupRequest, mayBegin: Bool, now: UInt64, wall: UInt64) -> (
+        reply: BackupReply, damaged: Key?
+    ) {
+        machine.backUp(request, mayBegin: mayBegin, now: now, wall: wall, store: turn.store)
+    }
+
     func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
 
     /// Returns whether the finding is new.

@@ -17,6 +17,7 @@ extension Routes {
         let replicas = ReplicasEndpoint(service: service)
         let watch = WatchEndpoint(service: service)
         let status = StatusEndpoints(service: service, controllerURL: controllerURL)
+        let backups = BackupEndpoints(service: service)
         let writing = RequiredAccess.reading(orChanging: .write)
         let routes: [Route] = [
             Route(
@@ -34,6 +35,10 @@ extension Routes {
                 respond: transaction.respond),
             Route("/replicas", label: "replicas", access: writing, respond: replicas.respond),
             Route("/watch", label: "watch", access: writing, inputs: [.get: .lastEventID], respond: watch.respond),
+            Route("/backup", label: "backup", access: writing, respond: backups.describe),
+            Route("/backup/page", label: "backup", access: writing, respond: backups.page),
+            Route(
+                "/restore/floor", label: "backup", access: writing, inputs: [.post: []], respond: backups.raiseVersions),
             .alive, .version, .whoAmI, .description,
             .get("/readyz", access: .nothing, respond: status.ready),
             .get("/health", respond: status.health),

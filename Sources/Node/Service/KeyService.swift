@@ -16,6 +16,7 @@ public final class KeyService: Sendable {
     /// The node's name in the configuration.
     package let name: String
     package let responses: ResponseBudget
+    package let backups: BackupService
 
     private let node: any NodeService
     private let rules: RequestRules
@@ -36,6 +37,7 @@ public final class KeyService: Sendable {
     ) {
         (self.node, self.now, name) = (node, now, node.name)
         rules = RequestRules(node: node, now: now)
+        backups = BackupService(node: node, rules: rules)
         responses = ResponseBudget(limit: maximumResponseBytes)
         watches = StreamLimit(maximumWatches)
     }

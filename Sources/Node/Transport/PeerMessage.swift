@@ -22,6 +22,10 @@ public enum PeerRequest: Hashable, Sendable {
     case list([PartitionID], prefix: [UInt8], after: Key?, limit: UInt32, values: Bool)
     /// Asks what the recipient itself holds of this key.
     case replica(PartitionID, Key)
+    /// Continues a point-in-time scan of a partition that the recipient leads. Since level 8.
+    case backup(PartitionID, BackupRequest)
+    /// Raises the leader's ballot counter. The outcome is `.passed` once it is at least this high. Since level 8.
+    case versionFloor(PartitionID, UInt64)
     /// Asks for the changes in these partitions, which the recipient leads, among keys that begin with `prefix`. The
     /// answer comes when there are changes, or after `waitMilliseconds` at the latest.
     case watch([WatchedPartition], prefix: [UInt8], values: Bool, waitMilliseconds: UInt32)
@@ -46,6 +50,7 @@ public enum PeerReply: Hashable, Sendable {
     /// examined; `nil` when no keys follow. It may lie beyond the last entry, and there may be no entry.
     case list([KeyRecord], reach: Key?, unable: [PartitionID])
     case replica(ReplicaAnswer)
+    case backup(BackupReply)
     /// Changes, in order within each partition, and the positions that they reach in the requested partitions. In the
     /// partitions of `lost` some changes are no longer available; this node does not lead those of `unable`.
     case changes([ChosenChange], reached: [WatchedPartition], lost: [PartitionID], unable: [PartitionID])

@@ -10,6 +10,8 @@ extension PeerReader {
         guard let tag = PeerTag(rawValue: raw & ~PeerTag.isRepeated) else { throw .unknownTag(.message, raw) }
         switch tag {
         case _ where isRepeated: break
+        case .requestBackup, .requestVersionFloor: return try request(tag)
+        case .replyBackup: return try reply(tag)
         case .requestOperation, .requestList, .requestReplica, .requestWatch, .requestDetour: return try request(tag)
         case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesTogether: return try reply(tag)
         default: break
@@ -115,7 +117,7 @@ extension PeerReader {
         case .installSized: return .install(try sizedMembership())
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
-            .known,
+            .known, .requestBackup, .replyBackup, .requestVersionFloor,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
             .requestDetour, .replyOutcome, .replyList,
             .replyReplica, .replyChanges, .replyChangesTogether:

@@ -21,6 +21,10 @@ extension PeerReader {
             let limit = try number(UInt32.self)
             return .request(
                 id: id, .list(partitions, prefix: prefix, after: after, limit: limit, values: try flag()))
+        case .requestBackup:
+            return .request(id: id, .backup(PartitionID(try number(UInt16.self)), try backupRequest()))
+        case .requestVersionFloor:
+            return .request(id: id, .versionFloor(PartitionID(try number(UInt16.self)), try number(UInt64.self)))
         case .requestReplica:
             let partition = PartitionID(try number(UInt16.self))
             return .request(id: id, .replica(partition, try key()))
@@ -40,6 +44,7 @@ extension PeerReader {
         switch tag {
         case .replyOutcome: return .reply(id: id, .outcome(try outcome()))
         case .replyList: return .reply(id: id, try list())
+        case .replyBackup: return .reply(id: id, .backup(try backupReply()))
         case .replyReplica: return .reply(id: id, .replica(try replicaAnswer()))
         case .replyChanges: return .reply(id: id, try changes(areTogether: false))
         case .replyChangesTogether: return .reply(id: id, try changes(areTogether: true))

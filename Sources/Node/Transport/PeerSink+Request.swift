@@ -26,6 +26,16 @@ extension PeerSink {
             put(after)
             put(limit)
             put(values)
+        case .backup(let partition, let request):
+            put(PeerTag.requestBackup.rawValue)
+            put(id)
+            put(partition.rawValue)
+            put(backup: request)
+        case .versionFloor(let partition, let counter):
+            put(PeerTag.requestVersionFloor.rawValue)
+            put(id)
+            put(partition.rawValue)
+            put(counter)
         case .replica(let partition, let key):
             put(PeerTag.requestReplica.rawValue)
             put(id)
@@ -54,6 +64,10 @@ extension PeerSink {
             put(reach)
             put(unable)
             put(entries)
+        case .backup(let reply):
+            put(PeerTag.replyBackup.rawValue)
+            put(id)
+            put(backup: reply)
         case .replica(let answer):
             put(PeerTag.replyReplica.rawValue)
             put(id)

@@ -52,6 +52,10 @@ enum PeerTag: UInt8 {
     case requestDetour = 72
     // Level 7: the transaction of each change follows it.
     case replyChangesTogether = 73
+    // Level 8.
+    case requestBackup = 74
+    case replyBackup = 75
+    case requestVersionFloor = 76
 
     /// Added to the tag of a message whose partition and header equal those of the previous one in the frame.
     static let isRepeated: UInt8 = 0x80

@@ -26,6 +26,7 @@ extension Endpoint {
             return Endpoint.foreign(answer, from: url, isWrite: isWrite)
         }
         var failure = Endpoint.failure(status: answer.status, problem, isWrite: isWrite)
+        failure.status = answer.status
         failure.hadNoEffect = problem.outcome == "not_applied" && failure.code != .outcomeUnknown
         return failure
     }

@@ -28,6 +28,8 @@ struct CommandFailure: Error, Hashable {
     var isTransient = false
     /// Whether a write was never sent, or the server confirmed that it was not applied. Only then may it be resent.
     var hadNoEffect = false
+    /// The HTTP status, if a kv server rejected the request.
+    var status: Int?
 
     init(_ code: Code, _ message: String, isTransient: Bool = false) {
         self.code = code

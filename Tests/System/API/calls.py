@@ -1,10 +1,13 @@
 """The requests: every operation with success, and with the errors that are easily provoked."""
 
+import json
+
 from harness.waiting import eventually
 
 PATHS = {
     # Sources/Node/HTTP/NodeRoutes.swift
     "/kv/{key}", "/kv/{key}/increment", "/keys", "/batch", "/txn", "/replicas", "/watch",
+    "/backup", "/backup/page", "/restore/floor",
     "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
     "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
@@ -127,6 +130,18 @@ def transactions(ask, node, key):
     ask("POST", "/txn", 413, "transaction_too_large", body={"then": long})
     ask("POST", "/txn", 415, "form_body", body=b"a=b", headers=FORM)
     ask("POST", "/txn", 413, "body_too_large", body=b" " * (9 << 20), headers=JSON)
+
+
+def backups(ask, node):
+    ask("GET", f"/backup?node={node}", 200)
+    scan = f"/backup/page?partition=0&id={ask.port}&prefix=api&node={node}"
+    cursor = json.loads(ask("GET", scan, 200).content.partition(b"\n")[0])["cursor"]
+    ask("GET", f"{scan}&cursor={cursor}", 200)
+    ask("GET", f"{scan}&cursor=1", 400, "bad_cursor")
+    ask("GET", "/backup/page?partition=0", 400, "missing_parameter")
+    ask("GET", "/backup/page?partition=9999&id=1", 400, "bad_parameter")
+    ask("POST", f"/restore/floor?partition=0&counter=1&node={node}", 200)
+    ask("POST", f"/restore/floor?partition=0&counter={2**61 + 1}", 400, "bad_parameter")
 
 
 def watches(ask, other):

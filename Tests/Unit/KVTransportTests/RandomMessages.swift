@@ -30,6 +30,11 @@ struct RandomMessages {
 
     /// One message of each case; the variants of what they hold are drawn.
     mutating func everyCase() -> [PeerMessage] {
+        let common = commonCases()
+        return level >= ClusterLevel.backups ? common + backupMessages() : common
+    }
+
+    private mutating func commonCases() -> [PeerMessage] {
         let hasTransactions = level >= ClusterLevel.transactions
         return (0..<(level >= ClusterLevel.verification ? 33 : hasTransactions ? 31 : 28)).map {
             .machine(partition(), header(), message($0))

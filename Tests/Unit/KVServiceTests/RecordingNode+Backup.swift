@@ -1,0 +1,9 @@
+import KVOperations
+import KVProtocols
+
+/// Backups are tested on real nodes, in Tests/System/Backup.
+extension RecordingNode {
+    func clusterMap() async -> ClusterMap? { nil }
+    func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply { BackupReply(.waiting) }
+    func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool { false }
+}
