@@ -1,0 +1,196 @@
+import KVProtocols
+import KVReplication
+import KVSimulator
+import Testing
+
+/// A client of one scan at node 1.
+private final class Download {
+    let script: Script
+    var request: BackupRequest
+    var values: [Key: String] = [:]
+    var damaged: Key?
+
+    init(_ script: Script, id: UInt64 = 1, prefix: String = "") {
+        self.script = script
+        request = BackupRequest(id: id, prefix: Array(prefix.utf8), cursor: nil)
+    }
+
+    func send(_ request: BackupRequest) -> BackupReply {
+        let node = NodeID(1)
+        let result = script.machines[node]!.backUp(
+            request, mayBegin: true, now: script.now, wall: script.wall, store: script.stores[node]!)
+        damaged = result.damaged
+        return result.reply
+    }
+
+    @discardableResult
+    func step() -> BackupReply.State {
+        let reply = send(request)
+        for entry in reply.records {
+            let earlier = values.updateValue(String(decoding: entry.record.value!, as: UTF8.self), forKey: entry.key)
+            #expect(earlier == nil, "\(entry.key) was returned twice")
+        }
+        if let next = reply.next { request = BackupRequest(id: request.id, prefix: request.prefix, cursor: next) }
+        return reply.state
+    }
+
+    /// `nil` if the scan does not complete.
+    func finish(between: () -> Void = {}) -> [Key: String]? {
+        for _ in 0..<100 {
+            if step() == .complete { return values }
+            between()
+            script.run(milliseconds: 100)
+        }
+        return nil
+    }
+}
+
+private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number)".utf8)) }
+
+@Suite struct BackupTests {
+    private let script: Script
+    private let original = Dictionary(uniqueKeysWithValues: (0..<60).map { (key($0), "old \($0)") })
+
+    init() {
+        var settings = MachineSettings()
+        settings.rangeKeys = 2
+        script = Script(settings: settings)
+        script.elect()
+        for number in 0..<60 { script.ask(.put(key(number), "old \(number)")) }
+        script.run(milliseconds: 500)
+    }
+
+    @Test(arguments: 1...8, ["", "k103"])
+    func `concurrent writes do not change the result`(seed: Int, prefix: String) {
+        var turn = seed
+        let result = Download(script, prefix: prefix).finish {
+            for _ in 0..<3 {
+                turn = (turn * 75 + 74) % 65_537
+                let (one, other) = (key(turn % 70), key((turn + 31) % 70))
+                let writes: [Operation] = [
+                    .put(one, "new"), .delete(one, .none), .transact(if: [], [(one, "a"), (other, nil)]),
+                ]
+                script.ask(writes[turn % 3])
+            }
+        }
+        #expect(result == original.filter { $0.key.bytes.starts(with: prefix.utf8) })
+    }
+
+    @Test func `a transaction that commits after the cut is left out entirely`() {
+        let id = script.ask(.transact(if: [], [(key(0), "new"), (key(59), "new")]), at: NodeID(1))
+        let download = Download(script)
+        #expect(download.step() == .scanning)
+        script.settle()
+        #expect(script.answers[id]?.holds == true)
+        #expect(download.finish() == original)
+    }
+
+    @Test func `a key that is deleted, purged and recreated keeps its old value`() {
+        let download = Download(script)
+        download.step()
+        script.ask(.delete(key(50), .none))
+        script.run(milliseconds: 4_000)
+        #expect(script.record(key(50), on: 1) == nil)
+        script.ask(.put(key(50), "new"))
+        #expect(download.finish() == original)
+    }
+
+    @Test func `expiry is evaluated at the cut`() {
+        for number in 57...59 {
+            let expiry = script.wall + (number == 57 ? 1 : 10)
+            script.ask(.put(key(number), value: Array("old \(number)".utf8), expiresAt: expiry, .none))
+        }
+        script.wall += 5
+        let download = Download(script)
+        download.step()
+        script.wall += 100
+        #expect(script.ask(.get(key(58))) == .absent)
+        #expect(download.finish() == original.filter { $0.key != key(57) })
+    }
+
+    @Test func `the scan outpaces inserts`() {
+        var next = 60
+        let result = Download(script).finish {
+            for number in next..<next + 20 { script.ask(.put(key(number), "new")) }
+            next += 20
+        }
+        #expect(result == original)
+    }
+
+    @Test func `lost responses and delayed requests are harmless`() {
+        let download = Download(script)
+        let first = download.request
+        _ = download.send(first)
+        let result = download.finish { _ = (download.send(download.request), download.send(first)) }
+        #expect(result == original)
+        #expect(script.machines[NodeID(1)]?.activeBackups == 0)
+    }
+
+    @Test func `a cursor works only with its own scan`() {
+        let download = Download(script)
+        download.step()
+        var changed = download.request
+        changed.prefix = [UInt8(ascii: "k")]
+        #expect(download.send(changed).state == .lost)
+        changed = download.request
+        changed.cursor?.offset = .max
+        #expect(download.send(changed).state == .lost)
+        script.handOver(to: 2)
+        #expect(download.step() == .notLeader)
+        script.elect()
+        #expect(Download(script).step() == .scanning)
+        #expect(download.step() == .lost)
+    }
+
+    @Test func `an abandoned scan is dropped`() {
+        let download = Download(script)
+        download.step()
+        script.run(milliseconds: 59_000)
+        #expect(script.machines[NodeID(1)]?.activeBackups == 1)
+        script.run(milliseconds: 2_000)
+        #expect(script.machines[NodeID(1)]?.activeBackups == 0)
+    }
+
+    @Test func `a scan that falls too far behind fails instead of blocking writes`() {
+        let large = [UInt8](repeating: 1, count: 33 << 20)
+        for number in 57...58 { script.ask(.put(key(number), value: large, expiresAt: 0, .none)) }
+        let download = Download(script)
+        download.step()
+        for number in 57...59 { #expect(script.ask(.put(key(number), "new"))?.version != nil) }
+        #expect(download.step() == .overflowed)
+        #expect(script.machines[NodeID(1)]?.activeBackups == 0)
+    }
+
+    @Test(arguments: [false, true]) func `a hidden record fails the scan`(isOverwritten: Bool) {
+        let download = Download(script)
+        download.step()
+        _ = script.stores[NodeID(1)]?.falsify(key(50), as: nil)
+        if isOverwritten { script.ask(.put(key(50), "new")) }
+        #expect(download.finish() == nil)
+        #expect(script.machines[NodeID(1)]?.isQuarantined == true)
+    }
+
+    @Test func `the scan waits for the repair of a corrupt record`() {
+        script.stores[NodeID(1)]?.damage(key(50), wholly: false)
+        let download = Download(script)
+        let result = download.finish { if let key = download.damaged { script.step(NodeID(1), .damaged(key)) } }
+        #expect(result == original)
+    }
+
+    @Test func `a version floor fails no write and survives the leader`() throws {
+        let floor: UInt64 = 1 << 45
+        script.crash(NodeID(3))
+        let id = script.ask(.put(x, "in flight"), at: NodeID(1))
+        script.step(NodeID(1), .versionFloor(floor))
+        script.settle()
+        #expect(script.answers[id]?.version != nil)
+        script.step(NodeID(1), .versionFloor(floor))
+        script.step(NodeID(1), .versionFloor(.max))
+        #expect(script.machines[NodeID(1)]?.leadingBallot?.counter == floor)
+        for node in script.nodes { script.crash(node) }
+        for node in [NodeID(2), NodeID(3)] { script.start(node) }
+        script.run(milliseconds: 5_000)
+        let version = try #require(script.ask(.put(y, "later"))?.version)
+        #expect(version.ballot.counter > floor)
+    }
+}
