@@ -21,6 +21,7 @@ Tests/Simulation/Mutants/run --list | tail -n 3
 .ci/repeat-failures swift test --skip-build --no-parallel --skip KVClusterTests
 .ci/repeat-failures swift test --skip-build --filter KVClusterTests
 KV_EXECUTABLE=.build/debug/kv Tests/System/API/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Backup/run
 Tests/System/Docs/settings
 KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run
@@ -179,6 +180,7 @@ mutants: ## Run mutation tests: insert known bugs and check that tests catch the
 nemesis: fault-dependencies ## Inject faults into real clusters; network partitions need root [SEED=1]
 	Tests/System/Nemesis/run --self-test
 	Tests/System/Nemesis/run --backend all --seconds 45 $(if $(SEED),--seed $(SEED))
+	Tests/System/Nemesis/bank-backups $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
 soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]
@@ -210,6 +212,7 @@ RELEASED_KV ?= .build/releases/$(RELEASED)/kv
 .PHONY: upgrade-test
 upgrade-test: fault-dependencies $(RELEASED_KV) ## Test a rolling upgrade from the last release, and a rollback [RELEASED_KV=BINARY]
 	Tests/System/Nemesis/upgrade --old $(RELEASED_KV)
+	RELEASED_KV=$(RELEASED_KV) KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/System/Backup/run -k ReleaseTests
 
 .PHONY: api-check
 api-check: debug-build ## Compare the CLI, HTTP API, settings and libraries with the last release
@@ -230,7 +233,7 @@ dependencies:
 
 .PHONY: test-dependencies
 test-dependencies: browser-dependencies
-	@.ci/install-dependencies plugins links schemas certificates shell packaging python
+	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3
 
 .PHONY: browser-dependencies
 browser-dependencies:
