@@ -37,6 +37,16 @@ final class Clients: @unchecked Sendable {
         switch (time.random.below(12), leader) {
         case (0, let leader?): list(at: leader, through: process)
         case (1, let leader?): watch(partition, at: leader, through: process)
+        case (2, let leader?):
+            let keys = scenario.keys.filter { $0.partition(of: scenario.partitions) == partition }
+            let read = Operation.transaction(
+                Transaction(tests: [], then: keys.sorted().map { .get($0) }, otherwise: []))
+            lastID += 1
+            backUp(
+                partition, as: Call(id: lastID, operation: read, wall: time.wallMilliseconds, invoked: time.now),
+                at: leader, through: process)
+        case (3, let leader?) where time.random.chance(0.05):
+            ask(.versionFloor(partition, time.now), at: leader, through: process) { _ in }
         default: send(workload.operation(id: lastID + 1), to: process, timeout: time.duration(100, 1_000, 2_000))
         }
     }
@@ -164,6 +174,32 @@ final class Clients: @unchecked Sendable {
                 time.trace("client #\(lastID) is part of a listing by \(leader)")
                 complete(calls.count - 1, entries.first { $0.key == key }.map { .value($0.record) } ?? .absent)
             }
+        }
+    }
+
+    /// A complete scan counts as one transaction that reads all keys of the partition.
+    private func backUp(
+        _ partition: PartitionID, as call: Call, cursor: BackupCursor? = nil, records: [KeyRecord] = [],
+        at leader: NodeID, through process: NodeProcess
+    ) {
+        guard process.isAlive else { return }
+        let request = BackupRequest(id: call.id, prefix: [], cursor: cursor)
+        ask(.backup(partition, request), at: leader, through: process) { [unowned self] reply in
+            guard case .backup(let step) = reply else { return time.fail(.outcomes, "a backup got \(reply)") }
+            guard let next = step.next, time.now < call.invoked + 1_000_000 else { return }
+            let records = records + step.records
+            guard step.state == .complete else {
+                return time.after(time.duration(1, 20, 100)) { [unowned self] in
+                    backUp(partition, as: call, cursor: next, records: records, at: leader, through: process)
+                }
+            }
+            if Set(records.map(\.key)).count < records.count { time.fail(.outcomes, "a backup has a key twice") }
+            let outcomes = call.operation.keys.map { key in
+                records.first { $0.key == key }.map { Outcome.value($0.record) } ?? .absent
+            }
+            time.count(.backups)
+            calls.append(call)
+            complete(calls.count - 1, .transacted(true, outcomes))
         }
     }
 

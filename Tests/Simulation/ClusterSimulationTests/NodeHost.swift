@@ -1,4 +1,5 @@
 import KVProtocols
+import KVReplication
 
 @testable import KVNode
 @testable import KVSimulator
@@ -28,6 +29,8 @@ final class NodeHost: @unchecked Sendable {
             name: name, clusterName: "simulated", policy: .standard, partitions: scenario.partitions,
             address: "\(name):1", peerAddress: "\(name):2", zone: "", backend: "fake",
             heartbeatMilliseconds: Scenario.heartbeatMilliseconds, version: "simulated")
+        // With one key per range, a backup takes several steps.
+        if scenario.keys.count > 10 { settings.machine.rangeKeys = 1 }
         settings.verifiesReads = scenario.verifiesReads
         do {
             let process = try NodeProcess(settings, scenario: scenario, drive: drive, network: network, time: time)
