@@ -10,6 +10,8 @@ extension PeerReader {
         guard let tag = PeerTag(rawValue: raw & ~PeerTag.isRepeated) else { throw .unknownTag(.message, raw) }
         switch tag {
         case _ where isRepeated: break
+        case .requestBackup, .requestVersionFloor: return try request(tag)
+        case .replyBackup: return try reply(tag)
         case .requestOperation, .requestList, .requestReplica, .requestWatch, .requestDetour: return try request(tag)
         case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesTogether: return try reply(tag)
         case .journalQuery: return .journal(.query)
@@ -118,7 +120,9 @@ extension PeerReader {
         case .installSized: return .install(try sizedMembership())
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
-            .known, .journalQuery, .journalRemembered, .journalReached,
+            .known,
+            .journalQuery, .journalRemembered, .journalReached,
+            .requestBackup, .replyBackup, .requestVersionFloor,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
             .requestDetour, .replyOutcome, .replyList,
             .replyReplica, .replyChanges, .replyChangesTogether:

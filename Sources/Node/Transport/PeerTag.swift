@@ -53,6 +53,9 @@ enum PeerTag: UInt8 {
     // Level 7: the transaction of each change follows it.
     case replyChangesTogether = 73
     // Level 8.
+    case requestBackup = 74
+    case replyBackup = 75
+    case requestVersionFloor = 76
     case journalQuery = 86
     case journalRemembered = 87
     case journalReached = 88
