@@ -1,4 +1,5 @@
 import KVProtocols
+import KVReplication
 import KVSystem
 import KVTransport
 
@@ -14,17 +15,21 @@ extension Node {
     /// A new listener is told after this long at the latest that it may list the existing keys, and again once the
     /// remaining partitions are watched.
     private static let resetDelayMilliseconds: UInt64 = 1_000
+    /// How long to look for the checkpoint of a short ID while some nodes do not respond.
+    private static let lookupMilliseconds: UInt64 = 1_500
 
     public func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {
         guard let report = await core.report(), let cluster = report.identity?.cluster else {
             throw StorageError(.closed, "this node has not joined a cluster yet, or is stopping")
         }
+        var request = request
+        if let after = request.after, after.cluster == cluster { request.after = await complete(after, report) }
         var watching = Watching(request, cluster: cluster, partitions: settings.partitions)
         var unfollowed = UnfollowedPartitions()
         try await withThrowingTaskGroup(of: Heard.self) { tasks in
             defer { tasks.cancelAll() }
             tasks.addTask { try await Self.rest(Self.pauseMilliseconds, then: .pause) }
-            await ask(about: watching.cursor.versions.indices.map { $0 }, watching, &tasks)
+            await ask(about: Array(watching.followed), watching, &tasks)
             while let heard = try await tasks.next() {
                 var news = WatchNews(cursor: watching.cursor)
                 switch heard {
@@ -38,7 +43,7 @@ extension Node {
                 case .answer(let node, let asked, .changes(let entries, let reached, let lost, let unable)?):
                     watching.take(reached, lost: lost, unable: unable)
                     unfollowed.followed(asked, except: unable)
-                    news.changes = entries
+                    news.changes = watching.request.key.map { key in entries.filter { $0.key == key } } ?? entries
                     if unable.isEmpty {
                         ask(node, about: asked, watching, &tasks)
                     } else {
@@ -56,6 +61,35 @@ extension Node {
                 news.cursor = watching.told
                 try await tell(news)
             }
+        }
+    }
+
+    public func save(checkpoint: WatchCursor, as id: UInt64) {
+        let bytes = checkpoint.bytes
+        core.put(.perform { $0?.requests.share(bytes, as: id) })
+    }
+
+    /// Fetches the checkpoint that the cursor refers to, if any. `nil` if no node has it, which causes a reset.
+    private func complete(_ cursor: WatchCursor, _ report: CoreReport) async -> WatchCursor? {
+        guard let id = cursor.checkpoint else { return cursor }
+        guard level >= ClusterLevel.watchContinuity, let me = report.identity?.node else { return nil }
+        let deadline = Clocks.monotonicMilliseconds() + Self.lookupMilliseconds
+        let find = { @Sendable [core] (node: NodeID) async -> WatchCursor? in
+            // A node that has just started may not have its links yet.
+            repeat {
+                if case .cursor(let bytes)? = await core.ask(node, .cursor(checkpoint: id), deadline: deadline) {
+                    return WatchCursor(bytes: bytes).flatMap { cursor.completed(from: $0) }
+                }
+                do { try await Task.sleep(for: .milliseconds(Self.retryMilliseconds)) } catch { return nil }
+            } while Clocks.monotonicMilliseconds() < deadline
+            return nil
+        }
+        if let full = await find(me) { return full }
+        return await withTaskGroup(of: WatchCursor?.self) { tasks -> WatchCursor? in
+            defer { tasks.cancelAll() }
+            for peer in report.map?.nodes ?? [] where peer.id != me { tasks.addTask { await find(peer.id) } }
+            for await case let full? in tasks { return full }
+            return nil
         }
     }
 
@@ -118,6 +152,8 @@ extension Node {
 /// One listener, and how far it has been told of changes.
 private struct Watching {
     let request: WatchRequest
+    /// The partitions that can hold the watched keys. The cursor has no version for the others.
+    let followed: Range<Int>
     /// The position up to which leaders were asked.
     private(set) var cursor: WatchCursor
     /// Since when the listener must be told that changes may be missing, and the position up to which it had heard all
@@ -129,10 +165,11 @@ private struct Watching {
 
     init(_ request: WatchRequest, cluster: UInt64, partitions: Int) {
         self.request = request
+        let only = request.key.map { Int($0.partition(of: partitions).rawValue) }
+        followed = only.map { $0..<$0 + 1 } ?? 0..<partitions
+        cursor = WatchCursor(cluster: cluster, partitions: partitions)
         if let after = request.after, after.cluster == cluster, after.versions.count == partitions {
-            cursor = after
-        } else {
-            cursor = WatchCursor(cluster: cluster, partitions: partitions)
+            cursor.versions[followed] = after.versions[followed]
         }
     }
 
@@ -152,7 +189,7 @@ private struct Watching {
     /// Whether the listener is to list everything again. That waits, within limits, until all partitions are watched,
     /// so that it lists only once.
     mutating func takeReset(now: UInt64, delay: UInt64) -> Bool {
-        guard let since = incomplete?.since, !cursor.versions.contains(nil) || now >= since + delay else {
+        guard let since = incomplete?.since, !cursor.versions[followed].contains(nil) || now >= since + delay else {
             return false
         }
         incomplete = nil

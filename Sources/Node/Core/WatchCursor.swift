@@ -7,17 +7,47 @@ public struct WatchCursor: Hashable, Sendable {
     var cluster: UInt64
     /// The last version reported for each partition; `nil` when no change was reported yet.
     var versions: [Version?]
+    /// The saved cursor that has the versions that are `nil` here: see `WatchIDs`.
+    private(set) var checkpoint: UInt64?
 
     init(cluster: UInt64, partitions: Int) {
         self.cluster = cluster
         versions = [Version?](repeating: nil, count: partitions)
     }
 
-    private static let format: UInt8 = 1
+    private enum Format: UInt8 {
+        /// The cluster, a count, and the version of each partition.
+        case full = 1
+        /// The same for some partitions only. Then follow the checkpoint or 0, the number of all partitions, and for
+        /// each version the number of partitions skipped before it.
+        case sparse = 2
+    }
 
     /// The encoded cursor, about eight bytes per partition.
-    public var bytes: [UInt8] {
-        var bytes = [WatchCursor.format]
+    public var bytes: [UInt8] { encode(versions, as: .full) }
+
+    /// Encodes only the versions that differ from the checkpoint's.
+    func bytes(since checkpoint: (id: UInt64, cursor: WatchCursor)?) -> [UInt8] {
+        let changed = versions.indices.filter { versions[$0] != checkpoint?.cursor.versions[$0] }
+        var bytes = encode(changed.map { versions[$0] }, as: .sparse)
+        WatchCursor.put(checkpoint?.id ?? 0, to: &bytes)
+        WatchCursor.put(UInt64(versions.count), to: &bytes)
+        for (previous, index) in zip([-1] + changed, changed) {
+            WatchCursor.put(UInt64(index - previous - 1), to: &bytes)
+        }
+        return bytes
+    }
+
+    /// The full cursor, or `nil` if the checkpoint does not belong to this one.
+    func completed(from saved: WatchCursor) -> WatchCursor? {
+        guard saved.cluster == cluster, saved.versions.count == versions.count else { return nil }
+        var full = saved
+        full.versions = zip(versions, saved.versions).map { $0 ?? $1 }
+        return full
+    }
+
+    private func encode(_ versions: [Version?], as format: Format) -> [UInt8] {
+        var bytes = [format.rawValue]
         withUnsafeBytes(of: cluster.littleEndian) { bytes += $0 }
         WatchCursor.put(UInt64(versions.count), to: &bytes)
         var last = Ballot.zero
@@ -35,7 +65,7 @@ public struct WatchCursor: Hashable, Sendable {
     /// Returns `nil` when the bytes are no cursor.
     public init?(bytes: [UInt8]) {
         var rest = bytes[...]
-        guard rest.popFirst() == WatchCursor.format, rest.count >= 8 else { return nil }
+        guard let format = rest.popFirst().flatMap({ Format(rawValue: $0) }), rest.count >= 8 else { return nil }
         cluster = rest.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
         rest = rest.dropFirst(8)
         guard let count = WatchCursor.take(&rest), count <= UInt64(rest.count) else { return nil }
@@ -51,7 +81,23 @@ public struct WatchCursor: Hashable, Sendable {
             guard let sequence = WatchCursor.take(&rest) else { return nil }
             versions.append(sequence == 0 ? nil : Version(ballot: last, sequence: sequence - 1))
         }
-        guard rest.isEmpty else { return nil }
+        guard format == .full || spread(&rest), rest.isEmpty else { return nil }
+    }
+
+    /// Reads the end of the sparse format and moves the versions to their partitions. Returns whether it is valid.
+    private mutating func spread(_ rest: inout ArraySlice<UInt8>) -> Bool {
+        guard let id = WatchCursor.take(&rest), let count = WatchCursor.take(&rest), count <= 16_384 else {
+            return false
+        }
+        var all = [Version?](repeating: nil, count: Int(count))
+        var next: UInt64 = 0
+        for version in versions {
+            guard let skipped = WatchCursor.take(&rest), skipped < count - next else { return false }
+            all[Int(next + skipped)] = version
+            next += skipped + 1
+        }
+        (versions, checkpoint) = (all, id == 0 ? nil : id)
+        return true
     }
 
     /// Writes seven bits per byte, the lowest first; the eighth bit says that more follow.

@@ -142,7 +142,7 @@ extension QueryParameters {
 
 extension Condition {
     /// Reads the condition from a write's `If-Match` and `If-None-Match`.
-    fileprivate init(ifMatch: String?, ifNoneMatch: String?) throws(Problem) {
+    init(ifMatch: String?, ifNoneMatch: String?) throws(Problem) {
         guard let noneMatch = ifNoneMatch else {
             guard let match = ifMatch else {
                 self = .none

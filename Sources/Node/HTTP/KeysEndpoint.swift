@@ -12,7 +12,8 @@ struct KeysEndpoint {
     let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
-        try request.allow(.get, .head)
+        try request.allow(.get, .head, .delete)
+        if request.method == .delete { return try await PrefixEndpoint(service: service).delete(request) }
         let query = try QueryParameters(
             request.query,
             known: ["prefix", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency"])
@@ -27,7 +28,7 @@ struct KeysEndpoint {
         return Response(status: .ok, headers: [.contentType: HTTPField.json.value], body: listing.body(values))
     }
 
-    private static func cursor(_ query: QueryParameters) throws(Problem) -> Key? {
+    static func cursor(_ query: QueryParameters) throws(Problem) -> Key? {
         guard let text = query.bytes("cursor"), !text.isEmpty else { return nil }
         do {
             guard let bytes = Base64.decodeURLSafe(text) else { throw KeyError.notUTF8 }

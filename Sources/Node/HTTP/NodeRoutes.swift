@@ -23,7 +23,11 @@ extension Routes {
                 "/kv/*", label: "kv", access: writing, inputs: RouteInputs.key,
                 fastPath: usesFastPath ? KeyFastPath(service: service, bounds: bounds) : nil,
                 respond: key.respond),
-            Route("/keys", label: "keys", access: writing, respond: keys.respond),
+            Route("/keys", label: "keys", access: writing, inputs: RouteInputs.keys, respond: keys.respond),
+            Route("/count", label: "keys", access: writing, respond: PrefixEndpoint(service: service).count),
+            Route(
+                "/ttl/*", label: "kv", access: writing, inputs: RouteInputs.ttl,
+                respond: TTLEndpoint(service: service).respond),
             // Lists of gets are reads; the service checks the rights for each operation.
             Route(
                 "/batch", label: "batch", access: .reading(orChanging: .read), inputs: [.post: .body],

@@ -77,7 +77,7 @@ enum StatusMapping {
             outcome: isWrite ? .unknown : nil, acked: acked, required: required)
     }
 
-    private static func refused(_ refusal: Refusal, isWrite: Bool) -> Problem {
+    static func refused(_ refusal: Refusal, isWrite: Bool) -> Problem {
         var problem: Problem
         switch refusal {
         case .noQuorum(let reachable, let required):

@@ -7,7 +7,7 @@ internal import KVProtocols
 internal import KVService
 internal import NIOCore
 
-/// `GET /watch`: every change of keys under a prefix, as server-sent events, from any node.
+/// `GET /watch`: every change of a key, or of keys under a prefix, as server-sent events, from any node.
 ///
 /// - `put`, `delete`, `expire`: a change that is durable on a write quorum; changes of one key come in order.
 /// - `reset`: from now on every change is sent; `GET /keys` gives the current state. Comes before the first change, and
@@ -19,17 +19,27 @@ struct WatchEndpoint {
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
-        let query = try QueryParameters(request.query, known: ["prefix", "values"])
-        let watch = WatchRequest(
-            prefix: query.bytes("prefix") ?? [], values: try query.boolean("values") ?? true,
-            after: try WatchEndpoint.cursor(request.headers[.lastEventID]))
+        let watch = try WatchEndpoint.parse(request)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
         return EventStreams.response { writer in
-            var script = WatchScript(values: watch.values)
+            var script = WatchScript(values: watch.values, ids: admitted.makeIDs())
             try await admitted.run { news in
                 if let text = script.text(of: news) { try await writer.write(text) }
             }
+            if let text = script.ending() { try await writer.write(text) }
         }
+    }
+
+    private static func parse(_ request: RequestContext) throws(Problem) -> WatchRequest {
+        let query = try QueryParameters(request.query, known: ["prefix", "key", "values"])
+        let (values, after) = (try query.boolean("values") ?? true, try cursor(request.headers[.lastEventID]))
+        guard let key = query.bytes("key") else {
+            return WatchRequest(prefix: query.bytes("prefix") ?? [], values: values, after: after)
+        }
+        guard query.bytes("prefix") == nil else {
+            throw .badRequest("bad_parameter", "key cannot be combined with prefix; remove one of them")
+        }
+        return WatchRequest(key: try KeyPath.key(key), values: values, after: after)
     }
 
     /// The position that the client sends back, as `WatchScript` wrote it.
@@ -53,26 +63,43 @@ private struct WatchScript {
     /// sent often.
     private var idAt = ContinuousClock.now
     private var lastCursor: WatchCursor?
+    /// The position after the events written so far.
+    private var reached: WatchCursor?
+    private var ids: WatchIDs
 
-    init(values: Bool) { self.values = values }
+    init(values: Bool, ids: WatchIDs) { (self.values, self.ids) = (values, ids) }
 
     /// The events to write; `nil` when there are none yet.
     mutating func text(of news: WatchNews) -> ByteBuffer? {
         var text = ByteBuffer()
-        for change in news.changes { text.writeEvent(WatchScript.name(of: change.record), data: data(of: change)) }
-        let now = ContinuousClock.now
-        let isDue = now >= beatAt || now >= idAt && news.cursor != lastCursor
-        if news.isReset || isDue {
-            // The id takes about ten bytes for each partition.
-            let id = news.cursor == lastCursor ? nil : Base64.encodeURLSafe(news.cursor.bytes)
+        for (index, change) in news.changes.enumerated() {
             text.writeEvent(
-                news.isReset ? "reset" : "heartbeat", id: id.map { String(decoding: $0, as: UTF8.self) },
-                data: Array("{}".utf8))
-            lastCursor = news.cursor
-            beatAt = now + WatchScript.heartbeat
-            idAt = now + min(WatchScript.heartbeat, .milliseconds(100 + (id?.count ?? 0) / 4))
+                WatchScript.name(of: change.record), data: data(of: change, isLast: news.endsTransaction(at: index)))
+        }
+        reached = news.cursor
+        let now = ContinuousClock.now
+        if news.isReset || now >= beatAt || now >= idAt && news.cursor != lastCursor {
+            write(news.isReset ? "reset" : "heartbeat", at: news.cursor, to: &text)
         }
         return text.readableBytes > 0 ? text : nil
+    }
+
+    /// The final position, so that the client resumes without repeated events.
+    mutating func ending() -> ByteBuffer? {
+        guard let reached, reached != lastCursor else { return nil }
+        var text = ByteBuffer()
+        write("heartbeat", at: reached, to: &text)
+        return text
+    }
+
+    private mutating func write(_ event: String, at cursor: WatchCursor, to text: inout ByteBuffer) {
+        let (bytes, cost) = ids.encode(cursor)
+        let id = cursor == lastCursor ? nil : String(decoding: Base64.encodeURLSafe(bytes), as: UTF8.self)
+        text.writeEvent(event, id: id, data: Array("{}".utf8))
+        lastCursor = cursor
+        beatAt = .now + WatchScript.heartbeat
+        let pause: Int = id == nil ? 100 : 100 + cost / 3
+        idAt = ContinuousClock.now + min(WatchScript.heartbeat, .milliseconds(pause))
     }
 
     private static func name(of record: Record) -> String {
@@ -80,7 +107,7 @@ private struct WatchScript {
         return record.expiresAt == 0 ? "delete" : "expire"
     }
 
-    private func data(of change: ChosenChange) -> [UInt8] {
+    private func data(of change: ChosenChange, isLast: Bool) -> [UInt8] {
         var json = JSONWriter(capacity: change.key.bytes.count + (change.record.value?.count ?? 0) + 96)
         json.beginObject()
         json.name("key")
@@ -89,6 +116,8 @@ private struct WatchScript {
         if let transaction = change.transaction {
             json.name("transaction")
             json.string(transaction.description)
+            json.name("last")
+            json.boolean(isLast)
         }
         json.endObject()
         return json.finishBytes().dropLast()  // the line end

@@ -30,7 +30,7 @@ public struct Transaction: Hashable, Sendable {
     public static let maximumReadBytes = 4 << 20
 
     public let tests: [Test]
-    /// Gets, puts, deletes and increments without conditions; each key once.
+    /// Gets, puts, deletes and increments without conditions; at most one get and one write of each key.
     public let then: [Operation]
     public let otherwise: [Operation]
     /// All keys that it names, each once, ascending.

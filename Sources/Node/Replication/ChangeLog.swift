@@ -28,6 +28,11 @@ struct ChangeLog: Sendable {
     /// leader.
     private(set) var doubted: [Version: UInt64] = [:]
     private static let maximumDoubted = 256
+    /// Whether the log exists only in case the previous leader's arrives.
+    var isProvisional = false
+    /// The last version of each earlier leader whose log this one continues.
+    private var ends: [Version] = []
+    private static let maximumEnds = 16
 
     /// - Parameters:
     ///   - ballot: the leader's own.
@@ -65,6 +70,32 @@ struct ChangeLog: Sendable {
         bytes += older.reduce(0) { $0 + ChangeLog.cost($1) }
         floor = version
         trim()
+    }
+
+    /// Prepends the log of the previous leader, which must have been the last to commit anything before `ballot`.
+    mutating func inherit(_ history: ChangeHistory, under ballot: Ballot) {
+        isProvisional = false
+        guard floor <= Version(ballot: ballot, sequence: 0), history.floor < floor else { return }
+        ends = history.ends
+        recover(history.changes.filter { $0.record.version <= floor }, downTo: history.floor)
+    }
+
+    /// The newest changes that fit in about `maximumBytes` on the wire, for the next leader.
+    func history(under ballot: Ballot, maximumBytes: Int) -> ChangeHistory {
+        let ends = Array((ends + [Version(ballot: ballot, sequence: next - 1)]).suffix(Self.maximumEnds))
+        var floor = ends.count < Self.maximumEnds ? floor : max(floor, ends[0])
+        var bytes = 0
+        for entry in entries.reversed() where bytes <= maximumBytes {
+            bytes += Self.cost(entry) + 16
+            if bytes > maximumBytes { floor = max(floor, entry.record.version) }
+        }
+        return ChangeHistory(floor: floor, changes: entries.filter { $0.record.version > floor }, ends: ends)
+    }
+
+    /// Whether a version of an earlier leader falls between two inherited logs, where no change was committed.
+    func skips(_ version: Version) -> Bool {
+        guard let first = ends.first, version > first else { return false }
+        return !ends.contains { $0.ballot == version.ballot && $0 >= version }
     }
 
     /// Drops a quarter of the entries at a time: removing the first entry alone would cost as much.

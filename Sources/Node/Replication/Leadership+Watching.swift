@@ -34,9 +34,12 @@ extension Leadership {
         guard let version else { return .told([], upTo: newest) }
         // No leader has reported this version: neither this one nor a later one.
         guard version <= newest else { return .lost(upTo: newest) }
+        if version.ballot < ballot, log?.skips(version) == true { return .lost(upTo: newest) }
         if version < floor {
             switch recover(after: version, downFrom: floor, of: &replica, store: store) {
-            case .absent: return .lost(upTo: newest)
+            case .absent:
+                let isPending = replica.logTransfer.isPending(replica.electorate, lost: replica.lost)
+                return isPending && now < since + LogTransfer.timeout ? .notYet : .lost(upTo: newest)
             case .damaged, .unreadable: return .notYet
             case .found: break
             }
@@ -152,6 +155,29 @@ extension Leadership {
             log = ChangeLog(ballot: ballot, next: proposals.firstUnchosen, proposed: proposals.next - 1, now: now)
         }
         log?.askedAt = now
+        log?.isProvisional = false
+    }
+
+    /// Starts the log before the first proposal, so that it can continue the previous leader's.
+    mutating func expectLog(of replica: inout Replica) {
+        replica.logTransfer.follow(ballot)
+        guard replica.logTransfer.isEnabled else { return }
+        beginLog(now: since)
+        log?.isProvisional = true
+        inheritLog(of: &replica)
+    }
+
+    mutating func inheritLog(of replica: inout Replica) {
+        if let history = replica.logTransfer.takeHistory(replica.electorate) { log?.inherit(history, under: ballot) }
+    }
+
+    /// Keeps the log for the next leader, unless a proposal that is not in it could still be committed.
+    func retireLog(of replica: inout Replica) {
+        guard replica.logTransfer.isEnabled, let log, !log.isProvisional, log.next == proposals.next else { return }
+        // The limit shrinks with the number of partitions, whose logs all share the links during a shutdown.
+        replica.logTransfer.retire(
+            log.history(under: ballot, maximumBytes: replica.settings.recentChanges * 128),
+            epoch: replica.state.membership.epoch)
     }
 
     /// Adds to the log the chosen changes that have no gap before them, those of a transaction once all are chosen.
@@ -175,7 +201,8 @@ extension Leadership {
     }
 
     mutating func forgetLogIfUnwatched(now: UInt64) {
-        if let askedAt = log?.askedAt, now >= askedAt + ChangeLog.idleTimeout { log = nil }
+        let timeout = log?.isProvisional == true ? LogTransfer.timeout : ChangeLog.idleTimeout
+        if let askedAt = log?.askedAt, now >= askedAt + timeout { log = nil }
     }
 }
 

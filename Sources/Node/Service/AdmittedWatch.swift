@@ -10,6 +10,8 @@ package struct AdmittedWatch: Sendable {
     let place: StreamLimit.Place
     let mayContinue: @Sendable () -> Bool
 
+    package func makeIDs() -> WatchIDs { WatchIDs(node: node) }
+
     /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
     /// Call it only once.
     package func run(deliver: (WatchNews) async throws -> Void) async throws {

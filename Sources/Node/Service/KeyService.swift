@@ -28,6 +28,8 @@ public final class KeyService: Sendable {
     /// A listing with values holds up to 4 MiB from each leader until the pages are merged.
     private let valueListings = ReadQueue(concurrency: 16)
     private let keyListings = ReadQueue(concurrency: 128)
+    /// Each prefix delete has hundreds of operations in flight.
+    private let prefixScans = ReadQueue(concurrency: 16)
 
     /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
@@ -96,6 +98,16 @@ public final class KeyService: Sendable {
         return await write.run()
     }
 
+    /// Changes the expiry of an existing key, which gives it a new version.
+    /// - Parameter expiresAt: in milliseconds since 1970; 0 means never.
+    package func setExpiry(
+        of key: Key, to expiresAt: UInt64, _ condition: Condition, timeout: Int, as grant: Grant, lease: ResponseLease
+    ) async throws(ServiceError) -> Answer {
+        try rules.check(.put(key, value: [], expiresAt: expiresAt, condition), timeout: timeout, grant)
+        return await ExpiryChange(node: node, key: key, expiresAt: expiresAt, condition: condition)
+            .run(timeout: timeout, lease: lease)
+    }
+
     /// Reads this node's own replica, which may be stale. Returns `nil` if the key is absent, deleted or expired.
     package func local(_ key: Key, as grant: Grant, lease: ResponseLease) async throws(ServiceError) -> Record? {
         try rules.authorize(key.bytes, grant)
@@ -148,6 +160,24 @@ public final class KeyService: Sendable {
         TransactionRun(
             service: node, transaction: transaction, lease: lease, expansion: max(1, expansion), completion: completion
         ).start(timeout: timeout)
+    }
+
+    package enum PrefixAction: Sendable {
+        case count, delete
+        /// Counts, but requires the permission to delete.
+        case dryRun
+    }
+
+    /// Counts or deletes the next keys with a prefix. It is not atomic.
+    /// - Returns: also a failure: a refusal if nothing was deleted, or the unknown outcome of a delete.
+    package func scan(
+        _ prefix: [UInt8], after: Key?, _ action: PrefixAction, timeout: Int, as grant: Grant
+    ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
+        try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
+        let scan = PrefixScan(node: node, prefix: prefix, timeout: timeout)
+        try await prefixScans.enter()
+        defer { prefixScans.leave() }
+        return try await scan.run(after: after, deletes: action == .delete)
     }
 
     /// One page of keys in byte order. It can be short or empty although more keys follow.

@@ -64,6 +64,13 @@ final class RequestRules: Sendable {
         for operation in operations { try checkLimits(operation) }
     }
 
+    func check(prefix: [UInt8], isWrite: Bool, timeout: Int, _ grant: Grant) throws(ServiceError) {
+        try authorize(prefix, isWrite: isWrite, grant)
+        try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
+        // Part of a character would match keys that the client cannot have meant.
+        guard isUTF8(prefix) else { throw ServiceError(.badParameter, "the prefix is not valid UTF-8") }
+    }
+
     func check(listing: ListingQuery, _ grant: Grant) throws(ServiceError) {
         try authorize(listing.prefix, grant)
         try require(listing.limit, in: ServiceLimits.pageSizes, "the limit of a listing")
@@ -110,7 +117,7 @@ final class RequestRules: Sendable {
     }
 
     private func checkBranch(_ operations: [Operation]) throws(ServiceError) {
-        var seen: Set<Key> = []
+        var (read, written): (Set<Key>, Set<Key>) = ([], [])
         for operation in operations {
             switch operation {
             case .put(_, _, _, let condition) where condition != .none,
@@ -118,11 +125,12 @@ final class RequestRules: Sendable {
                 throw ServiceError(.badParameter, "a write in a transaction cannot have a condition; use a comparison")
             default: break
             }
-            guard let key = operation.key, !seen.insert(key).inserted else { continue }
+            guard let key = operation.key else { continue }
+            if (operation.isWrite ? written.insert(key) : read.insert(key)).inserted { continue }
             throw ServiceError(
                 .duplicateKey,
                 "the key \"\(key)\" appears twice in one branch of the transaction; its operations take effect "
-                    + "atomically, so use one operation per key")
+                    + "atomically, so use at most one get and one write per key")
         }
     }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Foundation
 import KVClient
 import KVDocuments
 import KVServer
@@ -22,6 +23,11 @@ struct Put: AsyncParsableCommand {
     @Option(help: .duration("The time to live, after which the key expires."))
     var ttl: DurationArgument<Seconds>?
 
+    @Flag(
+        name: .customLong("keep-ttl"),
+        help: "Keep the key's current expiry. Without this or --ttl, the new value does not expire.")
+    var keepTTL = false
+
     @Flag(help: "Write only if the key does not exist.")
     var ifAbsent = false
 
@@ -37,16 +43,20 @@ struct Put: AsyncParsableCommand {
     var value: String?
 
     func validate() throws {
+        if keepTTL, ttl != nil { throw ValidationError("--keep-ttl and --ttl cannot be combined") }
         if ifAbsent, ifVersion != nil { throw ValidationError("--if-absent and --if-version cannot be combined") }
     }
 
     func run() async throws {
         let client = target.client(node: node)
-        var headers = [("content-type", "application/octet-stream")]
+        var headers = [("content-type", keepTTL ? "application/json" : "application/octet-stream")]
         if ifAbsent { headers.append(("if-none-match", "*")) }
         if let ifVersion { headers.append(("if-match", "\"\(ifVersion)\"")) }
         let path = try target.target(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
-        let body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.omitted()
+        var body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.omitted()
+        if keepTTL {
+            body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(Data(body).base64EncodedString())"}"#.utf8)
+        }
         let answer = try await client.request(.put, path, headers: headers, body: body)
         try client.printWritten(answer, output.output ?? .raw) { $0.version }
     }

@@ -13,8 +13,10 @@ struct Transact: AsyncParsableCommand {
 
               kv txn --if '{cart7}state=open' --put '{cart7}state=paid'
 
-            Prints the result of each operation. If a comparison fails, the operations are not applied and the \
-            exit status is 4.
+            Prints the result of each operation. --get returns the value from before the transaction, so it can name \
+            a key that is also written; an absent key is reported on standard error.
+
+            If a comparison fails, the exit status is 4 and only the else branch, if there is one, is applied.
 
             For an else branch, or a key that contains =, pass the transaction as JSON in a file or on standard \
             input (-). Every server describes the full format at /openapi.json, under POST /txn.
@@ -34,7 +36,12 @@ struct Transact: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Require the key to exist.", valueName: "key")) var ifExists: [String] = []
     @Option(help: ArgumentHelp("Require the key to be absent.", valueName: "key")) var ifAbsent: [String] = []
 
-    @Option(help: ArgumentHelp("Set the key to this value.", valueName: "key=value")) var put: [String] = []
+    @Option(help: ArgumentHelp("Set the key to this literal value.", valueName: "key=value")) var put: [String] = []
+    @Option(
+        help: ArgumentHelp("Set the key to the contents of a file, or of standard input (-).", valueName: "key=path"))
+    var putFile: [String] = []
+    @Option(help: .duration("The time to live of all values that are put, and of counters that are created."))
+    var ttl: DurationArgument<Seconds>?
     @Option(help: ArgumentHelp("Increment a counter.", valueName: "key=amount")) var incr: [String] = []
     @Option(help: ArgumentHelp("Delete the key.", valueName: "key")) var del: [String] = []
     @Option(help: ArgumentHelp("Read the key.", valueName: "key")) var get: [String] = []
@@ -43,7 +50,7 @@ struct Transact: AsyncParsableCommand {
     var file: String?
 
     private var hasOptions: Bool {
-        ![ifValue, ifVersion, ifExists, ifAbsent, put, incr, del, get].allSatisfy(\.isEmpty)
+        ![ifValue, ifVersion, ifExists, ifAbsent, put, putFile, incr, del, get].allSatisfy(\.isEmpty)
     }
 
     func validate() throws {
@@ -53,15 +60,20 @@ struct Transact: AsyncParsableCommand {
                     ? "the transaction is empty; specify operations such as --put, or a JSON file (- for standard input)"
                     : "a transaction file cannot be combined with comparison or operation options")
         }
-        if !hasOptions { return }
-        _ = try document()
+        if ttl != nil, (put + putFile + incr).isEmpty {
+            throw ValidationError("--ttl requires --put, --put-file or --incr; in JSON, add \"ttl\" to each operation")
+        }
+        guard try putFile.count(where: { try Transact.pair($0, "--put-file").1 == "-" }) <= 1 else {
+            throw ValidationError("only one --put-file can read standard input")
+        }
+        _ = try document(adding: [])
     }
 
     func run() async throws {
         let client = target.client()
         let body =
             if let file { try ValueSource(file == "-" ? file : "@" + file).bytes() } else {
-                Array(try JSONEncoder().encode(try document()))
+                Array(try JSONEncoder().encode(try document(adding: try filePuts())))
             }
         let answer = try await client.request(
             .post, target.query("/txn", [("timeout", String(target.timeout))]),
@@ -69,7 +81,8 @@ struct Transact: AsyncParsableCommand {
         let transacted = try client.decode(TransactedDocument.self, from: answer)
         show(transacted, answer)
         guard transacted.committed else {
-            throw CommandFailure(.preconditionFailed, "a comparison failed")
+            let suffix = transacted.results.isEmpty ? "" : "; the else branch was applied"
+            throw CommandFailure(.preconditionFailed, "a comparison failed" + suffix)
         }
     }
 
@@ -79,11 +92,13 @@ struct Transact: AsyncParsableCommand {
         case .raw:
             for result in transacted.results {
                 Terminal.write(Output.row([Array(result.key.utf8), Transact.bytes(of: result)]))
+                if result.status == 404 { Output.note("\(result.key) does not exist") }
             }
         case .table:
             var table = Table("op", "key", "value", "version")
             for result in transacted.results {
-                table.add(result.op, result.key, result.value ?? "", result.version ?? "")
+                table.add(
+                    result.op, result.key, result.value ?? "", result.status == 404 ? "absent" : result.version ?? "")
             }
             table.print()
         }
@@ -98,8 +113,22 @@ struct Transact: AsyncParsableCommand {
         return entry.bytes ?? Array(version.utf8)
     }
 
-    private func document() throws -> TransactionDocument {
-        TransactionDocument(
+    private func filePuts() throws -> [BatchDocument.Operation] {
+        try putFile.map { text in
+            let (key, path) = try Transact.pair(text, "--put-file")
+            let value = Data(try (path == "-" ? ValueSource.standardInput : .file(path)).bytes())
+            return BatchDocument.Operation(
+                op: "put", key: key, value: value.base64EncodedString(), encoding: "base64", ttl: ttl?.seconds)
+        }
+    }
+
+    private func document(adding filePuts: [BatchDocument.Operation]) throws -> TransactionDocument {
+        var puts = try put.map { text in
+            let (key, value) = try Transact.pair(text, "--put")
+            return BatchDocument.Operation(op: "put", key: key, value: value, ttl: ttl?.seconds)
+        }
+        puts += filePuts
+        return TransactionDocument(
             comparisons: try ifValue.map { text in
                 let (key, value) = try Transact.pair(text, "--if")
                 return TransactionDocument.Comparison(key: key, value: value)
@@ -109,16 +138,13 @@ struct Transact: AsyncParsableCommand {
                     return TransactionDocument.Comparison(key: key, version: version)
                 } + ifExists.map { TransactionDocument.Comparison(key: $0, exists: true) }
                 + ifAbsent.map { TransactionDocument.Comparison(key: $0, absent: true) },
-            then: try put.map { text in
-                let (key, value) = try Transact.pair(text, "--put")
-                return BatchDocument.Operation(op: "put", key: key, value: value)
-            }
+            then: try puts
                 + incr.map { text in
                     let (key, amount) = try Transact.pair(text, "--incr")
                     guard let by = Int64(amount) else {
                         throw ValidationError("--incr expects key=integer, not '\(text)'")
                     }
-                    return BatchDocument.Operation(op: "increment", key: key, by: by)
+                    return BatchDocument.Operation(op: "increment", key: key, ttl: ttl?.seconds, by: by)
                 } + del.map { BatchDocument.Operation(op: "delete", key: $0) }
                 + get.map { BatchDocument.Operation(op: "get", key: $0) })
     }

@@ -28,10 +28,14 @@ struct Watch: AsyncParsableCommand {
     @Option(help: "Send the request to this node.")
     var node: String?
 
+    @Option(help: "Watch exactly this key instead of a prefix.")
+    var key: String?
+
     @Argument(help: "Watch only keys with this prefix.")
     var prefix: String?
 
     func validate() throws {
+        if key != nil, prefix != nil { throw ValidationError("--key cannot be combined with a prefix") }
         if let count, count < 1 { throw ValidationError("--count must be at least 1") }
         if output.output == .table {
             throw ValidationError("kv watch does not support -o table; use -o raw or -o json")
@@ -39,10 +43,12 @@ struct Watch: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let path = target.query("/watch", [("prefix", prefix), ("node", node)])
+        let path = target.query("/watch", [("prefix", prefix), ("key", key), ("node", node)])
         var watching = Watching(left: count ?? .max, format: output.output ?? .raw)
         let client = target.client(node: node)
         while true {
+            // Leaders keep only recent changes, so a stream that has been open for a while resumes without a pause.
+            let nextAttempt = ContinuousClock.now + Watch.pause
             do throws(CommandFailure) {
                 var events = try await client.events(path, after: watching.id)
                 while let event = try await client.next(&events) {
@@ -54,7 +60,7 @@ struct Watch: AsyncParsableCommand {
                 guard error.isTransient, watching.hasBegun else { throw error }
                 watching.interrupted(error.message)
             }
-            try await Task.sleep(for: Watch.pause)
+            try await Task.sleep(until: nextAttempt, clock: .continuous)
         }
     }
 }

@@ -4,6 +4,7 @@ from harness.waiting import eventually
 
 PATHS = {
     # Sources/Node/HTTP/NodeRoutes.swift
+    "/ttl/{key}", "/count",
     "/kv/{key}", "/kv/{key}/increment", "/keys", "/batch", "/txn", "/replicas", "/watch",
     "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
@@ -28,7 +29,8 @@ def refusals(ask, tags):
             ask(method, target, 400, "bad_condition", headers={"If-Unmodified-Since": "Thu, 01 Jan 2015 00:00:00 GMT"})
             ask(method, target, 400, "unsupported_header", headers={"KV-Expires-At": "1"})
             if path != "/kv/{key}":
-                ask(method, target, 400, "bad_condition", headers={"If-Match": '"9.9.9"'})
+                if path != "/ttl/{key}" or method == "GET":
+                    ask(method, target, 400, "bad_condition", headers={"If-Match": '"9.9.9"'})
                 ask(method, target, 400, "bad_condition", headers={"If-None-Match": "*"})
             if path not in ("/watch", "/events", "/stream"):
                 ask(method, target, 400, "unsupported_header", headers={"Last-Event-ID": "1"})
@@ -112,6 +114,32 @@ def lists(ask, node):
     ask("GET", "/replicas?key=nothing", 404, "not_found")
     ask("GET", "/replicas", 400, "missing_parameter")
     transactions(ask, node, "{" + prefix + "}")
+    ttls(ask, node, f"/ttl/{prefix}b")
+    prefixes(ask, node, prefix)
+
+
+def ttls(ask, node, path):
+    query = f"?timeout=5000&node={node}"
+    ask("GET", path + query, 200)
+    ask("GET", "/ttl/nothing", 404, "not_found")
+    for method, content in (("PUT", {"body": {"ttl": 600}}), ("DELETE", {})):
+        ask(method, path + query, 200, headers={"If-Match": "*"}, **content)
+        ask(method, path, 412, "condition_failed", headers={"If-Match": '"9.9.9"'}, **content)
+        ask(method, "/ttl/nothing", 404, "not_found", **content)
+    for body in (b"", b"{}", b'{"ttl":null}', b'{"ttl":0}', b'{"ttl":1,"value":"x"}'):
+        ask("PUT", path, 400, "malformed_json", body=body, headers=JSON)
+    ask("PUT", path, 413, "body_too_large", body=b" " * 2000, headers=JSON)
+
+
+def prefixes(ask, node, prefix):
+    query = f"?prefix={prefix}&timeout=5000&node={node}&cursor=AA"
+    ask("GET", "/count" + query, 200)
+    ask("DELETE", "/keys?all=true&dry_run=true", 200)
+    ask("DELETE", "/keys" + query, 200)
+    for empty in ("", "?prefix=", "?all=false", "?prefix=&all="):
+        ask("DELETE", "/keys" + empty, 400, "missing_parameter")
+    ask("DELETE", "/keys?prefix=%C3", 400, "bad_parameter")
+    ask("GET", "/count?cursor=no+cursor", 400, "bad_cursor")
 
 
 def transactions(ask, node, key):
@@ -141,6 +169,9 @@ def watches(ask, other):
     ids = [message["id"] for message in found if "id" in message]
     if ids:
         ask.messages("/watch", {"heartbeat"}, headers={"Last-Event-ID": ids[-1]})
+    ask.messages("/watch?key=watched/a", {"reset", "put", "delete"}, meanwhile=change)
+    ask("GET", "/watch?key=a&prefix=a", 400, "bad_parameter")
+    ask("GET", "/watch?key=", 400, "bad_key")
     ask("GET", "/watch", 400, "bad_event_id", headers={"Last-Event-ID": "none"})
 
 

@@ -67,3 +67,20 @@ def test_searching_for_an_absent_key_offers_its_prefix(page):
     page.see(".similar a", page.prefix + "user/")
     page.click(".similar a")
     page.see(".keys tbody a", "42")
+
+
+def test_a_prefix_is_deleted_only_after_confirmation(page):
+    doomed = page.prefix + "<b>a&b +/"
+    page.put_all([*(f"{doomed}{index}" for index in range(30)), doomed[:-1]])
+    page.open("#/all/")
+    page.wait("document.querySelector('#delete-prefix')?.disabled")
+    page.fill("filter", doomed)
+    page.see("#shown", "Showing 30 keys")
+    for choice in ("#dialog-cancel", "#dialog-confirm"):
+        page.click("#delete-prefix")
+        page.see("#dialog-title", "Delete 30 keys?")
+        page.see("#dialog-content", doomed)
+        page.answer_dialog(choice)
+    page.see("#deleted", "Deleted 30 keys")
+    page.see("#shown", "No key starts with")
+    assert page.get(doomed[:-1])["value"] == "x"

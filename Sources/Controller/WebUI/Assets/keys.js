@@ -6,6 +6,7 @@ import { bytes, lasting, moment, oneLine, plural, ranges, visible } from "./form
 import { countKeys, nextPage } from "./listing.js";
 import { cluster, may } from "./live.js";
 import { showNotice, showProblem } from "./notice.js";
+import { deletePrefix } from "./prefixdelete.js";
 import { serverNow } from "./record.js";
 import { toFlatList, toFolder, toKey } from "./route.js";
 
@@ -155,12 +156,17 @@ export function show(place, { view, name, signal }) {
   );
   const made = newKey(() => folderOf(prefix));
   const heading = el("h1", { tabIndex: -1 });
-  const controls = el("div", { className: "filters" }, modes, filter, may("write") && made.open);
+  const result = el("div", { id: "deleted", className: "answer", aria: { role: "status" } });
+  const remove = button("Delete prefix…", () => deletePrefix(result, prefix, signal).then(render), {
+    id: "delete-prefix",
+  });
+  const controls = el("div", { className: "filters" }, modes, filter, may("write") && [remove, made.open]);
   const list = el("section", { className: "panel flush", aria: { "aria-label": "Keys" } });
-  place.append(el("header", { className: "title" }, heading, controls), made.form, list);
+  place.append(el("header", { className: "title" }, heading, controls), made.form, result, list);
 
   let current = null;
   function render() {
+    remove.disabled = prefix === "";
     current?.abort();
     current = new AbortController();
     const folder = flat ? "" : folderOf(prefix);

@@ -1,0 +1,56 @@
+"""Reading and changing a key's time to live."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from ._errors import _Missing
+from ._protocol import _Answer, _Request
+from ._validation import _condition, _expiry, _path, _ttl, _version
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+
+@dataclass(frozen=True, slots=True)
+class Expiry:
+    """When a key expires.
+
+    `ttl` is the remaining time in seconds by the server's clock, and `expires_at` is Unix time in milliseconds. Both
+    are None if the key does not expire.
+    """
+
+    version: str
+    ttl: float | None
+    expires_at: int | None
+
+
+def _get_ttl(client: Client, key: str) -> Expiry | None:
+    return _send(client, _Request("GET", _ttl_path(key), key=key))
+
+
+def _set_ttl(client: Client, key: str, ttl: float | None, if_version: str | None) -> Expiry | None:
+    fields = _condition(if_version)
+    if ttl is None:
+        return _send(client, _Request("DELETE", _ttl_path(key), key=key, fields=fields, is_write=True))
+    fields["Content-Type"] = "application/json"
+    body = json.dumps({"ttl": _ttl(ttl)}).encode()
+    return _send(client, _Request("PUT", _ttl_path(key), key=key, fields=fields, body=body, is_write=True))
+
+
+def _ttl_path(key: str) -> str:
+    return "/ttl" + _path(key).removeprefix("/kv")
+
+
+def _send(client: Client, request: _Request) -> Expiry | None:
+    def parse(answer: _Answer) -> Expiry:
+        document = answer.document()
+        ttl = document["ttl"]
+        return Expiry(_version(document), None if ttl is None else float(ttl), _expiry(document))
+
+    try:
+        return client._call(request, parse)
+    except _Missing:
+        return None

@@ -1,0 +1,70 @@
+/// The response of `GET /count` and `DELETE /keys`.
+package struct CountDocument: Decodable, Sendable {
+    /// Small enough that sums cannot overflow.
+    package var count: UInt32
+    package var nextCursor: String?
+
+    private enum CodingKeys: String, CodingKey {
+        case count
+        case nextCursor = "next_cursor"
+    }
+
+    package init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        count = try fields.decode(UInt32.self, forKey: .count)
+        // Required, so that another service's JSON is not taken for a result.
+        nextCursor = try fields.decode(String?.self, forKey: .nextCursor)
+    }
+}
+
+extension StoreClient {
+    /// The number of keys that begin with `prefix`. Concurrent changes may or may not be counted.
+    ///
+    /// Cost: the servers scan the keys. The timeout applies to each request, not to the whole call.
+    /// - Throws: the errors of `get`; `unavailable` if any partition is.
+    public func count(prefix: String = "") async throws(StoreError) -> Int {
+        var total = 0
+        try await scan(Request(.get, "/count", [("prefix", prefix)]), total: &total)
+        return total
+    }
+
+    /// Durably deletes the keys that begin with `prefix`, and returns their number.
+    ///
+    /// The keys are not deleted atomically, and keys that are written during the call may remain. The timeout applies
+    /// to each request, not to the whole call.
+    /// - Parameter all: allows an empty prefix, which deletes every key.
+    /// - Throws: `outcomeUnknown` if some keys may have been deleted; call it again to delete the rest. Otherwise the
+    ///   errors of `put`.
+    @discardableResult public func delete(prefix: String, all: Bool = false) async throws(StoreError) -> Int {
+        guard all || !prefix.isEmpty else {
+            throw StoreError(.invalid, "the prefix is empty; to delete every key, pass all: true")
+        }
+        var total = 0
+        do {
+            let request = Request(.delete, "/keys", [("prefix", prefix), ("all", String(all))], isWrite: true)
+            try await scan(request, total: &total)
+        } catch {
+            guard total > 0 else { throw error }
+            throw StoreError(
+                .outcomeUnknown, "the delete is incomplete (keys deleted: at least \(total)): \(error.message)",
+                code: error.code)
+        }
+        return total
+    }
+
+    private func scan(_ first: Request, total: inout Int) async throws(StoreError) {
+        var cursor: String? = ""
+        while let current = cursor {
+            var request = first
+            request.query.append(("cursor", current))
+            let page = try await call(request) { reply throws(StoreError) in
+                let page = try reply.document(CountDocument.self)
+                // Only a delete can make progress without moving the cursor.
+                guard page.nextCursor != current || first.isWrite && page.count > 0 else { throw reply.isForeign() }
+                return page
+            }
+            total += Int(page.count)
+            cursor = page.nextCursor
+        }
+    }
+}

@@ -1,0 +1,66 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import KVHTTP
+internal import KVNode
+internal import KVOperations
+internal import KVProtocols
+internal import KVService
+
+/// `GET /count` and `DELETE /keys`. Each request does a bounded amount of work and returns a cursor for the rest.
+struct PrefixEndpoint {
+    /// The cursor before the first key: a NUL, which no key contains. An empty cursor would end many clients' loops.
+    private static let start = Base64.encodeURLSafe([0])
+    private static let parameters = ["prefix", "cursor", "timeout", "node"]
+
+    let service: KeyService
+
+    func count(_ request: RequestContext) async throws -> Response {
+        try request.allow(.get, .head)
+        return try await run(.count, try QueryParameters(request.query, known: Self.parameters), request)
+    }
+
+    func delete(_ request: RequestContext) async throws -> Response {
+        let query = try QueryParameters(request.query, known: Self.parameters + ["all", "dry_run"])
+        // `all=` may come from an unset variable, just as `prefix=` may.
+        let allowsAll = try query.boolean("all") == true && query.bytes("all") != []
+        guard allowsAll || query.bytes("prefix")?.isEmpty == false else {
+            throw Problem.badRequest(
+                "missing_parameter", "the prefix is missing or empty; to delete every key, add all=true")
+        }
+        do {
+            return try await run(try query.boolean("dry_run") == true ? .dryRun : .delete, query, request)
+        } catch let error as ServiceError {
+            var problem = Problem(error)
+            problem.outcome = .notApplied
+            throw problem
+        }
+    }
+
+    private func run(
+        _ action: KeyService.PrefixAction, _ query: QueryParameters, _ request: RequestContext
+    ) async throws -> Response {
+        try query.checkNode(service)
+        let after = query.bytes("cursor") == Self.start ? nil : try KeysEndpoint.cursor(query)
+        let (progress, failure) = try await service.scan(
+            query.bytes("prefix") ?? [], after: after, action, timeout: try query.timeout(), as: request.grant)
+        if case .refused(let refusal)? = failure { throw StatusMapping.refused(refusal, isWrite: true) }
+        guard failure == nil else {
+            throw Problem(
+                .gatewayTimeout, "outcome_unknown",
+                "some deletes were not acknowledged in time and may take effect now, later or never; repeat the "
+                    + "request to delete the remaining keys", outcome: .unknown)
+        }
+        var json = JSONWriter(capacity: 128)
+        json.beginObject()
+        json.name("count")
+        json.integer(progress.count)
+        json.name("next_cursor")
+        if progress.isComplete {
+            json.null()
+        } else {
+            json.string(utf8: progress.after.map { Base64.encodeURLSafe($0.bytes) } ?? Self.start)
+        }
+        json.endObject()
+        return Document(.ok, contentType: .json, body: json.finishBytes()).response
+    }
+}

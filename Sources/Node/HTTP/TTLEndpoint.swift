@@ -1,0 +1,76 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import KVHTTP
+internal import KVNode
+internal import KVOperations
+internal import KVProtocols
+internal import KVService
+internal import NIOCore
+
+/// `/ttl/{key}`: `GET` returns the key's time to live, `PUT` sets it and `DELETE` removes it.
+struct TTLEndpoint {
+    private static let maximumBodyLength = 1_024
+
+    let service: KeyService
+
+    func respond(_ request: RequestContext) async throws -> Response {
+        try request.allow(.get, .head, .put, .delete)
+        let key = try KeyPath.key(request.path.utf8.dropFirst("/ttl/".utf8.count))
+        let query = try QueryParameters(request.query, known: ["timeout", "node"])
+        try query.checkNode(service)
+        let timeout = try query.timeout()
+        if request.method == .get || request.method == .head {
+            let answer = try await service.execute(.get(key), timeout: timeout, as: request.grant, lease: request.lease)
+                .answer
+            guard case .value(let record) = try StatusMapping.success(of: answer, to: .get(key)) else {
+                throw StatusMapping.unexpected
+            }
+            return Self.response(key, record.version, expiresAt: record.expiresAt, leader: answer.leader)
+        }
+        let condition = try Condition(ifMatch: request.headers[.ifMatch], ifNoneMatch: nil)
+        var expiresAt: UInt64 = 0
+        if request.method == .put {
+            expiresAt = ValueBody.expiry(try Self.ttl(in: try await request.body.collect(upTo: Self.maximumBodyLength)))
+        }
+        let answer = try await service.setExpiry(
+            of: key, to: expiresAt, condition, timeout: timeout, as: request.grant, lease: request.lease)
+        let success = try StatusMapping.success(of: answer, to: .put(key, value: [], expiresAt: expiresAt, condition))
+        guard case .written(_, let version, _, _, _) = success else { throw StatusMapping.unexpected }
+        return Self.response(key, version, expiresAt: expiresAt, leader: answer.leader)
+    }
+
+    private static func ttl(in body: ByteBuffer) throws(Problem) -> Double {
+        do {
+            return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
+                var members = ValueMembers()
+                try json.object { (name, json) throws(JSONError) in
+                    guard name == "ttl" else { throw json.error("unknown field \"\(name)\"; expected ttl") }
+                    _ = try members.read(name, &json)
+                }
+                guard let ttl = members.ttl else { throw json.error("the field \"ttl\" is missing or null") }
+                return ttl
+            }
+        } catch {
+            throw .malformedJSON(error, hint: "send {\"ttl\":SECONDS}, or use DELETE to remove the TTL")
+        }
+    }
+
+    private static func response(_ key: Key, _ version: Version, expiresAt: UInt64, leader: String?) -> Response {
+        var json = JSONWriter(capacity: key.bytes.count + 128)
+        json.beginObject()
+        json.name("key")
+        json.string(utf8: key.bytes)
+        json.name("version")
+        json.string(version)
+        json.name("ttl")
+        if expiresAt == 0 {
+            json.null()
+        } else {
+            json.raw(Array(String(Double(expiresAt - min(expiresAt, wallMilliseconds())) / 1_000).utf8))
+            json.name("expires_at")
+            json.integer(expiresAt)
+        }
+        json.endObject()
+        return Document(.ok, leader: leader, contentType: .json, body: json.finishBytes()).response
+    }
+}

@@ -1,0 +1,95 @@
+public import KVProtocols
+
+/// The end of the change log of a leader that stepped down with all its proposals committed.
+public struct ChangeHistory: Hashable, Sendable {
+    /// `changes` has every committed change after this version, in order.
+    public var floor: Version
+    public var changes: [ChosenChange]
+    /// The last version of each leader that kept this log, in order.
+    public var ends: [Version]
+
+    public init(floor: Version, changes: [ChosenChange], ends: [Version]) {
+        (self.floor, self.changes, self.ends) = (floor, changes, ends)
+    }
+}
+
+/// Passes the change log from one leader to the next, so that watches continue without a reset.
+///
+/// The log has a gap if a third leader committed anything between the two. Each replica therefore adds to its promise
+/// the last leader that it followed. The new leader uses the log only if every write quorum contains a replica that
+/// followed no later leader than the log's.
+struct LogTransfer: Sendable {
+    /// How long a new leader keeps watches waiting for the log, in milliseconds.
+    static let timeout: UInt64 = 3_000
+
+    var isEnabled = false
+    /// This replica has stored nothing for a later leader. Unlike the promise, a failed election does not raise it.
+    private var followed: Ballot
+    private var retired: (history: ChangeHistory, epoch: UInt64)?
+    private var election: Election?
+
+    private struct Election {
+        let ballot: Ballot
+        let predecessor: NodeID
+        var followed: [NodeID: Ballot] = [:]
+        var history: ChangeHistory?
+    }
+
+    /// - Parameter promised: bounds the leaders that this replica followed before it restarted.
+    init(promised: Ballot) { followed = promised }
+
+    /// Must be called before anything is stored for this leader, which may be this node.
+    mutating func follow(_ leader: Ballot) {
+        guard leader > followed else { return }
+        (followed, retired) = (leader, nil)
+        if election?.ballot != leader { election = nil }
+    }
+
+    mutating func retire(_ history: ChangeHistory, epoch: UInt64) { retired = (history, epoch) }
+
+    /// The message that accompanies a promise.
+    func report(under membership: Membership) -> Message { .predecessor(followed, history(under: membership)) }
+
+    mutating func beginElection(_ ballot: Ballot, under membership: Membership) {
+        guard isEnabled else { return }
+        election = Election(ballot: ballot, predecessor: followed.node)
+        receive(followed, history(under: membership), from: ballot.node, for: ballot)
+    }
+
+    mutating func receive(_ leader: Ballot, _ history: ChangeHistory?, from node: NodeID, for ballot: Ballot) {
+        guard var current = election, current.ballot == ballot else { return }
+        // A repeated promise can name the new leader itself.
+        current.followed[node] = min(leader, current.followed[node] ?? leader)
+        if let end = history?.ends.last, end.ballot < ballot, end > current.history?.ends.last ?? .zero {
+            current.history = history
+        }
+        election = current
+    }
+
+    /// Whether a usable log may still arrive from the reachable replicas.
+    func isPending(_ electorate: Electorate, lost: [NodeID]) -> Bool {
+        guard let election else { return false }
+        return electorate.nodes.contains { node in
+            election.followed[node] == nil && !lost.contains(node)
+                && (election.history != nil || node == election.predecessor)
+        }
+    }
+
+    /// Returns the log, once, when it is proven to end where the new leader begins.
+    mutating func takeHistory(_ electorate: Electorate) -> ChangeHistory? {
+        guard let current = election, let end = current.history?.ends.last else { return nil }
+        var witnesses: Electorate.Set = 0
+        for (node, leader) in current.followed where leader <= end.ballot { witnesses |= electorate.bit(of: node) }
+        guard electorate.meetsEveryWrite(witnesses) else { return nil }
+        election = nil
+        return current.history
+    }
+
+    /// Only the quorums of consecutive memberships intersect, and not those of a recovery.
+    private func history(under membership: Membership) -> ChangeHistory? {
+        guard let retired, membership.epoch &- retired.epoch <= 1, membership.previousQuorum != .recovery else {
+            return nil
+        }
+        return retired.history
+    }
+}

@@ -1,0 +1,34 @@
+internal import KVLimits
+internal import KVNode
+internal import KVOperations
+internal import KVProtocols
+
+/// Changes a key's expiry by writing its value again with compare-and-swap, so that it never undoes a concurrent write
+/// or revives an expired key.
+struct ExpiryChange {
+    let node: any NodeService
+    let key: Key
+    let expiresAt: UInt64
+    let condition: Condition
+
+    /// - Parameter timeout: in milliseconds, for all attempts together.
+    func run(timeout: Int, lease: ResponseLease) async -> Answer {
+        let deadline = ContinuousClock.now + .milliseconds(timeout)
+        func remaining() -> Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
+        repeat {
+            defer { lease.settle(at: 0) }
+            var answer = await node.read(key, timeout: remaining()) { lease.admit($0) }
+            // Nothing has been written yet.
+            if case .unknown = answer.outcome { answer.outcome = .refused(.timeout) }
+            guard case .value(let record) = answer.outcome, let value = record.value else { return answer }
+            guard condition.holds(for: record.version) else {
+                return Answer(outcome: .conditionFailed(current: record.version), leader: answer.leader)
+            }
+            answer = await node.execute(
+                .put(key, value: value, expiresAt: expiresAt, .version([record.version])),
+                timeoutMilliseconds: remaining())
+            guard case .conditionFailed = answer.outcome else { return answer }
+        } while ContinuousClock.now < deadline
+        return Answer(outcome: .refused(.timeout), leader: nil)
+    }
+}

@@ -1,0 +1,32 @@
+internal import KVProtocols
+internal import KVReplication
+
+extension PeerSink {
+    /// The floor, or no version for `nil`; the ends; then the key, record and transaction of each change.
+    mutating func put(history: ChangeHistory?) {
+        put(history?.floor)
+        guard let history else { return }
+        put(count: history.ends.count)
+        for end in history.ends { put(end) }
+        put(count: history.changes.count)
+        for change in history.changes {
+            put(change.key)
+            put(change.record)
+            put(change.transaction)
+        }
+    }
+}
+
+extension PeerReader {
+    /// Also returns `nil` if a record is corrupt.
+    mutating func history() throws(PeerCodecError) -> ChangeHistory? {
+        guard let floor = try optionalVersion() else { return nil }
+        var history = ChangeHistory(floor: floor, changes: [], ends: [])
+        for _ in 0..<(try count(of: 2)) { history.ends.append(try version()) }
+        for _ in 0..<(try count(of: 9)) {
+            history.changes.append(
+                ChosenChange(key: try key(), record: try record(), transaction: try optionalVersion()))
+        }
+        return history.changes.allSatisfy { $0.record.isIntact(for: $0.key) } ? history : nil
+    }
+}

@@ -1,0 +1,31 @@
+import KVProtocols
+import Testing
+
+@testable import KVNode
+
+@Suite struct WatchCheckpointTests {
+    @Test func aShortIDAndItsCheckpointGiveTheFullCursor() throws {
+        var saved = WatchCursor(cluster: 7, partitions: 16_384)
+        let ballot = Ballot(counter: 1 << 61, node: NodeID(2))
+        saved.versions = saved.versions.indices.map { Version(ballot: ballot, sequence: UInt64($0)) }
+        var cursor = saved
+        for index in [0, 1, 300, 16_383] { cursor.versions[index] = Version(ballot: ballot, sequence: 1 << 40) }
+        let bytes = cursor.bytes(since: (99, saved))
+        let short = try #require(WatchCursor(bytes: bytes))
+        #expect(bytes.count < 64 && short.checkpoint == 99)
+        #expect(short.completed(from: saved) == cursor)
+        #expect(short.completed(from: WatchCursor(cluster: 7, partitions: 8)) == nil)
+        for length in bytes.indices { #expect(WatchCursor(bytes: Array(bytes.prefix(length))) == nil) }
+        #expect(WatchCursor(bytes: bytes.dropLast() + [0x7F]) == nil, "a partition beyond the last")
+    }
+
+    @Test func checkpointsInUseAreNotEvicted() {
+        var checkpoints = WatchCheckpoints(maximumBytes: 2_000)
+        for id in 1...100 as ClosedRange<UInt64> {
+            checkpoints.save([UInt8(id)], as: id)
+            #expect(checkpoints[1] == [1])
+            checkpoints.save([1], as: 1)
+        }
+        #expect(checkpoints[2] == nil && checkpoints[100] == [100])
+    }
+}

@@ -1,0 +1,76 @@
+import KVProtocols
+import KVSimulator
+import Testing
+
+@testable import KVReplication
+
+@Suite struct LogTransferTests {
+    private let script = Script()
+    private let (x, y) = (Key(unchecked: [120]), Key(unchecked: [121]))
+
+    /// Starts a watch and commits a transaction, which a new leader cannot reconstruct from its own records.
+    private func begin() throws -> Version {
+        for node in script.nodes { script.machines[node]?.transfersLogs = true }
+        script.elect()
+        var position: Version?
+        if case .told(_, let upTo)? = changes(at: 1, after: nil) { position = upTo }
+        script.ask(.transaction(Transaction(tests: [], then: [.put(x, "1"), .put(y, "2")], otherwise: [])))
+        script.run(milliseconds: 1_500)
+        return try #require(position)
+    }
+
+    private func changes(at node: UInt32, after version: Version?) -> Changes? {
+        let (now, store) = (script.now, script.stores[NodeID(node)]!)
+        return script.machines[NodeID(node)]?.changes(after: version, limit: 99, now: now, store: store)
+    }
+
+    private func values(at node: UInt32, after version: Version) -> [String] {
+        switch changes(at: node, after: version) {
+        case .told(let told, _)?: told.map { String(decoding: $0.record.value ?? [], as: UTF8.self) }
+        case .lost?: ["reset"]
+        default: ["wait"]
+        }
+    }
+
+    @Test func aWatchContinuesAcrossSeveralTransfers() throws {
+        let position = try begin()
+        for node in [2, 3, 1] as [UInt32] {
+            script.handOver(to: node)
+            script.ask(.put(x, "at \(node)"))
+        }
+        #expect(values(at: 1, after: position) == ["1", "2", "at 2", "at 3", "at 1"])
+        #expect(values(at: 1, after: Version(ballot: position.ballot, sequence: 99)) == ["reset"])
+    }
+
+    @Test func aLogIsRejectedIfAnotherLeaderCameBetween() throws {
+        let position = try begin()
+        script.isolate(1)
+        script.handOver(to: 2)
+        _ = script.ask(.put(x, "missing from the log"), at: NodeID(2))
+        script.settle()
+        script.isolate(2)
+        script.handOver(to: 3)
+        script.step(NodeID(3), .peerLost(NodeID(2)))
+        script.run(milliseconds: 300)
+        #expect(values(at: 3, after: position) == ["reset"])
+    }
+
+    @Test func aLogIsWithheldIfAProposalWasInFlight() throws {
+        let position = try begin()
+        script.loses = { if case .accepted = $0.outgoing.message { true } else { false } }
+        _ = script.ask(.put(x, "missing from the log"), at: NodeID(1))
+        script.settle()
+        script.loses = { _ in false }
+        script.handOver(to: 2)
+        #expect(values(at: 2, after: position) == ["reset"])
+    }
+
+    @Test func aWatchWaitsForTheLogOnlyUntilTheTimeout() throws {
+        let position = try begin()
+        script.isolate(1)
+        script.handOver(to: 2)
+        #expect(values(at: 2, after: position) == ["wait"])
+        script.run(milliseconds: 3_500)
+        #expect(values(at: 2, after: position) == ["reset"])
+    }
+}

@@ -1,0 +1,60 @@
+import KVNode
+import KVOperations
+import KVProtocols
+import KVSecurity
+import KVService
+import Testing
+
+@Suite struct PrefixAndExpiryTests {
+    private let written = Outcome.written(version(9), acks: 2, required: 2, value: nil)
+
+    private func delete(
+        _ fixture: Fixture, timeout: Int = 60_000
+    ) async throws -> (PrefixProgress, failure: Outcome?) {
+        try await fixture.service.scan([], after: nil, .delete, timeout: timeout, as: .everything)
+    }
+
+    @Test func `a key is deleted after a refusal and a concurrent write`() async throws {
+        let outcomes: [Outcome] = [.refused(.full), .conditionFailed(current: version(2)), written]
+        let fixture = Fixture(.init(outcomes: outcomes, records: [key("a"): record()]))
+        let (progress, failure) = try await delete(fixture)
+        #expect(progress.count == 1 && progress.isComplete && failure == nil)
+        let listed = Operation.delete(key("a"), .version([version(1)]))
+        #expect(fixture.operations == [listed, listed, .delete(key("a"), .present)])
+    }
+
+    @Test func `a key that another client deleted is not counted`() async throws {
+        let fixture = Fixture(.init(outcomes: [.conditionFailed(current: nil)], records: [key("a"): record()]))
+        let (progress, _) = try await delete(fixture)
+        #expect(progress.count == 0 && progress.isComplete)
+    }
+
+    @Test func `an unknown outcome is reported and not retried`() async throws {
+        let unknown = Outcome.unknown(acked: 1, required: 2)
+        let fixture = Fixture(.init(outcomes: [unknown, written], records: [key("a"): record(), key("b"): record()]))
+        let (progress, failure) = try await delete(fixture)
+        #expect(failure == unknown && !progress.isComplete && fixture.operations.count == 2)
+    }
+
+    @Test func `the cursor does not pass a key that remains`() async throws {
+        let fixture = Fixture(.init(outcomes: [.refused(.full)], records: [key("a"): record()]))
+        let (progress, failure) = try await delete(fixture, timeout: 50)
+        #expect(failure != nil && progress.after == nil && !progress.isComplete)
+    }
+
+    @Test func `an unavailable partition is never skipped`() async {
+        let fixture = Fixture(.init(records: [key("a"): record()], incomplete: [PartitionID(1)]))
+        let error = await #expect(throws: ServiceError.self) { _ = try await delete(fixture) }
+        #expect(error?.code == .noPartition && fixture.operations.isEmpty)
+    }
+
+    @Test func `a renewal keeps a concurrently written value`() async throws {
+        let newer = record(bytes: 2, sequence: 2)
+        let fixture = Fixture(
+            .init(outcomes: [.value(record()), .conditionFailed(current: version(2)), .value(newer), written]))
+        let answer = try await fixture.service.setExpiry(
+            of: key("a"), to: 7, .none, timeout: 60_000, as: .everything, lease: fixture.lease)
+        #expect(answer.outcome == written)
+        #expect(fixture.operations.last == put("a", bytes: 2, expiresAt: 7, .version([version(2)])))
+    }
+}
