@@ -27,10 +27,15 @@ public struct Change: Hashable, Sendable {
     public var expiresAt: UInt64?
     /// The same for all changes of one transaction, which come one after the other; `nil` for any other change.
     public var transaction: String?
+    /// Whether this is the last change of its transaction that the watch delivers, or is not part of a transaction.
+    /// Older servers do not mark the end of a transaction.
+    public var isLast = true
 }
 
 extension StoreClient {
-    /// Streams every change of keys that begin with `prefix`, from now on or from the position of an earlier watch.
+    /// Streams every change of keys that begin with `prefix`, from the first reset or an earlier watch's position.
+    ///
+    /// The watch connects when iteration begins. Wait for the reset before making a write that it must report.
     ///
     ///     for try await event in store.watch("jobs/") { ... }
     ///
@@ -41,6 +46,11 @@ extension StoreClient {
     ///   - values: whether changes carry values.
     public func watch(_ prefix: String = "", after position: String? = nil, values: Bool = true) -> Watch {
         Watch(self, [("prefix", prefix)] + (values ? [] : [("values", "false")]), after: position)
+    }
+
+    /// Like `watch(_:after:values:)`, for exactly one key. It follows only that key's partition.
+    public func watch(key: String, after position: String? = nil, values: Bool = true) -> Watch {
+        Watch(self, [("key", key)] + (values ? [] : [("values", "false")]), after: position)
     }
 }
 
@@ -182,12 +192,20 @@ extension Change {
     package init?(_ event: EventParser.Event) {
         guard let kind = Kind(rawValue: event.name) else { return nil }
         let document: EntryDocument
-        do { document = try JSONDecoder().decode(EntryDocument.self, from: Data(event.data)) } catch { return nil }
+        var isLast = true
+        do {
+            document = try JSONDecoder().decode(EntryDocument.self, from: Data(event.data))
+            if document.transaction != nil {
+                isLast = try JSONDecoder().decode(Marker.self, from: Data(event.data)).last ?? false
+            }
+        } catch { return nil }
         guard let version = Version(document.version), document.value == nil || document.bytes != nil else {
             return nil
         }
         self.init(
             kind: kind, key: document.key, value: document.bytes, version: version, expiresAt: document.expiresAt,
-            transaction: document.transaction)
+            transaction: document.transaction, isLast: isLast)
     }
+
+    private struct Marker: Decodable { var last: Bool? }
 }

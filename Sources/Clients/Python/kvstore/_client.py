@@ -24,6 +24,8 @@ from ._errors import (
     _Missing,
     _reason,
 )
+from ._expiry import Expiry, _get_ttl, _set_ttl
+from ._prefixes import _count, _delete_prefix
 from ._protocol import Parsed, _Answer, _comparison, _is_cut, _Item, _repeatable, _Request
 from ._routing import _Address, _Attempts, _Directory
 from ._types import Comparison, Entry, Operation, Result, Transacted
@@ -194,7 +196,43 @@ class Client:
         request = _Request("POST", _path(name) + "/increment", key=name, fields=fields, body=body, is_write=True)
         return self._call(request, lambda answer: int(_text(answer.written(name)[1], "value")))
 
+    def ttl(self, key: str | bytes) -> Expiry | None:
+        """Returns when the key expires, or None if it does not exist. Cost and errors are the same as for `get`."""
+        return _get_ttl(self, _key(key))
+
+    def set_ttl(self, key: str | bytes, ttl: float | None, *, if_version: str | None = None) -> Expiry | None:
+        """Durably sets the key's time to live in seconds, up to 100 years. None removes the expiry.
+
+        The value is unchanged, but the key gets a new version and watches see a put. Returns None if the key does not
+        exist or has already expired.
+
+        Cost: a `get` and a `put` between the nodes. Errors are the same as for `put`.
+        """
+        return _set_ttl(self, _key(key), ttl, if_version)
+
     # Several keys
+
+    def count(self, prefix: str | bytes = "") -> int:
+        """Counts the keys that start with `prefix`. Concurrent changes may or may not be counted.
+
+        Cost: the servers scan the keys. The timeout applies to each request. Errors are the same as for `keys`.
+        """
+        return _count(self, _utf8(prefix))
+
+    def delete_prefix(self, prefix: str | bytes, *, all: bool = False) -> int:
+        """Durably deletes the keys that start with `prefix`, and returns their number.
+
+        The keys are not deleted atomically, and keys that are written during the call may remain. The timeout applies
+        to each request, not to the whole call.
+
+        Args:
+            all: allows an empty prefix, which deletes every key.
+
+        Raises:
+            OutcomeUnknown: some keys may have been deleted. Call it again to delete the rest.
+            NotApplied, Invalid, Refused, NotThisStore
+        """
+        return _delete_prefix(self, _utf8(prefix), all)
 
     def keys(self, prefix: str | bytes = "", *, delimiter: str = "") -> Iterator[str]:
         """Iterates over the keys that start with `prefix`, in byte order.
@@ -340,8 +378,15 @@ class Client:
 
         return self._call(request, parse)
 
+    def watch_key(self, key: str | bytes, *, after: str | None = None, values: bool = True) -> Watch:
+        """Like `watch`, for exactly one key. It follows only that key's partition."""
+        return Watch(self, _key(key), after, values, is_key=True)._start()
+
     def watch(self, prefix: str | bytes = "", *, after: str | None = None, values: bool = True) -> Watch:
         """Watches the keys that start with `prefix`, from now or from the position of an earlier watch.
+
+        Without `after`, the call waits until the watch has started, so that later changes are delivered. If the cluster
+        is unavailable for the whole timeout, the watch starts when it is iterated. Only iteration raises server errors.
 
         Args:
             prefix: "" means all keys.
@@ -351,7 +396,7 @@ class Client:
 
         Cost: a dedicated connection, with a heartbeat every second.
         """
-        return Watch(self, _utf8(prefix), after, values)
+        return Watch(self, _utf8(prefix), after, values)._start()
 
     # Asking
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from ._errors import StoreError
@@ -25,7 +25,8 @@ class Change:
     """A change delivered by a watch.
 
     `value` is None for a deletion, or if values were not requested. The changes of a transaction are delivered
-    consecutively and share the same `transaction`.
+    consecutively and share the same `transaction`. `last` is true for the last of them, and for a change outside a
+    transaction. Older servers do not mark the end of a transaction.
     """
 
     kind: Kind
@@ -34,6 +35,7 @@ class Change:
     version: str
     expires_at: int | None = None
     transaction: str | None = None
+    last: bool = field(default=True, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,13 +75,13 @@ class Increment:
     ttl: float | None = None
 
 
-def _unpickle_increment(self: Increment, state: list[Any]) -> None:
-    """Applies the default `ttl`, which pickles from version 0.1 lack."""
-    Increment.__init__(self, *state)
+def _unpickle(self: Any, state: list[Any]) -> None:
+    """Applies the defaults of fields that pickles from version 0.1 lack."""
+    type(self).__init__(self, *state)
 
 
 # Assigned here because early Python 3.11 releases overwrite a __setstate__ in the body of a dataclass with slots.
-Increment.__setstate__ = _unpickle_increment  # type: ignore[attr-defined]
+Increment.__setstate__ = Change.__setstate__ = _unpickle  # type: ignore[attr-defined]
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from time import monotonic
 from typing import TYPE_CHECKING
 
 from ._connection import _Connection
@@ -38,11 +39,12 @@ class Watch(Iterator[Change | Reset]):
         Refused, Invalid, NotThisStore
     """
 
-    def __init__(self, client: Client, prefix: str, after: str | None, values: bool) -> None:
+    def __init__(self, client: Client, prefix: str, after: str | None, values: bool, *, is_key: bool = False) -> None:
         self._client = client
-        self._query = {"prefix": prefix} | ({} if values else {"values": "false"})
+        self._query = {"key" if is_key else "prefix": prefix} | ({} if values else {"values": "false"})
         self._position = self._reached = after
         self._has_begun = False
+        self._first: Change | Reset | StoreError | None = None
         self._connection: _Connection | None = None
         self._events: Iterator[_Event] = iter(())
         self._ending = threading.Event()
@@ -74,14 +76,36 @@ class Watch(Iterator[Change | Reset]):
 
     def __next__(self) -> Change | Reset:
         with self._busy:
+            first, self._first = self._first, None
+            if first is None or self._ending.is_set():
+                return self._next()
+            if isinstance(first, StoreError):
+                raise first
+            return first
+
+    def _start(self) -> Watch:
+        """Waits for the first Reset, so that the caller's next write is delivered. Only iteration raises errors."""
+        if self._position is None:
+            try:
+                self._first = self._next(deadline=monotonic() + self._client._timeout)
+            except Unavailable:
+                pass  # Iteration tries again, and raises this error if the cluster is still unreachable.
+            except StoreError as error:
+                self._first = error
+        return self
+
+    def _next(self, deadline: float = math.inf) -> Change | Reset:
+        with self._busy:
             self._position = self._reached
             attempts = _Attempts(self._client._timeout)
             while not self._ending.is_set():
+                if monotonic() >= deadline:
+                    raise Unavailable("cannot start the watch: no partition has a leader")
                 try:
                     if self._connection is None:
                         self._connect(attempts.deadline)
                     for event in self._events:
-                        if self._ending.is_set():
+                        if self._ending.is_set() or monotonic() >= deadline:
                             break
                         attempts.succeeded()
                         if (news := self._take(event)) is not None:
@@ -166,6 +190,7 @@ class _Event:
                 _version(document),
                 _expiry(document),
                 document.get("transaction"),
+                bool(document.get("last", "transaction" not in document)),
             )
         except (LookupError, RecursionError, TypeError, ValueError) as error:
             raise _Garbled("a change event is malformed") from error
