@@ -108,6 +108,9 @@ static const unsigned char notice_js[] = {
 static const unsigned char overview_js[] = {
 #embed "../Controller/WebUI/Assets/overview.js"
 };
+static const unsigned char prefixdelete_js[] = {
+#embed "../Controller/WebUI/Assets/prefixdelete.js"
+};
 static const unsigned char quick_js[] = {
 #embed "../Controller/WebUI/Assets/quick.js"
 };
@@ -183,6 +186,7 @@ static const kv_asset assets[] = {
     ASSET(nodes, js),
     ASSET(notice, js),
     ASSET(overview, js),
+    ASSET(prefixdelete, js),
     ASSET(quick, js),
     ASSET(record, js),
     ASSET(route, js),

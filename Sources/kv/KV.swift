@@ -29,7 +29,8 @@ struct KV: AsyncParsableCommand {
             CommandGroup(
                 name: "Key",
                 subcommands: [
-                    Get.self, Put.self, Delete.self, Increment.self, Transact.self, List.self, Watch.self,
+                    Get.self, Put.self, Delete.self, Increment.self, TimeToLive.self, Transact.self, List.self,
+                    Count.self, Watch.self,
                     Replicas.self,
                 ]),
             CommandGroup(

@@ -18,7 +18,8 @@ extension Routes {
         }
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
         let routes: [Route] = [
-            passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single),
+            passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single, inputs: RouteInputs.keys),
+            passedOn("/count", .scan), passedOn("/ttl/*", .single, inputs: RouteInputs.ttl),
             passedOn("/replicas", .single),
             // Nodes check the rights for each operation.
             passedOn("/batch", .batch, access: .reading(orChanging: .read), inputs: [.post: .body]),

@@ -6,8 +6,11 @@ struct ForwardingPolicy: Sendable {
     private(set) var listsOperations = false
     /// The time allowed for the whole request, if the client's timeout applies only to each of its operations.
     private(set) var totalTime: Duration?
+    /// Whether a healthy node works on the request for a fifth of the client's timeout.
+    private(set) var isScan = false
 
     static let single = ForwardingPolicy()
+    static let scan = ForwardingPolicy(isScan: true)
     static let batch = ForwardingPolicy(listsOperations: true, totalTime: .seconds(65))
     static let transaction = ForwardingPolicy(listsOperations: true)
     static let stream = ForwardingPolicy(isStream: true)

@@ -22,9 +22,12 @@ struct NodeCall: Sendable {
     let deadline: NIODeadline
     let client: EventStreams.Client
     let isStream: Bool
+    /// How long a healthy node may take, in addition to the usual latency.
+    let workTime: Duration
 
     init(_ request: RequestContext, _ target: ForwardedTarget, _ body: ByteBuffer, _ policy: ForwardingPolicy) {
         isStream = policy.isStream
+        workTime = policy.isScan ? target.timeout / 5 : .zero
         method = request.method
         let operations = policy.listsOperations ? NodeCall.operations(in: body) : nil
         isRead = method == .get || method == .head || operations?.allSatisfy { $0 == "get" } == true

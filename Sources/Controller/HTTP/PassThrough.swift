@@ -96,7 +96,7 @@ final class PassThrough: Sendable {
                     group.addTask { await self.send(call, to: node) }
                     group.addTask {
                         // The task was cancelled because there is an answer already.
-                        do { try await Task.sleep(for: PassThrough.retryDelay) } catch {}
+                        do { try await Task.sleep(for: PassThrough.retryDelay + call.workTime) } catch {}
                         return .waited(node)
                     }
                 }

@@ -61,6 +61,8 @@ extension Message {
         case .copyAll(_, let records):
             records.reduce(512) { $0 + 128 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
         case .register(let register), .promised(_, .found(let register)): register.entries.reduce(512) { $0 + $1.bytes }
+        case .predecessor(_, let history?):
+            history.changes.reduce(512) { $0 + 128 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
         case .walked(_, let page): page.entries.reduce(512) { $0 + 64 + $1.key.bytes.count }
         default: lookups.keys.reduce(512) { $0 + 64 + $1.bytes.count }
         }

@@ -21,7 +21,7 @@ final class NodeCore {
     let operations: OperationRunner
     let shutdown: Shutdown
     private let reads: LocalReads
-    private let requests: PeerRequests
+    let requests: PeerRequests
 
     private var repairs: RepairLimiter
     private var reporter = CoreReporter()

@@ -35,6 +35,9 @@ public protocol NodeService: Sendable {
     /// - Throws: what `tell` throws; `StorageError` when this node belongs to no cluster yet.
     func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws
 
+    /// Stores a cursor for `WatchIDs` on this node and some peers, without waiting.
+    func save(checkpoint: WatchCursor, as id: UInt64)
+
     /// What each member of the key's partition holds.
     func replicas(of key: Key) async -> ReplicasReply
 
@@ -43,6 +46,9 @@ public protocol NodeService: Sendable {
 }
 
 extension NodeService {
+    /// Without checkpoints, a watch that resumes from a short ID starts with a reset.
+    public func save(checkpoint: WatchCursor, as id: UInt64) {}
+
     public func trace(
         _ operation: Operation, timeoutMilliseconds: Int
     ) async -> (answer: Answer, path: WritePath?) {
@@ -95,6 +101,13 @@ public struct WatchRequest: Hashable, Sendable {
     public var values: Bool
     /// Where an earlier watch ended, at whichever node. `nil` starts from now on.
     public var after: WatchCursor?
+    /// The only key to report, which equals `prefix`.
+    public private(set) var key: Key?
+
+    public init(key: Key, values: Bool, after: WatchCursor?) {
+        self.init(prefix: key.bytes, values: values, after: after)
+        self.key = key
+    }
 
     public init(prefix: [UInt8], values: Bool, after: WatchCursor?) {
         self.prefix = prefix
@@ -117,6 +130,16 @@ public struct WatchNews: Hashable, Sendable {
         self.changes = changes
         self.isReset = isReset
         self.cursor = cursor
+    }
+
+    /// Whether no further change of the same transaction follows. A transaction is never split between reports.
+    package func endsTransaction(at index: Int) -> Bool {
+        guard index + 1 < changes.count, let transaction = changes[index].transaction,
+            changes[index + 1].transaction == transaction
+        else { return true }
+        // Two partitions can use the same version.
+        let partitions = max(1, cursor.versions.count)
+        return changes[index].key.partition(of: partitions) != changes[index + 1].key.partition(of: partitions)
     }
 }
 

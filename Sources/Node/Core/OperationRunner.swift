@@ -7,6 +7,7 @@ import KVTransport
 final class OperationRunner {
     /// The limit of expiries per tick of the machines, as clients share the node.
     private static let expiriesPerTick = 256
+    private static let remindersPerTick = 32
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
     private static let calmAfter: UInt64 = 500
@@ -18,7 +19,6 @@ final class OperationRunner {
     private let disk: DiskState
     private var router: Router
     private var prefetch = OperationPrefetch()
-    private var expiries = ExpiryQueue()
     /// The response to all further operations, during a shutdown.
     private var closure: Refusal?
     /// When a client's operation last arrived here, or its record from another leader.
@@ -116,7 +116,6 @@ final class OperationRunner {
     /// Takes an outcome from a machine here, or from the peer that the operation was forwarded to.
     func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID? = nil) {
         guard let ending = router.finish(id, outcome, from: node, in: self) else { return }
-        if node == nil { expiries.note(ending.operation.operation, outcome, in: ending.operation.partition) }
         deliver(ending, by: node ?? me)
     }
 
@@ -185,8 +184,26 @@ final class OperationRunner {
     // MARK: Expired keys
 
     func deleteExpired() {
-        for (partition, key) in expiries.take(upTo: context.wall, limit: Self.expiriesPerTick) {
-            deleteExpired(key, in: partition)
+        var (deletes, reminders, visited) = (0, 0, 0)
+        while deletes < Self.expiriesPerTick, visited < 8 * Self.expiriesPerTick,
+            let expired = replicas.expiries.next(at: context.wall)
+        {
+            visited += expired.count
+            for (key, retries) in expired {
+                let partition = key.partition(of: context.settings.partitions)
+                guard let leader = replicas[partition]?.machine.leader else { continue }
+                if leader == me {
+                    deletes += 1
+                    deleteExpired(key, in: partition)
+                } else if retries.nonzeroBitCount == 1, reminders < Self.remindersPerTick, !disk.refusesWrites {
+                    // A leader that has restarted since the write does not have the key in its queue. Followers remind
+                    // it with a read, at doubling intervals, and ignore the reply.
+                    reminders += 1
+                    let read = PeerRequest.operation(
+                        partition, .get(key), timeoutMilliseconds: UInt32(Self.expiryTimeoutMilliseconds))
+                    peers.post(.request(id: peers.newID(), read), to: leader)
+                }
+            }
         }
     }
 

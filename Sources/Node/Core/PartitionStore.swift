@@ -10,6 +10,7 @@ struct PartitionStore: ReplicaStore {
     let partition: PartitionID
     let storage: NodeStorage
     private let budget: ScanBudget
+    private let expiries: ExpiryQueue
     /// The journal position of the state that was saved last.
     private var savedAt: UInt64 = 0
     /// Damaged records that the scrub or a listing found and that have not been replaced yet.
@@ -22,7 +23,11 @@ struct PartitionStore: ReplicaStore {
     /// The last failure of a call that can't throw, until the core has logged it.
     var failure: StorageError?
 
-    init(partition: PartitionID, storage: NodeStorage, budget: ScanBudget = ScanBudget()) {
+    init(
+        partition: PartitionID, storage: NodeStorage, budget: ScanBudget = ScanBudget(),
+        expiries: ExpiryQueue = ExpiryQueue()
+    ) {
+        self.expiries = expiries
         self.budget = budget
         self.partition = partition
         self.storage = storage
@@ -77,6 +82,7 @@ struct PartitionStore: ReplicaStore {
     }
 
     mutating func put(_ key: Key, _ record: Record, replacing held: Found<Version>) {
+        expiries.stored(key, record)
         switch held {
         case .found(let old): storage.put(partition, key, record, replacing: old)
         case .absent: storage.put(partition, key, record, replacing: nil)

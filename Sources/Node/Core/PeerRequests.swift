@@ -10,6 +10,7 @@ final class PeerRequests {
     private let replicas: Replicas
     private let operations: OperationRunner
     private let reads: LocalReads
+    private var checkpoints = WatchCheckpoints()
     private var questions = PeerQuestions()
     private var watches = Watches()
 
@@ -33,6 +34,15 @@ final class PeerRequests {
         peers.post(.request(id: id, request), to: node)
     }
 
+    /// Saves a watch checkpoint here and on the next two nodes, because the watch may resume elsewhere.
+    func share(_ cursor: [UInt8], as checkpoint: UInt64) {
+        checkpoints.save(cursor, as: checkpoint)
+        let (me, others) = (operations.me, peers.connected.subtracting(peers.leavers).sorted())
+        for peer in (others.filter { $0 > me } + others.filter { $0 < me }).prefix(2) {
+            peers.post(.request(id: peers.newID(), .saveCursor(checkpoint: checkpoint, cursor)), to: peer)
+        }
+    }
+
     func receive(_ reply: PeerReply, id: UInt64, from node: NodeID) {
         guard !questions.take(reply, to: id), case .outcome(let outcome) = reply else { return }
         operations.finish(id, outcome, from: node)
@@ -52,6 +62,10 @@ final class PeerRequests {
         switch request {
         case .operation(let partition, let operation, let timeout):
             begin(operation, in: partition, timeout: timeout, from: .peer(node, id: id))
+        case .saveCursor(let checkpoint, let cursor):
+            checkpoints.save(cursor, as: checkpoint)
+        case .cursor(let checkpoint):
+            peers.post(.reply(id: id, .cursor(checkpoints[checkpoint] ?? [])), to: node)
         case .detour(let partition, let operation, let timeout):
             begin(operation, in: partition, timeout: timeout, from: .detour(node, id: id))
         case .replica(let partition, let key):
@@ -99,6 +113,10 @@ final class PeerRequests {
             let request = ListRequest(
                 prefix: prefix, after: after, limit: min(max(Int(limit), 1), 1_000), values: values, localOnly: false)
             reads.listAsLeader(partitions, request, deadline: deadline, completion: completion)
+        case .saveCursor:
+            completion(nil)  // Only `share` sends it.
+        case .cursor(let checkpoint):
+            completion(.cursor(checkpoints[checkpoint] ?? []))
         case .watch(let partitions, let prefix, let values, let wait):
             guard partitions.allSatisfy({ exists($0.partition) }) else { return completion(nil) }
             watches.add(

@@ -27,6 +27,7 @@ final class Replica {
     }
 
     func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
+    func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
 
     /// Returns whether the finding is new.
     func markDamaged(_ key: Key) -> Bool { turn.store.damaged.insert(key) }

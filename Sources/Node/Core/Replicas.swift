@@ -21,6 +21,7 @@ final class Replicas {
     private static let maximumAttempts = 4
 
     let traces = WriteTraces()
+    let expiries = ExpiryQueue()
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
@@ -71,6 +72,7 @@ final class Replicas {
         // take a write for committed that is not.
         stepAll(.policy(map.unsizedPolicy))
         for replica in all { replica.verifyReads(verifiesReads) }
+        for replica in all { replica.transferLogs(transfersLogs) }
         unmetDeadline = context.now + Self.meetingMilliseconds
         for (partition, membership) in zip(partitions, map.partitions)
         where self[partition] != nil || membership.contains(cluster.me) {
@@ -119,6 +121,7 @@ final class Replicas {
     }
 
     private var verifiesReads: Bool { context.settings.verifiesReads && cluster.level >= ClusterLevel.verification }
+    private var transfersLogs: Bool { cluster.level >= ClusterLevel.watchContinuity }
 
     private var unconnectedPeers: [NodeID] {
         (cluster.map?.nodes ?? []).map(\.id).filter { $0 != cluster.me && !peers.connected.contains($0) }
@@ -127,7 +130,8 @@ final class Replicas {
     private func create(_ partition: PartitionID) -> Replica? {
         let (index, identity) = (Int(partition.rawValue), cluster.identity)
         guard index < slots.count, identity.node != NodeID(0) else { return nil }
-        let store = PartitionStore(partition: partition, storage: context.storage, budget: scanBudget)
+        let store = PartitionStore(
+            partition: partition, storage: context.storage, budget: scanBudget, expiries: expiries)
         var machine = PartitionMachine(
             node: identity.node, policy: cluster.map?.unsizedPolicy ?? context.settings.policy,
             settings: context.settings.machine,
@@ -135,6 +139,7 @@ final class Replicas {
             store: store)
         machine.fence = cluster.fence
         machine.verifiesReads = verifiesReads
+        machine.transfersLogs = transfersLogs
         let replica = Replica(machine: machine, store: store)
         slots[index] = replica
         observers.status(replica)

@@ -26,6 +26,8 @@ public enum Message: Hashable, Sendable {
     case prepare(Membership, polite: Bool)
     /// The promise is durable; the digest covers what the member holds at this moment.
     case promised(PartitionDigest, Found<Register>)
+    /// Follows a promise: the last leader that the member followed, and its change log if the member was that leader.
+    case predecessor(Ballot, ChangeHistory?)
 
     // Messages from a leader to members, and their answers.
     /// Store this new record.

@@ -96,6 +96,7 @@ extension PartitionMachine {
         guard replica.isMember else { return }
         let ballot = nextBallot
         highestSeen = ballot.counter
+        replica.logTransfer.beginElection(ballot, under: replica.state.membership)
         replica.promise(ballot, store: turn.store)
         turn.store.save(replica.state)
         candidacy = Candidacy(
@@ -158,6 +159,7 @@ extension PartitionMachine {
     private mutating func lead(_ candidacy: Candidacy, in turn: inout Turn<some ReplicaStore>) {
         self.candidacy = nil
         leadership = Leadership(candidacy, of: replica, in: turn)
+        leadership?.expectLog(of: &replica)
         leader = replica.me
         // Nothing is copied in such a move, so nothing else would prove that an intact replica remains.
         if replica.state.membership.isShrinking { replica.integrity.beginAudit(isUrgent: true) }

@@ -29,6 +29,7 @@ extension PartitionMachine {
         case .accept, .register, .copy, .copyAll, .confirm, .verify, .query, .digest, .walk, .recentVersions,
             .tombstone, .purge:
             guard admits(header, from: from, in: &turn) else { return }
+            replica.logTransfer.follow(header.ballot)
             heard(leader: from, in: &turn)
             obey(message, header, in: &turn)
         case .handOver:
@@ -52,6 +53,10 @@ extension PartitionMachine {
         // Answers to a candidate, or to a leader.
         case .preVoteGranted:
             preVoteGranted(by: from, header, in: &turn)
+        case .predecessor(let followed, let history):
+            guard header.epoch == replica.state.membership.epoch else { return }
+            replica.logTransfer.receive(followed, history, from: from, for: header.ballot)
+            leadership?.inheritLog(of: &replica)
         case .rejected(let rejection):
             rejected(rejection, by: from, header, in: &turn)
         case .promised, .accepted, .copied, .copiedAll, .confirmed, .verified, .known, .digested, .walked,
@@ -223,6 +228,8 @@ extension PartitionMachine {
         electionAt = max(electionAt, turn.now + timeout / 2 + random.below(timeout / 2))
         turn.sendWhenDurable(
             .promised(replica.digestAtPromise(store: turn.store), turn.store.register), to: from, header)
+        guard transfersLogs else { return }
+        turn.sendWhenDurable(replica.logTransfer.report(under: replica.state.membership), to: from, header)
     }
 
     /// Whether a leader other than the candidate was heard recently, and its connection is still open.

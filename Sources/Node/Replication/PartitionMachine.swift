@@ -32,6 +32,12 @@ public struct PartitionMachine: Sendable {
         set { replica.verifiesReads = newValue }
     }
 
+    /// Whether change logs pass from one leader to the next. All members must understand `predecessor`.
+    public var transfersLogs: Bool {
+        get { replica.logTransfer.isEnabled }
+        set { replica.logTransfer.isEnabled = newValue }
+    }
+
     /// - Parameter seed: differs per node and partition, so that back-offs differ.
     public init(
         node: NodeID, policy: ReplicationPolicy, settings: MachineSettings, seed: UInt64, now: UInt64,
@@ -155,6 +161,7 @@ public struct PartitionMachine: Sendable {
         candidacy = nil
         guard let leadership else { return }
         self.leadership = nil
+        leadership.retireLog(of: &replica)
         replica.claims = VersionClaims()
         if leader == replica.me { leader = nil }
         turn.output.statusChanged = true

@@ -11,6 +11,7 @@ struct Replica: Sendable {
     var state: PartitionState
     var electorate: Electorate
     var recent: RecentChanges
+    var logTransfer: LogTransfer
     var integrity: Integrity
     /// Empty unless this node leads. It is kept here because every write to the store has to update it.
     var claims = VersionClaims()
@@ -38,6 +39,7 @@ struct Replica: Sendable {
         state = store.state
         electorate = Electorate(store.state.membership, policy: policy)
         integrity = Integrity(rangeKeys: settings.rangeKeys, store: store)
+        logTransfer = LogTransfer(promised: store.state.promised)
         recent = RecentChanges(
             capacity: settings.recentChanges,
             last: store.lastChanges(limit: max(settings.recentChanges, RecentChanges.lastCount)),

@@ -20,6 +20,10 @@ public enum PeerRequest: Hashable, Sendable {
     case detour(PartitionID, Operation, timeoutMilliseconds: UInt32)
     /// Lists the keys of these partitions, which the recipient leads: at most `limit`, ascending over all of them.
     case list([PartitionID], prefix: [UInt8], after: Key?, limit: UInt32, values: Bool)
+    /// Stores a watch checkpoint. There is no reply. Since level 8.
+    case saveCursor(checkpoint: UInt64, [UInt8])
+    /// Requests a watch checkpoint. Since level 8.
+    case cursor(checkpoint: UInt64)
     /// Asks what the recipient itself holds of this key.
     case replica(PartitionID, Key)
     /// Asks for the changes in these partitions, which the recipient leads, among keys that begin with `prefix`. The
@@ -45,6 +49,8 @@ public enum PeerReply: Hashable, Sendable {
     /// the moment, because a record is damaged or writes are held up. `reach` is the key up to which everything was
     /// examined; `nil` when no keys follow. It may lie beyond the last entry, and there may be no entry.
     case list([KeyRecord], reach: Key?, unable: [PartitionID])
+    /// Empty if the node does not have the checkpoint.
+    case cursor([UInt8])
     case replica(ReplicaAnswer)
     /// Changes, in order within each partition, and the positions that they reach in the requested partitions. In the
     /// partitions of `lost` some changes are no longer available; this node does not lead those of `unable`.

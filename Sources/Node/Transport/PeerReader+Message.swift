@@ -10,6 +10,8 @@ extension PeerReader {
         guard let tag = PeerTag(rawValue: raw & ~PeerTag.isRepeated) else { throw .unknownTag(.message, raw) }
         switch tag {
         case _ where isRepeated: break
+        case .requestSaveCursor, .requestCursor: return try request(tag)
+        case .replyCursor: return try reply(tag)
         case .requestOperation, .requestList, .requestReplica, .requestWatch, .requestDetour: return try request(tag)
         case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesTogether: return try reply(tag)
         default: break
@@ -102,6 +104,8 @@ extension PeerReader {
         case .tombstone: return .tombstone(try key(), try version())
         case .tombstoneHeld: return .tombstoneHeld(try key(), try version(), holds: try flag())
         case .purge: return .purge(try key(), try version())
+        case .predecessor: return .predecessor(try ballot(), try history())
+        case .requestSaveCursor, .requestCursor, .replyCursor: throw .unknownTag(.message, tag.rawValue)
         case .wishToLead: return .wishToLead
         case .handOver: return .handOver
         case .resigned: return .resigned

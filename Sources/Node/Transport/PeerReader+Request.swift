@@ -21,6 +21,9 @@ extension PeerReader {
             let limit = try number(UInt32.self)
             return .request(
                 id: id, .list(partitions, prefix: prefix, after: after, limit: limit, values: try flag()))
+        case .requestSaveCursor:
+            return .request(id: id, .saveCursor(checkpoint: try number(UInt64.self), try bytes(try count(of: 1))))
+        case .requestCursor: return .request(id: id, .cursor(checkpoint: try number(UInt64.self)))
         case .requestReplica:
             let partition = PartitionID(try number(UInt16.self))
             return .request(id: id, .replica(partition, try key()))
@@ -40,6 +43,7 @@ extension PeerReader {
         switch tag {
         case .replyOutcome: return .reply(id: id, .outcome(try outcome()))
         case .replyList: return .reply(id: id, try list())
+        case .replyCursor: return .reply(id: id, .cursor(try bytes(try count(of: 1))))
         case .replyReplica: return .reply(id: id, .replica(try replicaAnswer()))
         case .replyChanges: return .reply(id: id, try changes(areTogether: false))
         case .replyChangesTogether: return .reply(id: id, try changes(areTogether: true))

@@ -151,6 +151,10 @@ extension PeerSink {
             start(.purge, partition, header)
             put(key)
             put(version)
+        case .predecessor(let followed, let history):
+            start(.predecessor, partition, header)
+            put(followed)
+            put(history: history)
         case .wishToLead: start(.wishToLead, partition, header)
         case .handOver: start(.handOver, partition, header)
         case .resigned: start(.resigned, partition, header)

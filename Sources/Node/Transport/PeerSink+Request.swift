@@ -26,6 +26,16 @@ extension PeerSink {
             put(after)
             put(limit)
             put(values)
+        case .saveCursor(let checkpoint, let cursor):
+            put(PeerTag.requestSaveCursor.rawValue)
+            put(id)
+            put(checkpoint)
+            put(count: cursor.count)
+            put(cursor)
+        case .cursor(let checkpoint):
+            put(PeerTag.requestCursor.rawValue)
+            put(id)
+            put(checkpoint)
         case .replica(let partition, let key):
             put(PeerTag.requestReplica.rawValue)
             put(id)
@@ -54,6 +64,11 @@ extension PeerSink {
             put(reach)
             put(unable)
             put(entries)
+        case .cursor(let cursor):
+            put(PeerTag.replyCursor.rawValue)
+            put(id)
+            put(count: cursor.count)
+            put(cursor)
         case .replica(let answer):
             put(PeerTag.replyReplica.rawValue)
             put(id)

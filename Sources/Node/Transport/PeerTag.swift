@@ -39,6 +39,7 @@ enum PeerTag: UInt8 {
     // Level 8.
     case verify = 34
     case verified = 35
+    case predecessor = 40
 
     case requestOperation = 64
     case requestList = 65
@@ -52,6 +53,10 @@ enum PeerTag: UInt8 {
     case requestDetour = 72
     // Level 7: the transaction of each change follows it.
     case replyChangesTogether = 73
+    // Level 8.
+    case requestSaveCursor = 78
+    case requestCursor = 79
+    case replyCursor = 80
 
     /// Added to the tag of a message whose partition and header equal those of the previous one in the frame.
     static let isRepeated: UInt8 = 0x80

@@ -24,7 +24,7 @@ public struct HTTPServerLimits: Hashable, Sendable {
 
     public init(
         idleTimeout: Duration = .seconds(15), keepAlive: Duration = .seconds(120), bodyTimeout: Duration = .seconds(10),
-        maximumHeaderFieldLength: Int = 16 << 10, maximumHeadersLength: Int = 32 << 10, maximumHeaderCount: Int = 100,
+        maximumHeaderFieldLength: Int = 32 << 10, maximumHeadersLength: Int = 32 << 10, maximumHeaderCount: Int = 100,
         maximumConnections: Int = 4_096, maximumDiscardedLength: Int = 64 << 20
     ) {
         self.idleTimeout = idleTimeout

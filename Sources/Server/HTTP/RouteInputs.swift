@@ -21,6 +21,9 @@ package struct RouteInputs: OptionSet, Sendable {
         .get: [.ifMatch, .ifNoneMatch], .put: [.body, .ifMatch, .ifNoneMatch], .delete: [.ifMatch, .ifNoneMatch],
         .post: .body,
     ]
+    /// The tables of `/keys` and `/ttl/*`.
+    package static let keys: Table = [.get: [], .delete: []]
+    package static let ttl: Table = [.get: [], .put: [.body, .ifMatch], .delete: .ifMatch]
 
     /// - Throws: 400 for a header or a body that the endpoint would ignore.
     func check(_ request: RequestContext) async throws {

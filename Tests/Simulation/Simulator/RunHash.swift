@@ -96,6 +96,7 @@ struct RunHash {
             add(answer == nil ? 29 : 30, round)
             if let answer { add(answer.digest) }
             for entry in answer?.entries ?? [] { add(31, entry.key, entry.version ?? .zero) }
+        case .predecessor(let followed, let history): add(40, followed.counter, UInt64(history?.changes.count ?? 0))
         case .wishToLead: add(22)
         case .handOver: add(23)
         case .resigned: add(24)

@@ -43,6 +43,7 @@ enum Words {
             "recentVersionsFound(\(round), "
                 + (answer?.entries.map { "\($0.key) \($0.version?.description ?? "nothing")" }.joined(separator: ", ")
                     ?? "forgotten") + ")"
+        case .predecessor(let followed, let history): "followed \(followed)\(history == nil ? "" : ", with its log")"
         case .wishToLead: "wish to lead"
         case .handOver: "hand over"
         case .resigned: "resigned"

@@ -213,7 +213,7 @@ import Testing
 
     @Test(arguments: [
         ("PATCH", "/kv/a", "GET, HEAD, PUT, DELETE"), ("POST", "/kv/a", "GET, HEAD, PUT, DELETE"),
-        ("PUT", "/keys", "GET, HEAD"), ("GET", "/batch", "POST"), ("GET", "/txn", "POST"),
+        ("PUT", "/keys", "GET, HEAD, DELETE"), ("GET", "/batch", "POST"), ("GET", "/txn", "POST"),
         ("DELETE", "/health", "GET, HEAD"),
     ])
     func `wrong methods name the right ones`(method: String, target: String, allowed: String) async throws {

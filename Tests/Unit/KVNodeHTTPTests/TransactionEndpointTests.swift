@@ -70,7 +70,7 @@ import Testing
     @Test(arguments: [
         (#"{"then":[{"op":"get","key":"a"},{"op":"get","key":"b"}]}"#, 400, "different_slots"),
         (#"{"if":[{"key":"a","absent":true}],"then":[{"op":"get","key":"b"}]}"#, 400, "different_slots"),
-        (#"{"then":[{"op":"get","key":"a"},{"op":"delete","key":"a"}]}"#, 400, "duplicate_key"),
+        (#"{"then":[{"op":"increment","key":"a"},{"op":"delete","key":"a"}]}"#, 400, "duplicate_key"),
         (#"{"else":[{"op":"get","key":"a"},{"op":"get","key":"a"}]}"#, 400, "duplicate_key"),
         (#"{"if":[{"key":"a"}]}"#, 400, "malformed_json"), (#"{"if":[{"absent":true}]}"#, 400, "malformed_json"),
         (#"{"if":[{"key":"a","value":"1","absent":true}]}"#, 400, "malformed_json"),
@@ -129,7 +129,8 @@ import Testing
             }
             let answer = try await http("GET", "/watch")
             #expect(
-                answer.body.contains(#"data: {"key":"a","value":"1","version":"3.2.17","transaction":"3.2.17"}"#),
+                answer.body.contains(
+                    #"data: {"key":"a","value":"1","version":"3.2.17","transaction":"3.2.17","last":true}"#),
                 "\(answer.body)")
         }
     }

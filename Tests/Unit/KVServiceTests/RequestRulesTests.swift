@@ -90,7 +90,7 @@ func expectError(
         let compared = Transaction.Test(key("a"), .value(Array(repeating: 0, count: 1 << 20)))
         await expectError(.badParameter) { try await fixture.transact(otherwise: most + [put("{t}x")]) }
         await expectError(.badParameter) { try await fixture.transact(then: [put("a", .absent)]) }
-        await expectError(.duplicateKey) { try await fixture.transact(then: [put("a"), .get(key("a"))]) }
+        await expectError(.duplicateKey) { try await fixture.transact(then: [put("a"), .delete(key("a"), .none)]) }
         await expectError(.differentSlots) { try await fixture.transact(then: [put("a")], otherwise: [put("b")]) }
         await expectError(.transactionTooLarge) { try await fixture.transact([compared], then: [put("a")]) }
         await expectError(.upgradeUnfinished) {

@@ -29,7 +29,20 @@ struct RandomMessages {
     }
 
     /// One message of each case; the variants of what they hold are drawn.
-    mutating func everyCase() -> [PeerMessage] {
+    mutating func everyCase() -> [PeerMessage] { basicCases() + (level >= 8 ? watchCases() : []) }
+
+    private mutating func watchCases() -> [PeerMessage] {
+        let key = key()
+        let change = ChosenChange(key: key, record: record(key), transaction: flag() ? version() : nil)
+        let history = ChangeHistory(floor: version(), changes: [change], ends: [version(), version()])
+        return [
+            .machine(partition(), header(), .predecessor(ballot(), flag() ? history : nil)),
+            .request(id: word(), .saveCursor(checkpoint: word(), bytes(50))),
+            .request(id: word(), .cursor(checkpoint: word())), .reply(id: word(), .cursor(bytes(50))),
+        ]
+    }
+
+    private mutating func basicCases() -> [PeerMessage] {
         let hasTransactions = level >= ClusterLevel.transactions
         return (0..<(level >= ClusterLevel.verification ? 33 : hasTransactions ? 31 : 28)).map {
             .machine(partition(), header(), message($0))
