@@ -7,15 +7,16 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.cluster import Cluster
+from harness.configuration import majority
 from harness.program import executable
 from harness.waiting import eventually
 from kvstore import Client, OutcomeUnknown, Put, Reset
 
 
 class RestartTests(unittest.TestCase):
-    def start(self, partitions):
+    def start(self, partitions, replicas=3):
         directory = self.enterContext(tempfile.TemporaryDirectory(prefix="kv-watch-"))
-        settings = {"partitions": partitions, "replace_after_ms": 600_000}
+        settings = {"partitions": partitions, "replication": majority(replicas), "replace_after_ms": 600_000}
         self.cluster = self.enterContext(Cluster(executable(build=False), directory, settings=settings))
         self.cluster.await_settled()
         self.pool = self.enterContext(ThreadPoolExecutor())
@@ -63,7 +64,8 @@ class RestartTests(unittest.TestCase):
         eventually(has_caught_up, "every write is delivered")
 
     def test_a_short_id_resumes_on_another_node_or_resets(self):
-        self.start(partitions=1024)
+        # Replicating this many partitions would overload a debug build.
+        self.start(partitions=1024, replicas=1)
         client = self.connect("worker1")
         watch = client.watch()
         events = self.follow(watch)
