@@ -6,7 +6,8 @@ import Testing
 
 @Suite struct LogTransferTests {
     private let script = Script()
-    private let (x, y) = (Key(unchecked: [120]), Key(unchecked: [121]))
+    private let x = Key(unchecked: [120])
+    private let y = Key(unchecked: [121])
 
     /// Starts a watch and commits a transaction, which a new leader cannot reconstruct from its own records.
     private func begin() throws -> Version {
