@@ -19,7 +19,8 @@ extension Routes {
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
         let forwarder = ControllerForwarder(service: service, passThrough: passThrough)
         let routes: [Route] = [
-            passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single),
+            passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single, inputs: RouteInputs.keys),
+            passedOn("/count", .scan), passedOn("/ttl/*", .single, inputs: RouteInputs.ttl),
             passedOn("/replicas", .single),
             passedOn("/backup", .single), passedOn("/backup/page", .single),
             passedOn("/restore/floor", .single, inputs: [.post: []]),

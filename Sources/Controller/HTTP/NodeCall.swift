@@ -24,9 +24,12 @@ struct NodeCall: Sendable {
     let isStream: Bool
     /// For a request to the controller: whether it has moved since the request was made.
     private(set) var isObsolete: (@Sendable () async -> Bool)?
+    /// How long a healthy node may take, in addition to the usual latency.
+    let workTime: Duration
 
     init(_ request: RequestContext, _ target: ForwardedTarget, _ body: ByteBuffer, _ policy: ForwardingPolicy) {
         isStream = policy.isStream
+        workTime = policy.isScan ? target.timeout / 5 : .zero
         method = request.method
         let operations = policy.listsOperations ? NodeCall.operations(in: body) : nil
         isRead = method == .get || method == .head || operations?.allSatisfy { $0 == "get" } == true

@@ -36,6 +36,16 @@ extension PeerSink {
             put(id)
             put(partition.rawValue)
             put(counter)
+        case .saveCursor(let checkpoint, let cursor):
+            put(PeerTag.requestSaveCursor.rawValue)
+            put(id)
+            put(checkpoint)
+            put(count: cursor.count)
+            put(cursor)
+        case .cursor(let checkpoint):
+            put(PeerTag.requestCursor.rawValue)
+            put(id)
+            put(checkpoint)
         case .replica(let partition, let key):
             put(PeerTag.requestReplica.rawValue)
             put(id)
@@ -68,6 +78,11 @@ extension PeerSink {
             put(PeerTag.replyBackup.rawValue)
             put(id)
             put(backup: reply)
+        case .cursor(let cursor):
+            put(PeerTag.replyCursor.rawValue)
+            put(id)
+            put(count: cursor.count)
+            put(cursor)
         case .replica(let answer):
             put(PeerTag.replyReplica.rawValue)
             put(id)

@@ -39,6 +39,7 @@ enum PeerTag: UInt8 {
     // Level 8.
     case verify = 34
     case verified = 35
+    case predecessor = 40
 
     case requestOperation = 64
     case requestList = 65
@@ -56,6 +57,9 @@ enum PeerTag: UInt8 {
     case requestBackup = 74
     case replyBackup = 75
     case requestVersionFloor = 76
+    case requestSaveCursor = 78
+    case requestCursor = 79
+    case replyCursor = 80
     case journalQuery = 86
     case journalRemembered = 87
     case journalReached = 88
