@@ -1,0 +1,120 @@
+public import KVProtocols
+internal import Synchronization
+
+/// A lock acquired by `StoreClient.withLock`.
+public final class HeldLock: Sendable {
+    package enum Release: Sendable {
+        case released
+        /// The key no longer had the owner's value.
+        case notOwner
+        /// The lock remains until it expires.
+        case failed(StoreError)
+    }
+
+    private struct State {
+        var lease: LockClaim.Lease
+        var isEnded = false
+        var lastFailure: StoreError?
+    }
+
+    /// Fractions of the TTL, from the time when the last successful renewal was sent.
+    private static let renewAfter = 0.2
+    private static let lostAfter = 0.75
+
+    /// The fencing token, which is greater than the tokens of all earlier holders. Renewals do not change it.
+    public let token: Version
+    private let claim: LockClaim
+    private let timeout: Duration
+    private let state: Mutex<State>
+
+    init(_ claim: LockClaim, _ lease: LockClaim.Lease, timeout: Duration) {
+        (self.claim, self.timeout, token) = (claim, timeout, lease.version)
+        state = Mutex(State(lease: lease))
+    }
+
+    /// The lock's key.
+    public var name: String { claim.name }
+
+    /// The key's value, which is unique to this acquisition. A transaction can compare it to write only under the lock.
+    public var owner: [UInt8] { claim.owner }
+
+    /// Whether at least a quarter of the TTL remains. Sends no request. Once false, it stays false.
+    public var isHeld: Bool { state.withLock { isValid($0) } }
+
+    /// When the lock is considered lost, unless it is renewed first.
+    package var deadline: ContinuousClock.Instant { state.withLock { end(of: $0.lease) } }
+
+    package var overdueError: StoreError {
+        let failure = state.withLock { $0.lastFailure }
+        return loss("it was not renewed in time" + (failure.map { " (\($0.message))" } ?? ""))
+    }
+
+    package var notOwnerError: StoreError { loss("its key expired, or was deleted or overwritten") }
+
+    package static func validate(name: String, ttl: Duration, label: String?) throws(StoreError) {
+        let key = try Request.key(name)
+        // Unmatched or empty braces would put the queue in another slot than the lock.
+        let (open, close) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
+        let tag = key.bytes.drop { $0 != open }.dropFirst()
+        let hasTag = tag.first != close && tag.contains(close)
+        guard key.bytes.count <= 200, hasTag || !key.bytes.contains(where: { $0 == open || $0 == close }) else {
+            throw StoreError(
+                .invalid, "a lock name must be at most 200 bytes long, with braces only as a hash tag such as {job7}")
+        }
+        guard ttl >= .seconds(1), ttl <= .seconds(86_400) else {
+            throw StoreError(.invalid, "the TTL of a lock must be between 1 second and 24 hours")
+        }
+        guard (label?.utf8.count ?? 0) <= 1_024 else {
+            throw StoreError(.invalid, "the label of a lock must be at most 1024 bytes long")
+        }
+    }
+
+    /// Renews the lock until it is lost, and returns the reason. Returns `nil` if the task is cancelled.
+    package func keep(onRenewal: @escaping @Sendable () -> Void = {}) async -> StoreError? {
+        await withTaskGroup(of: StoreError?.self) { group in
+            group.addTask { await self.renew(onRenewal) }
+            // The deadline also applies while a request hangs.
+            group.addTask {
+                while await LockClaim.pause(until: self.deadline) {
+                    if ContinuousClock.now >= self.deadline { return self.overdueError }
+                }
+                return nil
+            }
+            defer { group.cancelAll() }
+            return await group.next() ?? nil
+        }
+    }
+
+    package func release() async -> Release {
+        let limit = isHeld ? min(claim.ttl, timeout) : .zero
+        state.withLock { $0.isEnded = true }
+        return await claim.release(retryingFor: limit)
+    }
+
+    private func renew(_ onRenewal: @Sendable () -> Void) async -> StoreError? {
+        while true {
+            let last = state.withLock { $0.lease }
+            let due = last.sentAt + claim.ttl * Self.renewAfter
+            guard await LockClaim.pause(until: max(due, .now + LockClaim.retryInterval)) else { return nil }
+            guard isHeld else { return overdueError }
+            do throws(StoreError) {
+                guard let lease = try await claim.renew(last.version) else {
+                    state.withLock { $0.isEnded = true }
+                    return notOwnerError
+                }
+                state.withLock { if isValid($0) { $0 = State(lease: lease) } }
+                onRenewal()
+            } catch {
+                if !error.isCancelled { state.withLock { $0.lastFailure = error } }
+            }
+        }
+    }
+
+    private func end(of lease: LockClaim.Lease) -> ContinuousClock.Instant { lease.sentAt + claim.ttl * Self.lostAfter }
+
+    private func isValid(_ state: State) -> Bool { !state.isEnded && ContinuousClock.now < end(of: state.lease) }
+
+    private func loss(_ cause: String) -> StoreError {
+        StoreError(.lockLost, "lost the lock \(name): \(cause)", code: "lock_lost")
+    }
+}

@@ -1,0 +1,156 @@
+internal import Foundation
+internal import KVProtocols
+
+/// The transactions of one acquisition, as docs/locks.md specifies them. `_lock_claim.py` is the Python equivalent.
+///
+/// Every write is conditional or affects only this claim's place in the queue, so a delayed one is harmless.
+struct LockClaim: Sendable {
+    /// An acknowledged write of the lock's key. Its TTL began no earlier than `sentAt`.
+    struct Lease {
+        let version: Version
+        let sentAt: ContinuousClock.Instant
+    }
+
+    enum Attempt {
+        case acquired(Lease)
+        /// `queue` is the tail of the queue or, after joining, the preceding place.
+        case busy(holder: Entry?, queue: Entry?)
+    }
+
+    static let retryInterval = Duration.milliseconds(100)
+
+    let store: StoreClient
+    let name: String
+    let ttl: Duration
+    let owner: [UInt8]
+    /// The key of the preceding place.
+    var ahead: String?
+    private(set) var isQueued = false
+    private let tail: String
+    private var ticket: [UInt8]?
+
+    /// Limits how long a crashed waiter delays the queue.
+    var placeTTL: Duration { min(ttl, .seconds(6)) }
+
+    init(_ store: StoreClient, name: String, ttl: Duration, label: String?) throws(StoreError) {
+        try HeldLock.validate(name: name, ttl: ttl, label: label)
+        // A request to a hung node must leave time for other attempts.
+        self.store = StoreClient(store, maximumTimeout: max(.seconds(1), ttl / 6))
+        (self.name, self.ttl, tail) = (name, ttl, "\(name)/.queue{\(name)}")
+        owner = Self.randomID() + Array(" \(label ?? Self.processLabel)".utf8)
+    }
+
+    func take(skippingQueue: Bool) async throws(StoreError) -> Attempt {
+        var keys = [name]
+        if !skippingQueue, let queue = isQueued ? ahead : tail { keys.append(queue) }
+        while true {
+            let sentAt = ContinuousClock.now
+            let results = try await store.transaction(
+                if: keys.map { .absent($0) }, then: [.put(name, owner, ttl: ttl)], else: keys.map { .get($0) }
+            ).results
+            if let version = results[0].version { return .acquired(Lease(version: version, sentAt: sentAt)) }
+            guard let holder = results[0].entry, holder.value == owner else {
+                return .busy(holder: results[0].entry, queue: results.dropFirst().first?.entry)
+            }
+            // An earlier attempt took effect, but it is not known when.
+            if let lease = try await renew(holder.version) { return .acquired(lease) }
+        }
+    }
+
+    /// The value decides ownership, because a failover can change the version. The write still requires the latest
+    /// version, so that a delayed renewal cannot replace a newer expiry time with its older one.
+    /// - Returns: `nil` if the key no longer has the owner's value.
+    func renew(_ version: Version) async throws(StoreError) -> Lease? {
+        var version = version
+        while true {
+            let sentAt = ContinuousClock.now
+            let result = try await store.transaction(
+                if: [.version(name, version)], then: [.put(name, owner, ttl: ttl)], else: [.get(name)]
+            ).results[0]
+            if let written = result.version { return Lease(version: written, sentAt: sentAt) }
+            guard let holder = result.entry, holder.value == owner else { return nil }
+            version = holder.version
+        }
+    }
+
+    mutating func join(behind last: Entry?) async throws(StoreError) {
+        // After an unknown outcome, others may be waiting for the old place. Reusing it could form a cycle.
+        let stale = leaving
+        let ticket = Self.randomID()
+        self.ticket = ticket
+        var last = last
+        while true {
+            let unchanged: Comparison = if let last { .value(tail, last.value) } else { .absent(tail) }
+            let done = try await store.transaction(if: [unchanged], then: entries(ticket) + stale, else: [.get(tail)])
+            if done.isCommitted { break }
+            last = done.results[0].entry
+        }
+        isQueued = true
+        if let last { ahead = place(last.value) }
+    }
+
+    func keepPlace() async throws(StoreError) {
+        guard let ticket else { return }
+        let entries = entries(ticket)
+        try await store.transaction(if: [.value(tail, ticket)], then: entries, else: [entries[0]])
+    }
+
+    /// Frees the lock and the place, even if the calling task is cancelled.
+    func release(retryingFor limit: Duration) async -> HeldLock.Release {
+        await Task { () -> HeldLock.Release in
+            let deadline = ContinuousClock.now + limit
+            var isRetry = false
+            while true {
+                do throws(StoreError) {
+                    // A retry cannot distinguish its own earlier deletion from another client's.
+                    return try await releaseOnce() || isRetry ? .released : .notOwner
+                } catch {
+                    guard error.isTemporary, ContinuousClock.now < deadline else { return .failed(error) }
+                }
+                isRetry = true
+                await Self.pause(until: .now + Self.retryInterval)
+            }
+        }.value
+    }
+
+    /// - Returns: `false` if the task was cancelled.
+    @discardableResult static func pause(until end: ContinuousClock.Instant) async -> Bool {
+        do { try await Task.sleep(until: end) } catch { return false }
+        return true
+    }
+
+    private func releaseOnce() async throws(StoreError) -> Bool {
+        let rest = leaving + [.get(tail)]
+        let done = try await store.transaction(if: [.value(name, owner)], then: [.delete(name)] + rest, else: rest)
+        if let ticket, done.results.last?.entry?.value == ticket {
+            try await store.transaction(if: [.value(tail, ticket)], then: [.delete(tail)])
+        }
+        return done.isCommitted
+    }
+
+    private var leaving: [BatchOperation] { ticket.map { [.delete(place($0))] } ?? [] }
+
+    private func place(_ ticket: [UInt8]) -> String { tail + "/" + String(decoding: ticket, as: UTF8.self) }
+
+    private func entries(_ ticket: [UInt8]) -> [BatchOperation] {
+        [.put(place(ticket), owner, ttl: placeTTL), .put(tail, ticket, ttl: placeTTL)]
+    }
+
+    private static func randomID() -> [UInt8] {
+        let digits = Array("0123456789abcdef".utf8)
+        return (0..<32).map { _ in digits[Int.random(in: digits.indices)] }
+    }
+
+    /// Avoids `ProcessInfo.hostName`, which can block on DNS.
+    private static var processLabel: String {
+        var host = [CChar](repeating: 0, count: 256)
+        _ = gethostname(&host, 255)
+        return String(decoding: host.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+            + ":\(getpid())"
+    }
+}
+
+extension StoreError {
+    /// Whether a read or a conditional write may succeed if it is tried again.
+    package var isTemporary: Bool { isPassing || (kind == .outcomeUnknown && !isCancelled) }
+}

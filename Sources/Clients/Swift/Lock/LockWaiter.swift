@@ -1,0 +1,106 @@
+internal import Foundation
+
+/// Queues for a lock. It watches only its predecessor, so a release wakes a single waiter.
+struct LockWaiter {
+    private static let pollInterval = Duration.milliseconds(250)
+
+    private var claim: LockClaim
+    private let deadline: ContinuousClock.Instant?
+    private let timeout: Duration
+    private let onQueued: @Sendable () -> Void
+    private var refreshAt = ContinuousClock.now
+    private var mayHaveWritten = false
+
+    /// - Parameter timeout: how long failures are retried before joining the queue, and after `wait`.
+    init(_ claim: LockClaim, wait: Duration?, timeout: Duration, onQueued: @escaping @Sendable () -> Void) {
+        (self.claim, self.timeout, self.onQueued) = (claim, timeout, onQueued)
+        deadline = wait.map { .now + $0 }
+    }
+
+    mutating func acquire() async throws(StoreError) -> HeldLock {
+        var progressAt = ContinuousClock.now
+        while true {
+            let isLast = deadline.map { ContinuousClock.now >= $0 } ?? false
+            do throws(StoreError) {
+                if let lease = try await step(isLast: isLast) { return HeldLock(claim, lease, timeout: timeout) }
+                progressAt = .now
+            } catch {
+                if error.mayHaveHappened { mayHaveWritten = true }
+                // A queued waiter outlasts outages, but a wrong address must be reported.
+                let hasTime = (claim.isQueued && !isLast) || ContinuousClock.now < progressAt + timeout
+                guard error.isTemporary, hasTime else {
+                    // If this fails too, the keys expire, and the first error is the one to report.
+                    if mayHaveWritten { _ = await claim.release(retryingFor: .zero) }
+                    throw error
+                }
+                await LockClaim.pause(until: .now + LockClaim.retryInterval)
+            }
+        }
+    }
+
+    private mutating func step(isLast: Bool) async throws(StoreError) -> LockClaim.Lease? {
+        guard !Task.isCancelled else {
+            throw StoreError(.notApplied, "cancelled while waiting for the lock", code: StoreError.cancelled)
+        }
+        switch try await claim.take(skippingQueue: isLast) {
+        case .acquired(let lease):
+            mayHaveWritten = true
+            guard ContinuousClock.now < lease.sentAt + claim.ttl / 2 else {
+                throw StoreError(.unavailable, "acquiring the lock took more than half of its TTL; use a longer TTL")
+            }
+            return lease
+        case .busy(let holder, _) where isLast:
+            let owner = String(decoding: holder?.value.prefix(300) ?? [], as: UTF8.self)
+            throw StoreError(
+                .conflict, "the lock \(claim.name) is held by \(owner)", code: "lock_held", version: holder?.version)
+        case .busy(let holder, let queue):
+            try await stayQueued(behind: queue)
+            var end = min(refreshAt, deadline ?? refreshAt)
+            if let expiresAt = (queue ?? holder)?.expiresAt {
+                // Expiry events can be late after a failover. The minimum limits polling if the local clock is ahead.
+                let remaining = Duration.seconds(Double(expiresAt) / 1_000 - Date().timeIntervalSince1970)
+                end = min(end, .now + max(Self.pollInterval, remaining))
+            }
+            await awaitRemoval(of: claim.ahead ?? claim.name, until: end)
+            return nil
+        }
+    }
+
+    private mutating func stayQueued(behind queue: Entry?) async throws(StoreError) {
+        mayHaveWritten = true
+        if claim.isQueued {
+            if queue == nil { claim.ahead = nil }
+            guard ContinuousClock.now >= refreshAt else { return }
+            try await claim.keepPlace()
+        } else {
+            try await claim.join(behind: queue)
+            onQueued()
+        }
+        refreshAt = .now + claim.placeTTL / 3
+    }
+
+    private func awaitRemoval(of key: String, until end: ContinuousClock.Instant) async {
+        let store = claim.store
+        await withTaskGroup(of: Void.self) { group in
+            group.addTask { _ = await LockClaim.pause(until: end) }
+            group.addTask {
+                do throws(StoreError) { try await LockWaiter.watch(key, store) } catch {
+                    // A proxy may not support watches, so poll. The next attempt reports any wider problem.
+                    await LockClaim.pause(until: .now + LockWaiter.pollInterval)
+                }
+            }
+            await group.next()
+            group.cancelAll()
+        }
+    }
+
+    private static func watch(_ key: String, _ store: StoreClient) async throws(StoreError) {
+        var events = store.watch(key, values: false).makeAsyncIterator()
+        while let event = try await events.next() {
+            switch event {
+            case .reset: if try await store.get(key) == nil { return }
+            case .change(let change): if change.key == key, change.kind != .put { return }
+            }
+        }
+    }
+}

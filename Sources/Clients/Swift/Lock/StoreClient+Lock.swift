@@ -1,0 +1,59 @@
+extension StoreError.Kind {
+    /// A lock was lost before it was released, so another client may have held it concurrently.
+    public static let lockLost = StoreError.Kind(description: "lock lost")
+}
+
+extension StoreClient {
+    /// Waits for a distributed lock, runs `body` while renewing it, and releases it. The lock is not reentrant.
+    ///
+    /// If the lock is lost, `body` is cancelled. If the cluster is unavailable for the release, the lock expires and
+    /// the result of `body` is still returned.
+    ///
+    /// Cost: one transaction each to acquire and release, and five per TTL to renew. A waiter also uses a watch.
+    /// - Parameters:
+    ///   - name: the lock's key, up to 200 bytes.
+    ///   - ttl: the time until the lock of a crashed holder expires, from 1 second to 24 hours.
+    ///   - wait: the maximum wait. Zero tries once, and `nil` waits indefinitely.
+    ///   - label: identifies the holder to other clients, in up to 1024 bytes. The default is `host:pid`.
+    /// - Throws: before `body` runs, the errors of `transaction`, or `StoreError` of the kind `conflict` if the lock is
+    ///   still held after `wait`. Afterwards, the kind `lockLost` if the lock was lost, or else the error of `body`.
+    public func withLock<Value: Sendable>(
+        _ name: String, ttl: Duration = .seconds(15), wait: Duration? = nil, label: String? = nil,
+        _ body: @escaping @Sendable (HeldLock) async throws -> Value
+    ) async throws -> Value {
+        let lock = try await acquireLock(name, ttl: ttl, wait: wait, label: label)
+        let work = Task { try await body(lock) }
+        // Not a child task, because renewals must continue while a cancelled body cleans up.
+        let keeper = Task {
+            let loss = await lock.keep()
+            work.cancel()
+            return loss
+        }
+        let result = await withTaskCancellationHandler {
+            await work.result
+        } onCancel: {
+            work.cancel()
+        }
+        let wasHeld = lock.isHeld
+        keeper.cancel()
+        let loss = await keeper.value
+        let release = await lock.release()
+        guard wasHeld else { throw loss ?? lock.overdueError }
+        if case .notOwner = release { throw lock.notOwnerError }
+        return try result.get()
+    }
+
+    /// A client with a shorter timeout that shares connections and routing with `other`.
+    init(_ other: StoreClient, maximumTimeout: Duration) {
+        (transport, directory, timeout) = (other.transport, other.directory, min(other.timeout, maximumTimeout))
+    }
+
+    /// The caller must `keep` and `release` the lock.
+    package func acquireLock(
+        _ name: String, ttl: Duration, wait: Duration?, label: String?, onQueued: @escaping @Sendable () -> Void = {}
+    ) async throws(StoreError) -> HeldLock {
+        let claim = try LockClaim(self, name: name, ttl: ttl, label: label)
+        var waiter = LockWaiter(claim, wait: wait, timeout: timeout, onQueued: onQueued)
+        return try await waiter.acquire()
+    }
+}
