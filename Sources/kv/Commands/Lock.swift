@@ -1,0 +1,91 @@
+import ArgumentParser
+import CWatchdog
+import Foundation
+import KVClient
+import KVSystem
+
+/// `kv lock`
+struct Lock: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "lock", abstract: "Run a command while holding a distributed lock.",
+        discussion: """
+            Waits for the lock, renews it while the command runs, and then releases it:
+
+              kv lock jobs/report -- ./report.sh
+
+            The command gets a fencing token in KV_FENCING_TOKEN and the lock's value in KV_LOCK_OWNER. If the lock \
+            cannot be renewed, the command and its descendants receive SIGTERM and then SIGKILL before it expires. \
+            Processes that the command leaves behind are also stopped.
+
+            Exits with the command's status, with 4 if the lock is still held after --wait, or with 7 if the lock \
+            was lost.
+            """)
+
+    static let defaultTTL = DurationArgument<Seconds>(seconds: 15)
+    private static let lostStatus: Int32 = 7
+
+    @OptionGroup var target: TargetOptions
+
+    @Option(help: .duration("The time until the lock of a crashed holder expires, from 1s to 24h."))
+    var ttl = Lock.defaultTTL
+
+    @Option(help: .duration("The maximum wait for the lock; 0 tries once. By default there is no limit."))
+    var wait: DurationArgument<Seconds>?
+
+    @Option(help: "Identifies the holder to other clients. Defaults to HOST:PID.")
+    var label: String?
+
+    @Argument(help: "The lock's key, up to 200 bytes.") var name: String
+
+    @Argument(parsing: .postTerminator, help: "The command and its arguments, after --.") var command: [String] = []
+
+    private var lifetime: Duration { .milliseconds(ttl.milliseconds) }
+
+    func validate() throws {
+        guard !command.isEmpty else { throw ValidationError("no command was specified; use kv lock NAME -- COMMAND") }
+        do throws(StoreError) { try HeldLock.validate(name: name, ttl: lifetime, label: label) } catch {
+            throw ValidationError(error.message)
+        }
+    }
+
+    func run() async throws {
+        // SIGTERM comes at 75% of the TTL, so this leaves at least 10% for clock skew between nodes.
+        let child = try GuardedCommand(command, grace: min(lifetime * 0.15, .seconds(10)))
+        let result: kv_watchdog_result
+        do {
+            defer { child.finish() }
+            result = try await run(child, under: try await acquire(for: child))
+        } catch let error as StoreError where error.kind == .lockLost {
+            Terminal.complain(error.message)
+            throw ExitCode(Self.lostStatus)
+        }
+        if result.signal == SIGINT { kv_signals_exit(SIGINT) }
+        let status = result.signal == 0 ? result.code : 128 + result.signal
+        if status != 0 { throw ExitCode(status) }
+    }
+
+    private func acquire(for child: GuardedCommand) async throws -> HeldLock {
+        let client = target.client()
+        let wait = wait.map { Duration.milliseconds($0.milliseconds) }
+        let waiting = Task { [name, lifetime, label] in
+            try await client.store().acquireLock(name, ttl: lifetime, wait: wait, label: label) {
+                if Terminal.Stream.error.isTerminal { Output.note("waiting for the lock \(name)") }
+            }
+        }
+        child.onInterruption { waiting.cancel() }
+        return try await waiting.value
+    }
+
+    private func run(_ child: GuardedCommand, under lock: HeldLock) async throws -> kv_watchdog_result {
+        let result: Result<kv_watchdog_result, any Error>
+        do { result = .success(try await child.run(under: lock)) } catch { result = .failure(error) }
+        // If kv was paused after the command had finished in time, an expired key is not a loss.
+        let isCurrent = ContinuousClock.now < lock.deadline
+        switch await lock.release() {
+        case .released: break
+        case .notOwner: if isCurrent { throw lock.notOwnerError }
+        case .failed(let error): Terminal.complain("cannot release the lock, so it will expire: \(error.message)")
+        }
+        return try result.get()
+    }
+}

@@ -1,0 +1,100 @@
+import CWatchdog
+import Foundation
+import KVClient
+import KVProtocols
+import KVSystem
+import Synchronization
+
+/// The command of `kv lock`, which runs under a watchdog process. It takes over this process's signals.
+final class GuardedCommand: Sendable {
+    private struct State {
+        var isStarted = false
+        /// A signal that arrived before the start.
+        var interruption: Int32?
+        var onInterruption: (@Sendable () -> Void)?
+    }
+
+    private let watchdog: kv_watchdog
+    private let state = Mutex(State())
+
+    /// Must be called before the first request, so that the command inherits no connections.
+    /// - Parameter grace: the time between SIGTERM and SIGKILL.
+    init(_ command: [String], grace: Duration) throws {
+        let arguments = command.map { strdup($0) } + [nil]
+        defer { for argument in arguments { free(argument) } }
+        var watchdog = kv_watchdog()
+        var failure = kv_watchdog_create(&watchdog, arguments, Int64(grace / .milliseconds(1)))
+        if failure == 0 { failure = kv_signals_catch() }
+        guard failure == 0 else {
+            throw CommandFailure(.error, "cannot start the watchdog process: \(String(cString: strerror(failure)))")
+        }
+        self.watchdog = watchdog
+        try WorkerThread.detach("kv-signals") { [self] in
+            while true { handleNextSignal() }
+        }
+    }
+
+    /// Calls `action` if a signal arrives, or has arrived, before the command starts.
+    func onInterruption(_ action: @escaping @Sendable () -> Void) {
+        let isInterrupted = state.withLock { state in
+            state.onInterruption = action
+            return state.interruption != nil
+        }
+        if isInterrupted { action() }
+    }
+
+    /// Runs the command and renews the lock until the command and its descendants have exited.
+    /// - Throws: `StoreError` of the kind `lockLost` if they had to be stopped.
+    func run(under lock: HeldLock) async throws -> kv_watchdog_result {
+        let (results, continuation) = AsyncStream.makeStream(of: kv_watchdog_result.self)
+        try state.withLock { state in
+            guard state.interruption == nil else { throw CancellationError() }
+            try WorkerThread.detach("kv-command") { [watchdog] in
+                var result = kv_watchdog_result()
+                if kv_watchdog_wait(watchdog, &result) { continuation.yield(result) }
+                continuation.finish()
+            }
+            state.isStarted = true
+            kv_watchdog_start(
+                watchdog, Self.deadline(of: lock), lock.token.description, String(decoding: lock.owner, as: UTF8.self))
+        }
+        let keeper = Task { [watchdog] in
+            let loss = await lock.keep { kv_watchdog_set_deadline(watchdog, Self.deadline(of: lock)) }
+            if loss != nil { kv_watchdog_set_deadline(watchdog, min(kv_watchdog_now(), Self.deadline(of: lock))) }
+            return loss
+        }
+        var iterator = results.makeAsyncIterator()
+        let result = await iterator.next()
+        keeper.cancel()
+        let loss = await keeper.value
+        guard let result else { throw CommandFailure(.error, "killed the command because its watchdog process died") }
+        if result.overdue { throw loss ?? lock.overdueError }
+        return result
+    }
+
+    /// Reaps the watchdog. Does not return if a signal prevented the command from starting.
+    func finish() {
+        kv_watchdog_finish(watchdog)
+        if let signal = state.withLock({ $0.interruption }) { kv_signals_exit(signal) }
+    }
+
+    private func handleNextSignal() {
+        var isFromTerminal = false
+        let signal = kv_signals_next(&isFromTerminal)
+        let current = state.withLock { state in
+            if !state.isStarted { state.interruption = signal }
+            return state
+        }
+        if !current.isStarted {
+            current.onInterruption?()
+        } else if !isFromTerminal {
+            kv_watchdog_signal(watchdog, signal)
+        }
+    }
+
+    private static func deadline(of lock: HeldLock) -> Int64 {
+        // In this order, a pause between reading the two clocks makes the deadline earlier, not later.
+        let now = kv_watchdog_now()
+        return now + Int64((lock.deadline - ContinuousClock.now) / .milliseconds(1))
+    }
+}

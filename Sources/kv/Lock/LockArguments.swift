@@ -1,0 +1,35 @@
+import ArgumentParser
+
+extension Lock {
+    /// Reads a plain, valid command line without ArgumentParser, whose reflection is a large part of the startup time
+    /// that limits handovers between short commands. Returns `nil` for anything else, which the parser then handles.
+    static func parsePlain(_ arguments: [String]) -> Lock? {
+        guard arguments.first == "lock", let end = arguments.firstIndex(of: "--") else { return nil }
+        var target = TargetOptions()
+        (target.url, target.requestedTimeout) = (nil, nil)
+        var lock = Lock()
+        (lock.name, lock.ttl, lock.wait, lock.label) = ("", defaultTTL, nil, nil)
+        var rest = arguments[1..<end]
+        while let word = rest.popFirst() {
+            if !word.isEmpty, !word.hasPrefix("-"), lock.name.isEmpty {
+                lock.name = word
+                continue
+            }
+            guard let value = rest.popFirst(), !value.hasPrefix("-") else { return nil }
+            switch (word, word == "--url" ? nil : DurationArgument<Seconds>(argument: value)) {
+            case ("--url", _): target.url = value
+            case ("--ttl", let duration?): lock.ttl = duration
+            case ("--wait", let duration?): lock.wait = duration
+            default: return nil
+            }
+        }
+        (lock.target, lock.command) = (target, Array(arguments[(end + 1)...]))
+        do {
+            try target.validate()
+            try lock.validate()
+        } catch {
+            return nil
+        }
+        return lock
+    }
+}
