@@ -1,0 +1,16 @@
+package import KVProtocols
+
+extension StoreClient {
+    private struct Decision: Decodable {
+        let committed: Bool
+    }
+
+    /// Runs a transaction that is already encoded, and returns whether its comparisons succeeded. Bulk writers use it
+    /// to avoid the cost of `Codable` for every operation and result.
+    /// - Parameter key: any key of the transaction.
+    package func commit(json: [UInt8], near key: Key) async throws(StoreError) -> Bool {
+        let request = Request(
+            .post, "/txn", key: key, headers: [("content-type", Reply.jsonType)], body: json, isWrite: true)
+        return try await call(request) { reply throws(StoreError) in try reply.document(Decision.self).committed }
+    }
+}

@@ -1,0 +1,83 @@
+import ArgumentParser
+import KVClient
+import KVHTTP
+import KVSystem
+
+/// `kv export`
+struct Export: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "export", abstract: "Export keys as JSON Lines.",
+        discussion: """
+            Writes one object per key, in key order, for `kv import` or other tools. Its fields are "key", "value", \
+            "encoding" if the value is in base64, and "expires_at" in milliseconds since 1970 if the key expires.
+
+            An export is not a point-in-time copy. For backups, use `kv snapshot save`.
+            """)
+
+    /// JSON escapes could make longer text exceed the entry limit of `kv import`.
+    private static let maximumTextLength = 16 << 20
+
+    @OptionGroup var target: TargetOptions
+
+    @Option(help: "Export only keys with this prefix.")
+    var prefix: String?
+
+    @Flag(help: "Replace the file if it exists.")
+    var replace = false
+
+    @Argument(help: "The file to write, or - for standard output.", completion: .file()) var file = "-"
+
+    func validate() throws {
+        if file.hasSuffix("/") { throw ValidationError("\(file) is not a file name; to select keys, use --prefix") }
+    }
+
+    func run() async throws {
+        let output = try SnapshotOutput(file, replacing: replace)
+        do {
+            let count = try await export(to: output)
+            try output.finish()
+            Output.note("\(counted(count, "key")) exported" + (file == "-" ? "" : " to \(file)"))
+        } catch {
+            output.abandon()
+            throw error
+        }
+    }
+
+    private func export(to output: SnapshotOutput) async throws -> UInt64 {
+        let isTerminal = file == "-" && Terminal.Stream.output.isTerminal
+        let bar = ProgressBar()
+        defer { bar.end() }
+        var count: UInt64 = 0
+        var pending: [UInt8] = []
+        for try await entry in try await target.client().store().entries(prefix ?? "") {
+            pending += Output.json(Self.line(entry), isTerminal: isTerminal)
+            count += 1
+            guard pending.count >= 64 << 10 else { continue }
+            try output.write(pending)
+            pending.removeAll(keepingCapacity: true)
+            if !isTerminal { bar.show("exporting", count, of: 0) }
+        }
+        try output.write(pending)
+        return count
+    }
+
+    private static func line(_ entry: Entry) -> [UInt8] {
+        var json = JSONWriter()
+        json.beginObject()
+        json.name("key")
+        json.string(entry.key)
+        if entry.value.count > maximumTextLength {
+            json.value(Base64.encode(entry.value))
+            json.name("encoding")
+            json.string("base64")
+        } else {
+            json.value(entry.value)
+        }
+        if let expiresAt = entry.expiresAt {
+            json.name("expires_at")
+            json.integer(expiresAt)
+        }
+        json.endObject()
+        return json.finishBytes()
+    }
+}

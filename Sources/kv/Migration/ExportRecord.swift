@@ -1,0 +1,84 @@
+import KVHTTP
+import KVProtocols
+
+/// One entry of an export file. Its fields identify its format, so entries that were extracted with jq also work.
+struct ExportRecord {
+    enum Format { case kv, etcd, consul }
+
+    private var format: Format?
+    private var key: [UInt8]?
+    private var value: [UInt8]?
+    private var encoding: String?
+    private var expiresAt: UInt64 = 0
+    private var hasFlags = false
+    private var hasLease = false
+    private var problem: String?
+
+    var hasKey: Bool { key != nil }
+
+    /// - Parameter format: applies if no field identifies the format.
+    init(_ json: inout JSONScanner, assuming format: Format?) throws(JSONError) {
+        self.format = format
+        try json.object { (name, json) throws(JSONError) in
+            if name == "flags" { self.format = .consul }
+            if json.acceptNull() { return }
+            let start = json
+            do throws(JSONError) {
+                try read(name, &json)
+            } catch {
+                // A field of the wrong type affects only this entry, but a syntax error is thrown again here.
+                json = start
+                _ = try json.skipValue()
+                problem = "the field \"\(name.prefix(64))\" is invalid: \(error.message)"
+            }
+        }
+    }
+
+    /// - Parameter leaseExpiry: the expiry time for keys with an etcd lease, or 0.
+    func item(number: Int, line: Int, leaseExpiry: UInt64) -> ImportItem {
+        let decodedKey = format == .etcd ? key.flatMap(Base64.decode) : key
+        func failure(_ reason: String) -> ImportItem {
+            .failure("\(ImportReport.quoted(decodedKey ?? key ?? [])) (entry \(number), line \(line)): \(reason)")
+        }
+        if let problem { return failure(problem) }
+        guard let decodedKey else { return failure(hasKey ? "the key is not valid base64" : "it has no key") }
+        guard format != nil || encoding != nil else {
+            return failure("the value could be text or base64; add \"flags\": 0 for Consul's format, or use JSON Lines")
+        }
+        guard encoding == nil || encoding == "base64" else { return failure("the encoding must be \"base64\"") }
+        // etcd omits empty values.
+        guard value != nil || format == .etcd || format == .consul else { return failure("it has no value") }
+        guard let bytes = format == .kv && encoding == nil ? value : Base64.decode(value ?? []) else {
+            return failure("the value is not valid base64")
+        }
+        var warning = hasFlags ? "its Consul flags are not imported" : nil
+        if hasLease, leaseExpiry == 0 { warning = "it had an etcd lease, but will not expire without --lease-ttl" }
+        do throws(KeyError) {
+            let key = try Key(validating: decodedKey)
+            return .entry(
+                ImportEntry(key: key, value: bytes, expiresAt: hasLease ? leaseExpiry : expiresAt), warning: warning)
+        } catch {
+            return failure(error.description)
+        }
+    }
+
+    private mutating func read(_ name: String, _ json: inout JSONScanner) throws(JSONError) {
+        switch name {
+        case "key": key = try json.string()
+        case "value": value = try json.string()
+        case "encoding": encoding = String(decoding: try json.string(), as: UTF8.self)
+        case "expires_at":
+            let time = try json.integer()
+            // A time in seconds would silently be skipped as expired.
+            guard time >= 100_000_000_000 else { throw json.error("expected milliseconds since 1970") }
+            expiresAt = UInt64(time)
+        case "flags": hasFlags = try json.double() != 0
+        case "lease": hasLease = try json.double() != 0
+        case "create_revision", "mod_revision":
+            format = .etcd
+            _ = try json.skipValue()
+        case "version": _ = try json.skipValue()
+        default: throw json.error("no supported format has it")
+        }
+    }
+}

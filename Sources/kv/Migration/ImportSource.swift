@@ -1,0 +1,24 @@
+import KVProtocols
+
+/// A key to import.
+struct ImportEntry: Hashable, Sendable {
+    var key: Key
+    var value: [UInt8]
+    /// In milliseconds since 1970; 0 if the key does not expire.
+    var expiresAt: UInt64 = 0
+
+    var size: Int { key.bytes.count + value.count }
+}
+
+enum ImportItem: Sendable {
+    /// `warning` describes metadata that is not imported.
+    case entry(ImportEntry, warning: String?)
+    /// Names data that cannot be imported, and gives the reason.
+    case failure(String)
+}
+
+/// Provides the data for an `Importer`.
+protocol ImportSource {
+    /// Returns `nil` at the end, and throws if the rest of the source is unreadable.
+    mutating func next() async throws -> ImportItem?
+}

@@ -1,0 +1,78 @@
+import KVProtocols
+
+/// Streams a source into a cluster.
+///
+/// Only a transaction can write several keys conditionally, and its keys must share a slot. Entries are therefore
+/// buffered by slot. When the buffer is full, the slots are written in turn, so each has had a whole round to fill.
+struct Importer {
+    private typealias Requests = ThrowingTaskGroup<(slot: Int, outcome: ImportWriter.Outcome), any Error>
+
+    private static let maximumRequests = 32
+    private static let maximumBytesInFlight = 2 << 20
+    private static let defaultValueLimit = 1 << 20
+
+    private let writer: ImportWriter
+    private let report: ImportReport
+    private var buffer = SlotBuffer()
+    private var turn = 0
+    /// Bytes by slot. A slot has one request at a time, which keeps duplicate keys in order.
+    private var inFlight: [Int: Int] = [:]
+
+    /// If the source fails, the entries before the failure are still written.
+    static func run(_ source: inout some ImportSource, _ writer: ImportWriter, _ report: ImportReport) async throws {
+        try await withThrowingTaskGroup(of: (slot: Int, outcome: ImportWriter.Outcome).self) { requests in
+            var importer = Importer(writer, report)
+            var failure: (any Error)?
+            while true {
+                var item: ImportItem?
+                do { item = try await source.next() } catch { failure = error }
+                guard let item else { break }
+                try await importer.add(item, &requests)
+            }
+            for _ in 0..<Slot.count { try await importer.flushNextSlot(&requests) }
+            while let done = try await requests.next() { report.add(done.outcome) }
+            if let failure { throw failure }
+        }
+    }
+
+    private init(_ writer: ImportWriter, _ report: ImportReport) { (self.writer, self.report) = (writer, report) }
+
+    private mutating func add(_ item: ImportItem, _ requests: inout Requests) async throws {
+        switch item {
+        case .failure(let message): report.fail(message)
+        case .entry(let entry, let warning):
+            if let warning { report.warn(entry.key, warning) }
+            if writer.isDryRun, entry.value.count > Self.defaultValueLimit {
+                report.warn(entry.key, "its \(entry.value.count) bytes exceed the default max_value_bytes of 1 MiB")
+            }
+            let slot = Int(Slot(of: entry.key).rawValue)
+            let isLarge = entry.size > SlotBuffer.maximumEntrySize
+            if isLarge || buffer.isFull(slot) { try await send(buffer.take(slot), slot, &requests) }
+            if isLarge { try await send([entry], slot, &requests) } else { buffer.add(entry, to: slot) }
+            while buffer.isFull { try await flushNextSlot(&requests) }
+        }
+    }
+
+    private mutating func flushNextSlot(_ requests: inout Requests) async throws {
+        // Neighboring slots share a partition, which batches their transactions. Several ranges spread the load.
+        let ranges = 4
+        let slot = (turn % ranges) * (Slot.count / ranges) + turn / ranges
+        turn = (turn + 1) % Slot.count
+        try await send(buffer.take(slot), slot, &requests)
+    }
+
+    private mutating func send(_ entries: [ImportEntry], _ slot: Int, _ requests: inout Requests) async throws {
+        guard !entries.isEmpty else { return }
+        while mustWait(for: slot), let done = try await requests.next() {
+            inFlight[done.slot] = nil
+            report.add(done.outcome)
+        }
+        inFlight[slot] = entries.reduce(0) { $0 + $1.size }
+        requests.addTask { [writer] in (slot, try await writer.write(entries)) }
+    }
+
+    private func mustWait(for slot: Int) -> Bool {
+        inFlight[slot] != nil || inFlight.count >= Self.maximumRequests
+            || inFlight.values.reduce(0, +) >= Self.maximumBytesInFlight
+    }
+}
