@@ -29,6 +29,8 @@ KV_EXECUTABLE=.build/debug/kv Tests/System/Packages/run
 Tests/System/Compatibility/run --self-test
 KV_EXECUTABLE=.build/debug/kv $(UI_TEST)
 KV_EXECUTABLE=.build/debug/kv Tests/System/PythonClient/run --seconds 20
+KV_EXECUTABLE=.build/debug/kv Tests/System/Locks/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Migration/run
 Tests/Bench/smoke --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
 Tests/System/Nemesis/run --self-test
@@ -179,6 +181,7 @@ mutants: ## Run mutation tests: insert known bugs and check that tests catch the
 nemesis: fault-dependencies ## Inject faults into real clusters; network partitions need root [SEED=1]
 	Tests/System/Nemesis/run --self-test
 	Tests/System/Nemesis/run --backend all --seconds 45 $(if $(SEED),--seed $(SEED))
+	Tests/System/Nemesis/locks $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
 soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]

@@ -198,6 +198,7 @@ let package = Package(
         // The command
         room("KVSnapshot", "kv/Snapshot", ["KVProtocols"]),
         .target(name: "CArguments", path: "Sources/kv/CArguments"),
+        .target(name: "CWatchdog", path: "Sources/kv/CWatchdog"),
         .target(
             name: "CCommit", path: "Sources/kv/CCommit",
             cxxSettings: commit.isEmpty ? [] : [.define("KV_COMMIT", to: "\"\(commit)\"")]),
@@ -206,6 +207,7 @@ let package = Package(
             dependencies: [
                 "CArguments",
                 "CCommit",
+                "CWatchdog",
                 "KVSystem",
                 "KVProtocols", "KVConfiguration", "KVConformance", "KVBackends", "KVBackendBench", "KVBackendBaselines",
                 "KVLoad", "KVClient", "KVDocuments", "KVServer", "KVReplication", "KVStorage", "KVSnapshot",
@@ -213,7 +215,7 @@ let package = Package(
                 "KVSecurity", "KVHTTP",
                 argumentParser, asyncHTTPClient, lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL,
             ],
-            path: "Sources/kv", exclude: ["CArguments", "CCommit", "Snapshot"], swiftSettings: strict),
+            path: "Sources/kv", exclude: ["CArguments", "CCommit", "CWatchdog", "Snapshot"], swiftSettings: strict),
 
         // Tests
         .target(name: "KVTestSupport", path: "Tests/Support/KVTestSupport", swiftSettings: strict),

@@ -30,7 +30,7 @@ struct KV: AsyncParsableCommand {
                 name: "Key",
                 subcommands: [
                     Get.self, Put.self, Delete.self, Increment.self, Transact.self, List.self, Watch.self,
-                    Replicas.self,
+                    Replicas.self, Lock.self, Import.self, Export.self,
                 ]),
             CommandGroup(
                 name: "Cluster",
@@ -51,7 +51,7 @@ struct KV: AsyncParsableCommand {
         // `kv backend verify` starts this program again, to run an engine in a process that it can observe and kill.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
         do {
-            var command = try parseAsRoot(Invocation.normalized(Array(RawArguments.all.dropFirst())))
+            var command = try Invocation.parse(Array(RawArguments.all.dropFirst()))
             try RawArguments.check(command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()

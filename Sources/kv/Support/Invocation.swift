@@ -6,6 +6,22 @@ import KVConfiguration
 enum Invocation {
     private static let leadingOptions: Set<Substring> = ["--url", "--timeout", "--output", "-o"]
 
+    /// Parses the command on its own if possible, because building the parser's tree of all commands slows every start.
+    static func parse(_ typed: [String]) throws -> any ParsableCommand {
+        let arguments = try normalized(typed)
+        if let lock = Lock.parsePlain(arguments) { return lock }
+        let named = KV.children.first { $0.spellings.contains(arguments.first ?? "") }
+        if let named, named.children.isEmpty {
+            do {
+                let command = try named.parseAsRoot(Array(arguments.dropFirst()))
+                if type(of: command) == named { return command }
+            } catch {
+                // The full parser reports this error again, with the complete usage.
+            }
+        }
+        return try KV.parseAsRoot(arguments)
+    }
+
     /// Moves client options after the subcommand.
     /// - Throws: `ValidationError` for a missing or unknown command.
     static func normalized(_ arguments: [String]) throws -> [String] {
@@ -48,7 +64,7 @@ enum Invocation {
 
 extension ParsableCommand {
     /// The name on the command line. Types whose names have several words must set `commandName`.
-    static var spelling: String { configuration.commandName ?? String(describing: Self.self).lowercased() }
+    static var spelling: String { configuration.commandName ?? "\(Self.self as Any.Type)".lowercased() }
 
     static var children: [any ParsableCommand.Type] { configuration.subcommands }
 

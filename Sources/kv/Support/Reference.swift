@@ -14,7 +14,7 @@ enum Reference {
     static let exitStatus: Entries = [
         ("0", "Success."), ("1", "Error."), ("3", "The key does not exist."), ("4", "A condition failed."),
         ("5", "No quorum. Nothing was written, and it is safe to retry."), ("6", "The outcome of a write is unknown."),
-        ("64", "Usage error."),
+        ("7", "`kv lock` lost its lock."), ("64", "Usage error."),
     ]
 
     static func text(_ entries: Entries) -> String {

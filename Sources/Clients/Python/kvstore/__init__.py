@@ -11,6 +11,8 @@ write that may have been applied is never retried, and raises OutcomeUnknown. Al
 from ._client import Client
 from ._errors import Conflict, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Refused, StoreError, Unavailable
 from ._errors import Outcome as Outcome
+from ._lock import FencingToken, HeldLock, LockLost
+from ._lock_waiter import LockTimeout
 from ._protocol import Parsed as Parsed
 from ._types import Change, Comparison, Delete, Entry, Get, Increment, Put, Reset, Result, Transacted
 from ._types import Kind as Kind
@@ -30,9 +32,13 @@ __all__ = [
     "Conflict",
     "Delete",
     "Entry",
+    "FencingToken",
     "Get",
+    "HeldLock",
     "Increment",
     "Invalid",
+    "LockLost",
+    "LockTimeout",
     "NotApplied",
     "NotThisStore",
     "OutcomeUnknown",

@@ -9,6 +9,7 @@ import threading
 import time
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager
 from typing import Any
 
 from ._connection import _Connection, _CutOff, _Pool, _speaks_tls
@@ -24,6 +25,7 @@ from ._errors import (
     _Missing,
     _reason,
 )
+from ._lock import HeldLock, _lock
 from ._protocol import Parsed, _Answer, _comparison, _is_cut, _Item, _repeatable, _Request
 from ._routing import _Address, _Attempts, _Directory
 from ._types import Comparison, Entry, Operation, Result, Transacted
@@ -339,6 +341,27 @@ class Client:
             return Transacted(committed, [item.result(result) for item, result in zip(ran, found, strict=True)])
 
         return self._call(request, parse)
+
+    def lock(
+        self, name: str, *, ttl: float = 15.0, wait: float | None = None, label: str | None = None
+    ) -> AbstractContextManager[HeldLock]:
+        """Holds a distributed lock for the duration of a `with` block. Call it once per block; it is not reentrant.
+
+        A background thread renews the lock. The block is not interrupted if the lock is lost, so long-running work
+        must use `check`, `held` or `wait_lost`. If the release fails, a warning is logged and the lock expires.
+
+        Args:
+            name: the lock's key, up to 200 bytes.
+            ttl: seconds until the lock of a crashed holder expires, from 1 to 86400.
+            wait: the maximum wait in seconds. 0 tries once, and None waits indefinitely.
+            label: identifies the holder to other clients, in up to 1024 bytes. The default is `host:pid`.
+
+        Raises:
+            LockTimeout: on entry, if the lock is still held after `wait`.
+            LockLost: on exit, if the lock was lost and the block raised no exception.
+            StoreError: on entry, if the cluster is unavailable or rejects the request.
+        """
+        return _lock(self, name, ttl, wait, label)
 
     def watch(self, prefix: str | bytes = "", *, after: str | None = None, values: bool = True) -> Watch:
         """Watches the keys that start with `prefix`, from now or from the position of an earlier watch.
