@@ -58,7 +58,8 @@ struct Watches {
         if isDue { lookedAt = now }
         var answered = false
         for index in waiting.indices {
-            update(&waiting[index], everywhere: isDue || !waiting[index].isBegun, look)
+            let everywhere = isDue || !waiting[index].isBegun
+            Self.update(&waiting[index], news: news, everywhere: everywhere, look)
             guard isComplete(waiting[index], now: now) else { continue }
             waiting[index].answer()
             answered = true
@@ -66,7 +67,8 @@ struct Watches {
         if answered { waiting.removeAll { $0.isAnswered } }
     }
 
-    private func update(_ watch: inout WaitingWatch, everywhere: Bool, _ look: Look) {
+    /// Static, because passing `self` along with an element of `waiting` would copy the whole array for every watch.
+    private static func update(_ watch: inout WaitingWatch, news: Set<PartitionID>, everywhere: Bool, _ look: Look) {
         guard everywhere || !news.isEmpty else { return }
         watch.isBegun = true
         for (index, watched) in watch.partitions.enumerated()
