@@ -34,6 +34,8 @@ KV_EXECUTABLE=.build/debug/kv $(UI_TEST)
 KV_EXECUTABLE=.build/debug/kv Tests/System/PythonClient/run --seconds 20
 KV_EXECUTABLE=.build/debug/kv Tests/System/Rollback/run
 KV_EXECUTABLE=.build/debug/kv Tests/System/Failover/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Locks/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Migration/run
 Tests/Bench/smoke --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
 Tests/System/Nemesis/run --self-test
@@ -187,6 +189,7 @@ nemesis: fault-dependencies ## Inject faults into real clusters; network partiti
 	Tests/System/Nemesis/run --embedded --seconds 90 $(if $(SEED),--seed $(SEED))
 	Tests/System/Embedded/run --long
 	Tests/System/Nemesis/bank-backups $(if $(SEED),--seed $(SEED))
+	Tests/System/Nemesis/locks $(if $(SEED),--seed $(SEED))
 
 .PHONY: soak
 soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]

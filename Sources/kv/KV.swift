@@ -31,13 +31,14 @@ struct KV: AsyncParsableCommand {
                 subcommands: [
                     Get.self, Put.self, Delete.self, Increment.self, TimeToLive.self, Transact.self, List.self,
                     Count.self, Watch.self,
-                    Replicas.self,
+                    Replicas.self, Lock.self, Import.self, Export.self,
                 ]),
             CommandGroup(
                 name: "Cluster",
                 subcommands: [
                     Status.self, Nodes.self, Map.self, Moves.self, Events.self, Health.self, Drain.self, Undrain.self,
-                    Invite.self, Remove.self, Alarm.self, Recover.self, Policy.self, Upgrade.self,
+                    Invite.self,
+                    Remove.self, Alarm.self, Recover.self, Policy.self, Upgrade.self,
                 ]),
             CommandGroup(
                 name: "Other",
@@ -52,7 +53,7 @@ struct KV: AsyncParsableCommand {
         // `kv backend verify` starts this program again, to run an engine in a process that it can observe and kill.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
         do {
-            var command = try parseAsRoot(Invocation.normalized(Array(RawArguments.all.dropFirst())))
+            var command = tryInvocation.parse(Array(RawArguments.all.dropFirst()))
             try RawArguments.check(command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()

@@ -12,6 +12,8 @@ from ._client import Client
 from ._errors import Conflict, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Refused, StoreError, Unavailable
 from ._errors import Outcome as Outcome
 from ._expiry import Expiry
+from ._lock import FencingToken, HeldLock, LockLost
+from ._lock_waiter import LockTimeout
 from ._protocol import Parsed as Parsed
 from ._types import Change, Comparison, Delete, Entry, Get, Increment, Put, Reset, Result, Transacted
 from ._types import Kind as Kind
@@ -32,9 +34,13 @@ __all__ = [
     "Delete",
     "Entry",
     "Expiry",
+    "FencingToken",
     "Get",
+    "HeldLock",
     "Increment",
     "Invalid",
+    "LockLost",
+    "LockTimeout",
     "NotApplied",
     "NotThisStore",
     "OutcomeUnknown",

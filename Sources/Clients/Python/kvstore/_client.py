@@ -8,6 +8,7 @@ import os
 import ssl
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager
 from typing import Any
 
 from ._connection import _Pool
@@ -20,6 +21,7 @@ from ._errors import (
     _Missing,
 )
 from ._expiry import Expiry, _get_ttl, _set_ttl
+from ._lock import HeldLock, _lock
 from ._prefixes import _count, _delete_prefix
 from ._protocol import Parsed, _Answer, _comparison, _is_cut, _Item, _repeatable, _Request
 from ._router import _Router
@@ -388,6 +390,27 @@ class Client:
     def watch_key(self, key: str | bytes, *, after: str | None = None, values: bool = True) -> Watch:
         """Like `watch`, for exactly one key. It follows only that key's partition."""
         return Watch(self, _key(key), after, values, is_key=True)._start()
+
+    def lock(
+        self, name: str, *, ttl: float = 15.0, wait: float | None = None, label: str | None = None
+    ) -> AbstractContextManager[HeldLock]:
+        """Holds a distributed lock for the duration of a `with` block. Call it once per block; it is not reentrant.
+
+        A background thread renews the lock. The block is not interrupted if the lock is lost, so long-running work
+        must use `check`, `held` or `wait_lost`. If the release fails, a warning is logged and the lock expires.
+
+        Args:
+            name: the lock's key, up to 200 bytes.
+            ttl: seconds until the lock of a crashed holder expires, from 1 to 86400.
+            wait: the maximum wait in seconds. 0 tries once, and None waits indefinitely.
+            label: identifies the holder to other clients, in up to 1024 bytes. The default is `host:pid`.
+
+        Raises:
+            LockTimeout: on entry, if the lock is still held after `wait`.
+            LockLost: on exit, if the lock was lost and the block raised no exception.
+            StoreError: on entry, if the cluster is unavailable or rejects the request.
+        """
+        return _lock(self, name, ttl, wait, label)
 
     def watch(self, prefix: str | bytes = "", *, after: str | None = None, values: bool = True) -> Watch:
         """Watches the keys that start with `prefix`, from now or from the position of an earlier watch.
