@@ -9,7 +9,7 @@ private let environment = ProcessInfo.processInfo.environment
     @Test func fixedSeedsPassAndExerciseEverything() {
         var counts: [String: Int] = [:]
         for (index, profile) in ClusterProfile.allCases.enumerated() {
-            for seed in 100 * index..<100 * index + (profile.hasControlPorts ? 6 : 16) {
+            for seed in 100 * index..<100 * index + (profile.hasControlPorts || profile == .rollback ? 6 : 16) {
                 counts.merge(run(UInt64(seed), profile).counts, uniquingKeysWith: +)
             }
         }

@@ -27,7 +27,12 @@ struct RollbackFault {
         separate(victim, from: [uninformed])
         let backup = victim.drive.backUp()
         for _ in 0..<time.random.pick([0, 0, 1, 2]) { restart([victim]) }
+        // As the leader, it would keep all writes from the victim, whose copy would then lack nothing.
+        uninformed.crash(downFor: 600_000_000)
         write(to: partition, on: victim)
+        uninformed.start()
+        // The peers need this long to save the resulting position.
+        time.run(for: 4_000_000)
         if time.random.chance(0.5) { restart(witnesses) }
 
         time.trace("fault: \(victim.name) is restored")
@@ -48,11 +53,9 @@ struct RollbackFault {
         time.count(.rollbacks)
     }
 
-    /// Returns once the peers have had time to save the resulting position.
     private func write(to partition: PartitionID, on host: NodeHost) {
         let before = host.process?.storage.digest(of: partition)
         for _ in 0..<500 where host.process?.storage.digest(of: partition) == before { sendRequest() }
-        time.run(for: 4_000_000)
     }
 
     private func requireRejection(of host: NodeHost) {
