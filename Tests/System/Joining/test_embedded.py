@@ -1,7 +1,5 @@
 """Clusters with an embedded controller."""
 
-import shutil
-
 from case import Case
 from harness.embedded import EmbeddedCluster
 from harness.joining import join
@@ -13,6 +11,9 @@ class Embedded(Case):
         self.kv("put", "key", "value")
         self.kv("invite", "extra", "--address", "127.0.0.1")
         join(cluster, "extra", "extra.invite")
+        cluster.await_healthy()
+        cluster.ask("/policy", method="PUT", document={"replicas": 3})
+        self.until(lambda: not cluster.ask("/policy")["partitions_left"], "three replicas")
         self.await_leading("extra")
         self.until(lambda: "extra" in cluster.ask("/health").get("controller_nodes", []), "a controller replica")
         self.environment["KV_URL"] = self.url(cluster.http["extra"])
@@ -23,15 +24,14 @@ class Embedded(Case):
         self.await_token(admin, False)
         self.assertNotIn("differ", self.kv("status"))
 
-        # The founders return empty, with their original token file.
         for name in ("worker1", "worker2"):
-            cluster.servers[name].kill()
+            cluster.servers.pop(name).kill()
+        cluster.nodes = ("extra",)
         self.until(lambda: "active" not in cluster.ask("/health"), "the loss of the controller")
         self.kv("recover", "--yes", "--accept-loss", "--url", self.url(cluster.control["extra"]))
         self.assertEqual(cluster.await_active(), "extra")
-        for name in ("worker1", "worker2"):
-            shutil.rmtree(cluster.data(name))
-        cluster.start(wait=False)
+        self.kv("invite", "spare", "--address", "127.0.0.1")
+        join(cluster, "spare", "spare.invite")
         self.await_token(app, True)
         self.await_token(admin, False)
         cluster.await_healthy()

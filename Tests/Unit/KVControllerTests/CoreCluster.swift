@@ -34,7 +34,11 @@ struct CoreCluster {
 
     mutating func loseController() throws { core = try Self.emptyCore(fake, seed: core.cluster) }
 
-    func heartbeat(_ index: Int) -> Heartbeat { fake.heartbeat(of: fake.nodes[index], core.clusterMap) }
+    func heartbeat(_ index: Int) -> Heartbeat {
+        var heartbeat = fake.heartbeat(of: fake.nodes[index], core.clusterMap)
+        fake.nodes[index].adjust(&heartbeat)
+        return heartbeat
+    }
 
     mutating func run(_ milliseconds: Int) throws {
         for _ in 0..<milliseconds / 500 {
