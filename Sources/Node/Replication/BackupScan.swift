@@ -1,22 +1,17 @@
 import KVProtocols
 
-/// The leader's store at one moment. It has either all writes of a transaction or none.
+/// All writes that have a version at one moment. Those of a transaction get their versions together.
 struct BackupCut: Sendable {
     private let next: Version
-    /// Transactions that are not committed have their sequence numbers already, but their writes are stored later.
-    private let held: Set<UInt64>
     /// Milliseconds since 1970. Expiry is evaluated at this time for the whole scan.
     let wall: UInt64
 
     init(_ leadership: Leadership, wall: UInt64) {
         next = Version(ballot: leadership.ballot, sequence: leadership.proposals.next)
-        held = Set(leadership.transactions.open.filter { !$0.isChosen }.flatMap(\.writes))
         self.wall = wall
     }
 
-    func includes(_ version: Version) -> Bool {
-        version < next && !(version.ballot == next.ballot && held.contains(version.sequence))
-    }
+    func includes(_ version: Version) -> Bool { version < next }
 }
 
 /// Reads a partition as of a cut while writes continue, by copy-on-write.
@@ -57,7 +52,7 @@ struct BackupScan: Sendable {
 
     /// Must be called before the key's record is replaced by one with `version`.
     mutating func preserve(_ key: Key, _ held: Found<Version>, before version: Version, store: some ReplicaStore) {
-        // A write within the cut repairs a corrupt record, which the scan then reads.
+        // A write within the cut completes a transaction or repairs a record, and the scan reads it later.
         guard failure == nil, !isScanned, isAhead(key), key.bytes.starts(with: prefix), !cut.includes(version) else {
             return
         }
@@ -70,15 +65,16 @@ struct BackupScan: Sendable {
     }
 
     /// - Parameter keys: how many keys to scan if there were no writes since the last step.
+    /// - Parameter held: the oldest write that is not in the store yet, because its transaction is not committed.
     mutating func step(
-        _ request: BackupRequest, keys: Int, integrity: inout Integrity, store: some ReplicaStore
+        _ request: BackupRequest, keys: Int, held: Version?, integrity: inout Integrity, store: some ReplicaStore
     ) -> BackupReply {
         if let failure { return BackupReply(failure) }
         let offset = request.cursor?.offset ?? 0
         // A delayed duplicate also ends here, so the scan itself must survive.
         guard queue.seek(to: offset, acknowledged: request.acknowledged) else { return BackupReply(.lost) }
         let before = position
-        if offset == queue.firstUnsent {
+        if offset == queue.firstUnsent, held.map(cut.includes) != true {
             // The scan has to outpace inserts, or it would follow them forever.
             advance(keys: min(Self.stepKeys, keys + 2 * writesSinceStep), integrity: &integrity, store: store)
             writesSinceStep = 0

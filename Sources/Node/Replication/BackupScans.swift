@@ -26,11 +26,12 @@ struct BackupScans: Sendable {
     }
 
     mutating func step(
-        _ request: BackupRequest, keys: Int, now: UInt64, integrity: inout Integrity, store: some ReplicaStore
+        _ request: BackupRequest, keys: Int, held: Version?, now: UInt64, integrity: inout Integrity,
+        store: some ReplicaStore
     ) -> (reply: BackupReply, damaged: Key?) {
         guard let index = index(of: request) else { return (BackupReply(.lost), nil) }
         scans[index].usedAt = now
-        let reply = scans[index].step(request, keys: keys, integrity: &integrity, store: store)
+        let reply = scans[index].step(request, keys: keys, held: held, integrity: &integrity, store: store)
         return (reply, scans[index].damaged.take())
     }
 

@@ -23,8 +23,11 @@ extension PartitionMachine {
                 return (BackupReply(.busy), nil)
             }
         }
+        let uncommitted = leadership.transactions.open.first { !$0.isChosen }
+        let held = uncommitted.map { Version(ballot: leadership.ballot, sequence: $0.writes.lowerBound) }
         return replica.backups.step(
-            request, keys: 4 * replica.settings.rangeKeys, now: now, integrity: &replica.integrity, store: store)
+            request, keys: 4 * replica.settings.rangeKeys, held: held, now: now, integrity: &replica.integrity,
+            store: store)
     }
 
     /// An ordinary re-election, as if a member had reported a higher promise. The promises make the floor durable.

@@ -76,13 +76,15 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(result == original.filter { $0.key.bytes.starts(with: prefix.utf8) })
     }
 
-    @Test func `a transaction that commits after the cut is left out entirely`() {
+    @Test func `a transaction that is in flight at the cut is included entirely`() {
         let id = script.ask(.transact(if: [], [(key(0), "new"), (key(59), "new")]), at: NodeID(1))
         let download = Download(script)
-        #expect(download.step() == .scanning)
+        #expect(download.step() == .waiting)
+        _ = script.ask(.transact(if: [], [(key(1), "later"), (key(59), "later")]), at: NodeID(1))
         script.settle()
         #expect(script.answers[id]?.holds == true)
-        #expect(download.finish() == original)
+        let expected = original.merging([key(0): "new", key(59): "new"]) { $1 }
+        #expect(download.finish() == expected)
     }
 
     @Test func `a key that is deleted, purged and recreated keeps its old value`() {
