@@ -26,6 +26,7 @@ extension Node {
             tasks.addTask { try await Self.rest(Self.pauseMilliseconds, then: .pause) }
             await ask(about: watching.cursor.versions.indices.map { $0 }, watching, &tasks)
             while let heard = try await tasks.next() {
+                try Task.checkCancellation()
                 var news = WatchNews(cursor: watching.cursor)
                 switch heard {
                 case .pause:
@@ -110,7 +111,11 @@ extension Node {
             waitMilliseconds: isRetry ? UInt32(Self.retryMilliseconds) : UInt32(Self.waitMilliseconds))
         tasks.addTask { [core] in
             let deadline = Clocks.monotonicMilliseconds() + Self.waitMilliseconds + Self.graceMilliseconds
-            return .answer(node, partitions, await core.ask(node, question, deadline: deadline))
+            // A stream, unlike `core.ask`, ends on cancellation, so a closed watch does not wait for its last poll.
+            let (replies, reply) = AsyncStream.makeStream(of: PeerReply?.self)
+            if !core.put(.ask(node, question, deadline: deadline) { reply.yield($0) }) { reply.finish() }
+            var iterator = replies.makeAsyncIterator()
+            return .answer(node, partitions, await iterator.next() ?? nil)
         }
     }
 }

@@ -39,8 +39,9 @@ struct ConnectionChannel: ServerChildChannel {
             }
         }
         return base.setup(channel: channel, logger: logger).map { value in
+            let streams = AbandonedStreamHandler()
             do {
-                try addHandlers(to: channel)
+                try addHandlers(to: channel, streams)
             } catch {
                 logger.debug("connection closed during setup", metadata: ["error": "\(error)"])
                 channel.close(promise: nil)
@@ -50,6 +51,7 @@ struct ConnectionChannel: ServerChildChannel {
                     await base.handle(value: value, logger: logger)
                 }
             }
+            streams.service = service
             return Value(channel: channel, service: service)
         }
     }
@@ -62,13 +64,14 @@ struct ConnectionChannel: ServerChildChannel {
         }
     }
 
-    private func addHandlers(to channel: any Channel) throws {
+    private func addHandlers(to channel: any Channel, _ streams: AbandonedStreamHandler) throws {
         try channel.syncOptions?.setOption(
             .tcpOption(NIOBSDSocket.Option(rawValue: CInt(TCP_NOTSENT_LOWAT))), value: Self.unsentInSystem)
         let pipeline = channel.pipeline.syncOperations
         let codec = try HTTPCodec(of: channel)
         let connection = ConnectionGuard(common, encoder: codec.encoder)
         try pipeline.addHandler(connection, position: .after(codec.parser.handler))
+        try pipeline.addHandler(streams, position: .after(connection))
         if fast.isEmpty {
             try pipeline.addHandler(ArrivalNote(connection), position: .before(codec.parser.handler))
         } else {
