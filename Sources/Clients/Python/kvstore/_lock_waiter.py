@@ -70,7 +70,7 @@ class _Waiter:
 
     def _await_removal(self, key: str, seconds: float) -> None:
         client = self._claim.client
-        with client.watch(key, values=False) as watch:
+        with client.watch_key(key, values=False) as watch:
             timer = threading.Timer(seconds, watch.close)
             timer.daemon = True
             timer.start()
@@ -79,7 +79,7 @@ class _Waiter:
                     if isinstance(event, Reset):
                         if client.get(key) is None:
                             return
-                    elif event.key == key and event.kind != "put":
+                    elif event.kind != "put":
                         return
             except StoreError:
                 # A proxy may not support watches, so poll. The next attempt reports any wider problem.

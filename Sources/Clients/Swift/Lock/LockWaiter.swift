@@ -95,11 +95,11 @@ struct LockWaiter {
     }
 
     private static func watch(_ key: String, _ store: StoreClient) async throws(StoreError) {
-        var events = store.watch(key, values: false).makeAsyncIterator()
+        var events = store.watch(key: key, values: false).makeAsyncIterator()
         while let event = try await events.next() {
             switch event {
             case .reset: if try await store.get(key) == nil { return }
-            case .change(let change): if change.key == key, change.kind != .put { return }
+            case .change(let change): if change.kind != .put { return }
             }
         }
     }
