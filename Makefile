@@ -186,8 +186,14 @@ mutants: ## Run mutation tests: insert known bugs and check that tests catch the
 nemesis: fault-dependencies ## Inject faults into real clusters; network partitions need root [SEED=1]
 	Tests/System/Nemesis/run --self-test
 	Tests/System/Nemesis/run --backend all --seconds 45 $(if $(SEED),--seed $(SEED))
+
+.PHONY: ha-faults
+ha-faults: fault-dependencies ## Inject faults into clusters with an embedded controller [SEED=1]
 	Tests/System/Nemesis/run --embedded --seconds 90 $(if $(SEED),--seed $(SEED))
 	Tests/System/Embedded/run --long
+
+.PHONY: app-faults
+app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
 	Tests/System/Nemesis/bank-backups $(if $(SEED),--seed $(SEED))
 	Tests/System/Nemesis/locks $(if $(SEED),--seed $(SEED))
 
