@@ -53,7 +53,7 @@ struct KV: AsyncParsableCommand {
         // `kv backend verify` starts this program again, to run an engine in a process that it can observe and kill.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
         do {
-            var command = tryInvocation.parse(Array(RawArguments.all.dropFirst()))
+            var command = try Invocation.parse(Array(RawArguments.all.dropFirst()))
             try RawArguments.check(command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
