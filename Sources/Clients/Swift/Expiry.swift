@@ -48,8 +48,8 @@ extension StoreClient {
     }
 
     private func expiry(_ request: Request) async throws(StoreError) -> Expiry? {
-        do {
-            return try await call(request) { reply throws(StoreError) in
+        try await call(request) { reply throws(StoreError) in
+            try reply.unlessAbsent { () throws(StoreError) -> Expiry in
                 let document = try reply.document(TTLDocument.self)
                 // `Duration` traps on huge numbers.
                 guard let version = Version(document.version), (0...1e12).contains(document.ttl ?? 0) else {
@@ -57,9 +57,6 @@ extension StoreClient {
                 }
                 return Expiry(version: version, ttl: document.ttl.map { .seconds($0) }, expiresAt: document.expiresAt)
             }
-        } catch {
-            guard error.code == Reply.absent else { throw error }
-            return nil
         }
     }
 }
