@@ -14,6 +14,8 @@ package final class ControllerDirectory: Sendable {
         var leader: String?
         /// The more recent of a new leader and the last process that handled a heartbeat.
         var latest: String?
+        /// The last joined node that sent a heartbeat here. A wiped node has no other way to learn its address.
+        var sender: String?
         var contact = ContinuousClock.now
         var isSearching = true
     }
@@ -52,7 +54,9 @@ package final class ControllerDirectory: Sendable {
     package func alternatives() -> Set<String> {
         let map = status.map
         let replicas = (map?.system?.members ?? []).map { map?.node($0)?.controlAddress }
-        let likely = Set((replicas + [own, configured.first, map?.system == nil ? separate : nil]).compactMap { $0 })
+        let sender: String? = map == nil ? state.withLock({ $0.sender }) : nil
+        let hints: [String?] = [own, configured.first, map?.system == nil ? separate : nil, sender]
+        let likely = Set((replicas + hints).compactMap { $0 })
         guard state.withLock({ $0.isSearching }) else { return likely }
         let others = Set(configured + (map?.nodes ?? []).compactMap(\.controlAddress)).subtracting(likely)
         return likely.union(others.shuffled().prefix(Self.sampleSize))
@@ -68,6 +72,11 @@ package final class ControllerDirectory: Sendable {
             (state.latest, state.isSearching) = (isSeparate ? nil : address, false)
             if reply.fence == nil, reply.isRelay != true { state.contact = .now }
         }
+    }
+
+    func noteSender(of heartbeat: Heartbeat) {
+        guard heartbeat.ticket != nil, heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress else { return }
+        state.withLock { $0.sender = address }
     }
 
     package func noteFailedSearch() { state.withLock { ($0.latest, $0.isSearching) = (nil, true) } }

@@ -143,6 +143,7 @@ package struct EmbeddedService: ControllerService {
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        try await controller.heartbeat(heartbeat)
+        directory.noteSender(of: heartbeat)
+        return try await controller.heartbeat(heartbeat)
     }
 }

@@ -15,10 +15,14 @@ final class ControlPlane: Sendable {
     private let cluster: ClusterConfiguration
     private let node: NodeConfiguration
     private let directory: ControllerDirectory
+    private let mayFound: Bool
     private let hosted = Mutex<EmbeddedController?>(nil)
 
     init(cluster: ClusterConfiguration, node: NodeConfiguration) throws {
-        let known = try KnownPeers(dataDirectory: node.backend.path).controlAddresses()
+        let peers = KnownPeers(dataDirectory: node.backend.path)
+        let known = try peers.controlAddresses()
+        // A founder that has moved its data aside still belongs to the cluster of the nodes that joined it.
+        mayFound = cluster.controller == nil && cluster.nodes.first?.name == node.name && !peers.exist
         (self.cluster, self.node) = (cluster, node)
         directory = ControllerDirectory(
             own: node.control?.advertise.description, separate: cluster.controller?.advertise.description,
@@ -28,12 +32,13 @@ final class ControlPlane: Sendable {
 
     /// - Parameter template: the link to use for every address.
     func link(_ template: HTTPControllerLink) -> any ControllerLink {
-        FailoverControllerLink(directory: directory) { [self] address in
+        let failover = FailoverControllerLink(directory: directory) { [self] address in
             var link = template
             link.address = address
             if address == directory.own { link.local = hosted.withLock { $0 } }
             return link
         }
+        return FounderBeacon(failover)
     }
 
     /// Call once, before the node runs.
@@ -42,9 +47,7 @@ final class ControlPlane: Sendable {
         directory.attach(system)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
-            name: node.name, settings: ControllerSettings(cluster),
-            mayFound: cluster.controller == nil && cluster.nodes.first?.name == node.name, system: system,
-            logger: logger)
+            name: node.name, settings: ControllerSettings(cluster), mayFound: mayFound, system: system, logger: logger)
         hosted.withLock { $0 = controller }
         let service = EmbeddedService(
             controller, directory: directory, cluster: cluster.name,

@@ -152,6 +152,18 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         }
     }
 
+    @Test(arguments: [false, true]) func aSingleFounderWaitsForJoinedNodes(hearsOne: Bool) {
+        system.status = SystemStatus()
+        var settings = cluster.fake.settings
+        settings.nodes = [four[0]]
+        let host = node(settings, mayFound: true)
+        let empty = heartbeat(0) { ($0.node, $0.cluster, $0.mapEpoch) = (NodeID(0), 0, 0) }
+        #expect(throws: ControllerError.notActive) { try host.heartbeat(empty) }
+        if hearsOne { _ = try? host.heartbeat(heartbeat(3)) }
+        cluster.fake.clock.advance(60_000)
+        #expect((try? host.heartbeat(empty))?.verdict == (hearsOne ? nil : .newIdentity))
+    }
+
     @Test(arguments: [false, true]) func foundingWaitsForEveryNode(lastHasMap: Bool) {
         system.status = SystemStatus()
         let host = node(mayFound: true)

@@ -35,7 +35,7 @@ package final class EmbeddedCore {
     ) {
         (self.name, self.settings, self.system) = (name, settings, system)
         (self.logger, self.clock, self.makeRandom) = (logger, clock, makeRandom)
-        founding = Founding(nodes: settings.nodes, isFounder: mayFound)
+        founding = Founding(settings, isFounder: mayFound, now: clock.monotonic())
     }
 
     /// The core, while this node leads the system partition and has its current state.
@@ -154,7 +154,9 @@ package final class EmbeddedCore {
     // MARK: Founding
 
     private func found(with heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
-        if case .idle = role, founding.isDue { role = .founding(try makeCore(VolatileState(), mode: .founding)) }
+        if case .idle = role, founding.isDue(now: clock.monotonic()) {
+            role = .founding(try makeCore(VolatileState(), mode: .founding))
+        }
         guard case .founding(let core) = role else { throw founding.error }
         var reply = try deliver(heartbeat, to: core)
         (reply.ballot, reply.nextMilliseconds) = (.zero, 100)

@@ -7,13 +7,19 @@ import KVProtocols
 struct Founding {
     private var missing: [String]
     private(set) var isPossible: Bool
+    private let earliest: Int
 
-    init(nodes: [String], isFounder: Bool) { (missing, isPossible) = (nodes, isFounder && !nodes.isEmpty) }
+    init(_ settings: ControllerSettings, isFounder: Bool, now: Int) {
+        (missing, isPossible) = (settings.nodes, isFounder && !settings.nodes.isEmpty)
+        // A cluster that has grown by joining can outlive one or two configured nodes, so wait for its heartbeats.
+        earliest = now + (settings.nodes.count < 3 ? 2 * settings.heartbeatMilliseconds + 1_500 : 0)
+    }
 
-    var isDue: Bool { isPossible && missing.isEmpty }
+    func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliest }
 
     var error: ControllerError {
-        ControllerError(
+        guard !missing.isEmpty else { return .notActive }
+        return ControllerError(
             .notActive,
             "A new cluster is created when all configured nodes are running. Start \(missing.joined(separator: ", ")).")
     }

@@ -1,0 +1,41 @@
+import KVControllerHTTP
+import KVNode
+import KVProtocols
+import Synchronization
+
+/// While a joined node runs the controller, copies its heartbeats to the nodes that are down.
+///
+/// Their configuration does not list the joined nodes. If they return with empty data directories, only these copies
+/// tell them that the cluster still exists, and keep them from creating a second one.
+final class FounderBeacon: ControllerLink {
+    /// With the timeout of a heartbeat, these limit the number of pending copies.
+    private static let interval = Duration.milliseconds(400)
+    private static let maximumReceivers = 8
+
+    private let base: FailoverControllerLink
+    private let dueAt = Mutex(ContinuousClock.now)
+
+    init(_ base: FailoverControllerLink) { self.base = base }
+
+    func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+        let status = base.directory.status
+        if heartbeat.ticket != nil, status.term != nil, let map = status.map, takeTurn() {
+            let absent = map.nodes.filter { $0.id != heartbeat.node && !status.connected.contains($0.id) }
+            for address in absent.compactMap(\.controlAddress).shuffled().prefix(Self.maximumReceivers) {
+                let link = base.link(address)
+                // The receiver is down or is not the controller, so an error is the expected result.
+                Task { _ = try? await link.heartbeat(heartbeat) }
+            }
+        }
+        return try await base.heartbeat(heartbeat)
+    }
+
+    private func takeTurn() -> Bool {
+        let now = ContinuousClock.now
+        return dueAt.withLock { due in
+            guard now >= due else { return false }
+            due = now + Self.interval
+            return true
+        }
+    }
+}
