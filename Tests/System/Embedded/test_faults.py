@@ -29,6 +29,15 @@ class Faults(Case):
     def test_pause_during_a_move(self):
         self.during_a_drain(lambda server: server.pause())
 
+    def test_removing_the_controllers_node(self):
+        cluster = self.start(self.create(4))
+        active = cluster.await_active()
+        self.kv("remove", active)
+        self.await_document("/health", lambda health: "node_rejected" in health["reason_codes"])
+        cluster.servers.pop(active).stop()
+        cluster.nodes = tuple(name for name in cluster.nodes if name != active)
+        self.assert_intact()
+
     def test_empty_directory(self):
         self.wipe(self.start(self.create()).await_active())
         self.assert_intact()

@@ -26,6 +26,8 @@ struct Rejections {
         self[name] ?? incidents[name].flatMap { $0.isDuplicate ? $0.reason : nil }
     }
 
+    func wasRejected(_ name: String, after time: Int) -> Bool { incidents[name].map { $0.rejectedAt > time } ?? false }
+
     /// - Returns: whether the reason is new in this incident.
     mutating func reject(_ heartbeat: Heartbeat, _ reason: String, now: Int) -> Bool {
         let old = incidents[heartbeat.name]

@@ -13,7 +13,9 @@ struct NodesReport {
         let leading = leadingCounts()
         var answers = view.state.members.map { answer(for: $0, leading: leading) }
         for name in view.settings.nodes where !answers.contains(where: { $0.name == name }) {
-            guard view.state.node(named: name)?.isRemoved != true || rejections[name] != nil else { continue }
+            // A removed node is a problem only until its process has stopped.
+            let isRunning = rejections.wasRejected(name, after: view.now - view.settings.failAfterMilliseconds)
+            guard view.state.node(named: name)?.isRemoved != true || isRunning else { continue }
             answers.append(stranger(name) ?? waiting(name))
         }
         let ranks = NodeDocument.State.worstFirst
