@@ -62,7 +62,7 @@ public struct ControllerHTTPServer: Service {
             host: host, port: port, limits: limits, hosts: hosts, security: security,
             routes: Routes(service, passThrough, StateStreams(service: service, streams: streams)),
             eventLoopGroup: eventLoopGroup, logger: logger,
-            clusterID: { [service] in await service.health().clusterID }, onBound: onBound)
+            clusterID: { [service] in await service.clusterID() }, onBound: onBound)
         do {
             try await withGracefulShutdownHandler {
                 try await server.run()

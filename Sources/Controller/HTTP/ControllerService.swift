@@ -11,6 +11,8 @@ package protocol ControllerService: Sendable {
     /// Whether a request that finds no controller should wait for a takeover.
     var expectsController: Bool { get }
 
+    /// In decimal; `nil` before the first map. Any request can ask for it, so it must be cheap.
+    func clusterID() async -> String?
     func health() async -> HealthDocument
     func nodes() async -> NodesDocument
     func node(_ name: String) async throws -> NodeDocument
@@ -62,4 +64,6 @@ extension ControllerService {
     package var expectsController: Bool { false }
 }
 
-extension Controller: ControllerService {}
+extension Controller: ControllerService {
+    package func clusterID() -> String? { clusterMap.map { String($0.cluster) } }
+}

@@ -19,6 +19,8 @@ package struct EmbeddedService: ControllerService {
 
     package var expectsController: Bool { directory.expectsController }
 
+    package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
+
     package func location() async -> ControllerLocation {
         if directory.status.term != nil, await controller.active() != nil { return .here }
         guard let address = directory.current, address != directory.own else { return .unknown }

@@ -19,6 +19,13 @@ import Testing
         }
     }
 
+    @Test func `the cluster ID is checked without a health report`() async throws {
+        try await withForwarder(to: [active]) { (cluster: Cluster) async throws in
+            #expect(try await cluster.request(.put, "/policy", [("KV-Cluster-ID", "8")], body: "body").status == 421)
+            #expect(try await cluster.request(.put, "/policy", [("KV-Cluster-ID", "7")], body: "body").status == 202)
+        }
+    }
+
     @Test func `a change that a former controller rejects goes to its successor`() async throws {
         let former = FakeNode("former") { _ in Response(status: .misdirectedRequest) }
         try await withForwarder(to: [former, active]) { (cluster: Cluster) async throws in

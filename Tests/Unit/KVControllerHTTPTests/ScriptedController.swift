@@ -35,6 +35,8 @@ final class ScriptedController: ControllerService {
         script.withLock { $0.locations.count > 1 ? $0.locations.removeFirst() : $0.locations[0] }
     }
 
+    func clusterID() -> String? { "7" }
+
     func health() async -> HealthDocument {
         var counts = PartitionCountsDocument()
         (counts.total, counts.ok, counts.moving, counts.underReplicated, counts.leaderless) = (64, 60, 1, 2, 1)
