@@ -115,6 +115,18 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(successor.active()?.events().events.contains { $0.kind == .clusterCreated } == true)
     }
 
+    @Test func anAcknowledgedAlarmSurvivesAnImmediateTakeover() throws {
+        let host = node()
+        for step in 0..<100 {
+            for index in 0..<(step == 0 ? 4 : 2) { _ = try host.heartbeat(heartbeat(index)) }
+            cluster.fake.clock.advance(100)
+            host.tick()
+        }
+        let core = try #require(host.active())
+        #expect(try core.acknowledgeAlarm().count == 2)
+        #expect(node().active()?.view.state.acknowledged.count == 2)
+    }
+
     @Test func anOfferOfAnEarlierControllerIsReplaced() throws {
         let first = node()
         var wiped = heartbeat(3) { ($0.node, $0.incarnation, $0.mapEpoch) = (NodeID(0), 77, 0) }

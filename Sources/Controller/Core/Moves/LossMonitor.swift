@@ -58,13 +58,16 @@ struct LossMonitor {
     /// far as partitions have a quorum left. Until these nodes have been up again they raise no alarm, even after a
     /// restart.
     /// - Returns: the names of those nodes.
-    /// - Throws: `ControllerError.conflict` when there is no such alarm.
+    /// - Throws: `ControllerError.conflict` when there is no such alarm, and the errors of `StateStore.commit`.
     mutating func acknowledgeAlarm(_ view: ClusterView) throws(ControllerError) -> [String] {
         let names = alarm.nodes.map(view.name)
-        guard alarm.acknowledge() else {
+        var next = alarm
+        guard next.acknowledge() else {
             throw ControllerError(.conflict, "There is no alarm to acknowledge.")
         }
-        keepAcknowledged()
+        // Saved before the response, so that a takeover does not pause re-replication again.
+        try store.commit { state, _ in state.acknowledged = next.acknowledged }
+        alarm = next
         let lasted = max(0, view.now - alarmedAt)
         store.events.log(
             .alarmCleared, .warning,
