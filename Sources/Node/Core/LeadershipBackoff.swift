@@ -15,12 +15,24 @@ struct LeadershipBackoff {
     private static let maximumMilliseconds: UInt64 = 60_000
     /// Failures are forgotten once the peer has stayed connected for this long beyond its delay.
     private static let stableMilliseconds: UInt64 = 60_000
+    /// A gap between turns after which peers may have closed their links, and the time that it takes to notice that.
+    private static let pauseMilliseconds: UInt64 = 500
+    private static let graceMilliseconds: UInt64 = 2_000
 
     private var peers: [NodeID: Peer] = [:]
+    private var lastTurn: UInt64?
+    private var graceEnd: UInt64 = 0
+
+    /// Links that close because this node was paused do not count against its peers.
+    mutating func beginTurn(now: UInt64) {
+        if let lastTurn, now >= lastTurn + Self.pauseMilliseconds { graceEnd = now + Self.graceMilliseconds }
+        lastTurn = now
+    }
 
     /// - Parameter isClean: whether the peer announced its shutdown.
     mutating func disconnected(_ node: NodeID, isClean: Bool, now: UInt64) {
         peers = peers.filter { _, peer in now < (peer.connectedAt ?? now) + peer.delay + Self.stableMilliseconds }
+        guard isClean || now >= graceEnd else { return }
         let delay = peers[node].map { min(max(2 * $0.delay, Self.initialMilliseconds), Self.maximumMilliseconds) }
         peers[node] = isClean ? nil : Peer(delay: delay ?? 0)
     }

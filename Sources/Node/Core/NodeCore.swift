@@ -73,6 +73,7 @@ final class NodeCore {
 
     func turn(_ batch: [CoreCommand]) {
         context.beginTurn()
+        peers.beginTurn(now: context.now)
         turns += 1
         for command in batch {
             if isStopped { reject(command) } else { handle(command) }

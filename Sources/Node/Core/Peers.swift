@@ -67,6 +67,7 @@ final class Peers {
 
     func allowsTransfer(to node: NodeID, now: UInt64) -> Bool { backoff.allowsTransfer(to: node, now: now) }
     func resetBackoff() { backoff.reset() }
+    func beginTurn(now: UInt64) { backoff.beginTurn(now: now) }
 
     // MARK: Sending
 

@@ -24,6 +24,18 @@ import Testing
         #expect(backoff.allowsTransfer(to: NodeID(3), now: now))
     }
 
+    @Test mutating func pausesOfThisNodeDoNotCountAgainstAPeer() {
+        backoff.beginTurn(now: now)
+        var delays: [UInt64] = []
+        for _ in 0..<3 {
+            now += 3_000
+            backoff.beginTurn(now: now)
+            delays.append(flap(after: 10))
+        }
+        delays += [flap(), flap()]
+        #expect(delays == [0, 0, 0, 0, 10_000])
+    }
+
     @Test mutating func cleanRestartsAreNotDelayed() {
         let delays = [flap(), flap(), flap(isClean: true), flap(isClean: true), flap()]
         #expect(delays == [0, 10_000, 0, 0, 0])
