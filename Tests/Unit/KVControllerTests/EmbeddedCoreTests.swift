@@ -115,6 +115,18 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(successor.active()?.events().events.contains { $0.kind == .clusterCreated } == true)
     }
 
+    @Test func anAcknowledgedAlarmSurvivesAnImmediateTakeover() throws {
+        let host = node()
+        for step in 0..<100 {
+            for index in 0..<(step == 0 ? 4 : 2) { _ = try host.heartbeat(heartbeat(index)) }
+            cluster.fake.clock.advance(100)
+            host.tick()
+        }
+        let core = try #require(host.active())
+        #expect(try core.acknowledgeAlarm().count == 2)
+        #expect(node().active()?.view.state.acknowledged.count == 2)
+    }
+
     @Test func anOfferOfAnEarlierControllerIsReplaced() throws {
         let first = node()
         var wiped = heartbeat(3) { ($0.node, $0.incarnation, $0.mapEpoch) = (NodeID(0), 77, 0) }
@@ -150,6 +162,18 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
             host.tick()
             #expect((host.active()?.view.settings.checksum == changed.checksum) == (agreeing == 4))
         }
+    }
+
+    @Test(arguments: [false, true]) func aSingleFounderWaitsForJoinedNodes(hearsOne: Bool) {
+        system.status = SystemStatus()
+        var settings = cluster.fake.settings
+        settings.nodes = [four[0]]
+        let host = node(settings, mayFound: true)
+        let empty = heartbeat(0) { ($0.node, $0.cluster, $0.mapEpoch) = (NodeID(0), 0, 0) }
+        #expect(throws: ControllerError.notActive) { try host.heartbeat(empty) }
+        if hearsOne { _ = try? host.heartbeat(heartbeat(3)) }
+        cluster.fake.clock.advance(60_000)
+        #expect((try? host.heartbeat(empty))?.verdict == (hearsOne ? nil : .newIdentity))
     }
 
     @Test(arguments: [false, true]) func foundingWaitsForEveryNode(lastHasMap: Bool) {
