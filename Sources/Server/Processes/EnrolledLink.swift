@@ -22,7 +22,11 @@ struct EnrolledLink: ControllerLink {
         } else if heartbeat.traffic != nil, heartbeat.controlAddress != nil {
             heartbeat.settings = configured.settings
         }
-        let reply = try await link.heartbeat(heartbeat)
+        let reply: HeartbeatReply
+        do { reply = try await link.heartbeat(heartbeat) } catch {
+            access?.noteFailedReport()
+            throw error
+        }
         access?.receive(reply.tokens)
         do {
             if let map = reply.map { try peers.note(map, configured: configured.nodes) }

@@ -77,6 +77,12 @@ public final class AccessControl: Sendable {
         update { $0.receive(ledger) }
     }
 
+    /// Call when no controller has responded to `report`.
+    package func noteFailedReport() { sources.withLock { $0.noteFailedReport() } }
+
+    /// Applies the revocations in another node's ledger. Only the controller can tell whether that node may add tokens.
+    package func applyRevocations(of ledger: TokenLedger) { update { $0.revoke(ledger.revoked) } }
+
     private func update(_ change: @Sendable (inout TokenSources) -> Void) {
         sources.withLock { sources in
             change(&sources)
@@ -177,10 +183,22 @@ public final class AccessControl: Sendable {
         }
     }
 
+    private func warnIfValid(_ missing: Set<TokenLedger.Token>, _ logger: Logger) {
+        let entries = sources.withLock { $0.entries }
+        let names = entries.filter { missing.contains($0.token) }.map(\.name)
+        guard !names.isEmpty else { return }
+        let list = names.prefix(10).joined(separator: ", ")
+        logger.warning(
+            "the token file is an older copy, so newer tokens stay valid; revoke them with `kv security remove`",
+            metadata: ["count": "\(names.count)", "tokens": "\(list)"])
+    }
+
     func reload(logger: Logger) {
         do {
             let file = try TokenFile(path: path)
+            let previous = sources.withLock { $0.file }
             update { $0.reload(file) }
+            warnIfValid(Set(previous.entries.map(\.token)).subtracting(file.entries.map(\.token)), logger)
             state.withLock { $0.reloadError = nil }
             logger.notice("tokens reloaded", metadata: ["tokens": "\(file.entries.count)"])
         } catch {

@@ -4,9 +4,8 @@ package import KVProtocols
 /// One process's replica of the cluster's tokens. It converts edits of the local token file into ledger changes.
 package struct TokenReplica: Hashable, Sendable, Codable {
     package private(set) var ledger = TokenLedger()
-    /// The token file as it was last imported.
-    private var imported: [TokenLedger.Token] = []
-    private var importedChange: UInt64?
+    /// The entries of the token file as it was last imported, each with the lowest `changed` of a file that had it.
+    private var imported: [TokenLedger.Token: UInt64] = [:]
 
     package static func path(inDataDirectory directory: String) -> String { "\(directory)/.kv/cluster-tokens.json" }
 
@@ -31,20 +30,20 @@ package struct TokenReplica: Hashable, Sendable, Codable {
     package mutating func absorb(_ file: TokenFile) {
         let current = file.entries.map(\.token)
         var (tokens, revoked) = (current, file.revoked)
-        // An older copy of the file lacks newer tokens, which does not mean that an operator deleted them.
-        if file.changed ?? .max >= importedChange ?? 0 {
-            let unchanged = Set(current)
-            for old in imported where !unchanged.contains(old) {
-                guard var edited = current.first(where: { $0.sha256 == old.sha256 }) else {
-                    revoked.append(old.fingerprint)
-                    continue
-                }
-                edited.revision = (ledger.tokens.first { $0.sha256 == old.sha256 }?.revision ?? 0) &+ 1
-                tokens.append(edited)
+        var next: [TokenLedger.Token: UInt64] = [:]
+        for token in current { next[token] = min(imported[token] ?? UInt64.max, file.changed ?? 0) }
+        let changed = file.changed ?? UInt64.max
+        // An older copy of the file lacks newer entries, which does not mean that an operator deleted them.
+        for (old, since) in imported where next[old] == nil && changed >= since {
+            guard var edited = current.first(where: { $0.sha256 == old.sha256 }) else {
+                revoked.append(old.fingerprint)
+                continue
             }
+            edited.revision = (ledger.tokens.first { $0.sha256 == old.sha256 }?.revision ?? 0) &+ 1
+            tokens.append(edited)
         }
         merge(TokenLedger(tokens: tokens, revoked: revoked))
-        (imported, importedChange) = (current, file.changed)
+        imported = next
     }
 }
 

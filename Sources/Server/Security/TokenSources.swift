@@ -3,10 +3,14 @@ internal import KVProtocols
 /// Determines a process's valid tokens: those of its file until it receives the cluster's ledger, and from then on
 /// those of its replica.
 struct TokenSources {
-    private var file: TokenFile
+    /// A ledger can be large, so it must not delay an election or accompany every retry.
+    private static let failuresPerLedger = 8
+
+    private(set) var file: TokenFile
     private var replica: TokenReplica?
     private var saved: TokenReplica?
     private var isAheadOfController = false
+    private var failedReports = 0
 
     init(file: TokenFile) { self.file = file }
 
@@ -15,9 +19,11 @@ struct TokenSources {
     var unsaved: TokenReplica? { replica == saved ? nil : replica }
 
     var report: TokenReport {
-        TokenReport(
+        // Without a controller, reports go to the other nodes, which may have lost their revocations.
+        let isDue = failedReports > 0 && failedReports.isMultiple(of: Self.failuresPerLedger)
+        return TokenReport(
             digest: replica?.ledger.digest, saved: replica?.ledger.digest == saved?.ledger.digest,
-            ledger: isAheadOfController ? replica?.ledger : nil)
+            ledger: isAheadOfController || isDue ? replica?.ledger : nil)
     }
 
     mutating func restore(_ stored: TokenReplica?) {
@@ -32,7 +38,7 @@ struct TokenSources {
 
     /// - Parameter ledger: the controller's response to `report`.
     mutating func receive(_ ledger: TokenLedger?) {
-        isAheadOfController = false
+        (isAheadOfController, failedReports) = (false, 0)
         guard let ledger else { return }
         if replica == nil {
             replica = TokenReplica()
@@ -40,6 +46,14 @@ struct TokenSources {
         }
         replica?.merge(ledger)
         isAheadOfController = replica?.ledger.digest != ledger.digest
+    }
+
+    mutating func noteFailedReport() { failedReports += 1 }
+
+    /// Ignores unknown fingerprints, so that a sender cannot fill the ledger.
+    mutating func revoke(_ fingerprints: [String]) {
+        let valid = Set(entries.map(\.token.fingerprint)).intersection(fingerprints)
+        if !valid.isEmpty { receive(TokenLedger(revoked: Array(valid))) }
     }
 
     mutating func markSaved(_ replica: TokenReplica) { saved = replica }

@@ -74,6 +74,14 @@ import Testing
         #expect(rights(access) == .admin)
     }
 
+    @Test func anotherNodeCanRevokeTokensButNotAddThem() throws {
+        let (access, other) = (try start(), AccessToken(name: "other"))
+        let added = TokenFile.Entry(other, name: "other", rights: .admin, prefix: nil).token
+        access.applyRevocations(of: TokenLedger(tokens: [added], revoked: [entry.token.fingerprint, "unknown"]))
+        #expect(rights(access) == nil)
+        #expect(access.report.digest == TokenLedger(revoked: [entry.token.fingerprint]).digest)
+    }
+
     @Test func aFailedSaveIsReportedAndRetried() throws {
         let access = try start()
         try FileManager.default.removeItem(atPath: folder.path + "/.kv")

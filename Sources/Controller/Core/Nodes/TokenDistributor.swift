@@ -28,6 +28,14 @@ struct TokenDistributor {
         return isTrusted ? exchange(report) : nil
     }
 
+    /// A rejected or removed node still serves local reads of its data, so it needs the revocations.
+    func revocations(for heartbeat: Heartbeat, _ view: ClusterView) -> TokenLedger? {
+        guard let report = heartbeat.tokens, !view.isForeign(heartbeat), let ledger, !ledger.revoked.isEmpty,
+            ledger.digest != report.digest
+        else { return nil }
+        return TokenLedger(revoked: ledger.revoked)
+    }
+
     mutating func exchange(own report: TokenReport) -> TokenLedger? {
         // A retired controller may be stopped at any time, so it is not waited for.
         if store.clusterMap?.system == nil { own = report }
