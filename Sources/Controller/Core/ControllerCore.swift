@@ -94,6 +94,7 @@ package final class ControllerCore {
         let now = clock.monotonic()
         var reply = try gatekeeper.screen(heartbeat, now: now) ?? replyToMember(heartbeat, now: now)
         if reply.verdict == .welcome { reply.tokens = distributor.exchange(with: heartbeat, view) }
+        if reply.verdict == .refused { reply.tokens = distributor.revocations(for: heartbeat, view) }
         reply.controller = number
         reply.mapEpoch = clusterMap?.epoch ?? 0
         return reply

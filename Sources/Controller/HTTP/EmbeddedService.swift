@@ -11,9 +11,15 @@ package struct EmbeddedService: ControllerService {
     private let directory: ControllerDirectory
     private let cluster: String
     private let own: NodeEndpoint
+    private let applyRevocations: @Sendable (TokenLedger) -> Void
 
     /// - Parameter own: this node, with the address for key operations.
-    package init(_ controller: EmbeddedController, directory: ControllerDirectory, cluster: String, own: NodeEndpoint) {
+    /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
+    package init(
+        _ controller: EmbeddedController, directory: ControllerDirectory, cluster: String, own: NodeEndpoint,
+        applyRevocations: @escaping @Sendable (TokenLedger) -> Void
+    ) {
+        self.applyRevocations = applyRevocations
         (self.controller, self.directory, self.cluster, self.own) = (controller, directory, cluster, own)
     }
 
@@ -143,6 +149,12 @@ package struct EmbeddedService: ControllerService {
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        try await controller.heartbeat(heartbeat)
+        // Otherwise a wiped or restored node would let a revoked admin token run a recovery.
+        if let ledger = heartbeat.tokens?.ledger {
+            let status = directory.status
+            let isPeer = status.map.map { $0.node(heartbeat.node)?.name == heartbeat.name } ?? true
+            if status.leader == nil, isPeer { applyRevocations(ledger) }
+        }
+        return try await controller.heartbeat(heartbeat)
     }
 }

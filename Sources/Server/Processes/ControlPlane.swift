@@ -4,6 +4,7 @@ import KVControllerHTTP
 import KVHTTP
 import KVNode
 import KVProtocols
+import KVSecurity
 import Logging
 import NIOCore
 import NIOPosix
@@ -48,7 +49,8 @@ final class ControlPlane: Sendable {
         hosted.withLock { $0 = controller }
         let service = EmbeddedService(
             controller, directory: directory, cluster: cluster.name,
-            own: NodeEndpoint(name: node.name, address: node.advertise.description))
+            own: NodeEndpoint(name: node.name, address: node.advertise.description),
+            applyRevocations: { ledger in security.access?.applyRevocations(of: ledger) })
         return [
             ControlPort(controller: controller) { [cluster] loops in
                 cluster.controlServer(service, on: port.listen, security, loops, logger) {

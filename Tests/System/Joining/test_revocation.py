@@ -1,0 +1,46 @@
+"""Revocations that must reach processes in unusual states."""
+
+import json
+import shutil
+
+from case import Case
+from harness.embedded import EmbeddedCluster
+
+
+class Revocation(Case):
+    def test_a_removed_node_that_returns_with_its_data(self):
+        cluster = self.start(nodes=4, secure=True)
+        app = self.kv("security", "add", "app", "--timeout", "60s")
+        server = cluster.servers["worker4"]
+        server.kill()
+        self.remove("worker4")
+        self.kv("security", "remove", "app")
+        cluster.servers["worker4"] = server
+        server.start()
+        self.await_token(app, False)
+
+    def test_a_wiped_node_while_no_controller_is_active(self):
+        cluster = self.start(EmbeddedCluster, secure=True)
+        admin = self.environment["KV_TOKEN"]
+        self.use(self.kv("security", "add", "root", "--rights", "admin", "--timeout", "60s"))
+        self.kv("security", "remove", "admin", "--timeout", "60s")
+        for name in ("worker1", "worker2"):
+            cluster.servers[name].kill()
+        del cluster.servers["worker2"]
+        shutil.rmtree(cluster.data("worker1"))
+        cluster.servers["worker1"].start()
+        self.await_token(admin, False)
+
+    def test_an_entry_deleted_from_an_older_copy_of_the_file(self):
+        cluster = self.start(nodes=1, secure=True)
+        file = self.security / "tokens.json"
+        leaked = cluster.command("security", "add", "leaked").strip()
+        self.await_token(leaked, True)
+        self.until(lambda: not cluster.ask("/tokens")["lagging"], "the saved tokens")
+        copy = json.loads(file.read_text())
+        newer = cluster.command("security", "add", "newer").strip()
+        self.await_token(newer, True)
+        copy["tokens"] = [token for token in copy["tokens"] if token["name"] != "leaked"]
+        file.write_text(json.dumps(copy))
+        self.await_token(leaked, False)
+        self.assertEqual(self.status(newer, "worker1"), 200)
