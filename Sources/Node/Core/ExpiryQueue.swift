@@ -11,7 +11,10 @@ final class ExpiryQueue {
 
     private let capacity: Int
     private var entries: [Key: (slot: UInt64, retries: Int)] = [:]
-    private var slots: [UInt64: Set<Key>] = [:]
+    private(set) var slots: [UInt64: Set<Key>] = [:]
+    /// The rest of the slot that `next` has taken out of `slots`. Its keys may have been replaced since.
+    private var due: ArraySlice<Key> = []
+    private var dueSlot: UInt64 = 0
     /// No slot is outside these bounds.
     private var earliest = UInt64.max
     private var latest: UInt64 = 0
@@ -20,10 +23,7 @@ final class ExpiryQueue {
 
     /// Takes note of a record that replaces the key's previous one.
     func stored(_ key: Key, _ record: Record) {
-        if !entries.isEmpty, let slot = entries.removeValue(forKey: key)?.slot {
-            slots[slot]?.remove(key)
-            if slots[slot]?.isEmpty == true { slots[slot] = nil }
-        }
+        if !entries.isEmpty { remove(key) }
         guard record.expiresAt != 0, !record.isTombstone else { return }
         let slot = record.expiresAt / Self.grain + 1
         if entries.count >= capacity {
@@ -33,22 +33,42 @@ final class ExpiryQueue {
         insert(key, slot: slot, retries: 0)
     }
 
-    /// Returns the expired keys of the earliest slot, or `nil` if there are none. Each is returned again every second
-    /// until its record is replaced, since its partition may have no leader now.
-    func next(at time: UInt64) -> [(key: Key, retries: Int)]? {
+    /// Returns up to `limit` expired keys of the earliest slot, or `nil` if no slot has expired. Each is returned again
+    /// every second until its record is replaced, since its partition may have no leader now.
+    func next(at time: UInt64, limit: Int) -> [(key: Key, retries: Int)]? {
         let now = time / Self.grain
-        guard earliest <= now else { return nil }
+        guard !due.isEmpty || takeSlot(upTo: now) else { return nil }
+        var expired: [(key: Key, retries: Int)] = []
+        while expired.count < limit, let key = due.popFirst() {
+            guard let entry = entries[key], entry.slot == dueSlot else { continue }
+            remove(key)
+            if entry.retries < Self.maximumRetries {
+                insert(key, slot: now + Self.retryInterval / Self.grain, retries: entry.retries + 1)
+            }
+            expired.append((key, entry.retries))
+        }
+        // An empty slice still retains its keys.
+        if due.isEmpty { due = [] }
+        return expired
+    }
+
+    private func takeSlot(upTo now: UInt64) -> Bool {
+        guard earliest <= now else { return false }
         if now - earliest > UInt64(slots.count) { earliest = slots.keys.min() ?? .max }
         while earliest <= now, slots[earliest] == nil { earliest += 1 }
-        guard earliest <= now, let keys = slots.removeValue(forKey: earliest) else { return nil }
+        guard earliest <= now, let keys = slots.removeValue(forKey: earliest) else { return false }
         // Sorted, so that simulations are repeatable.
-        return keys.sorted().map { key in
-            let retries = entries.removeValue(forKey: key)?.retries ?? 0
-            if retries < Self.maximumRetries {
-                insert(key, slot: now + Self.retryInterval / Self.grain, retries: retries + 1)
-            }
-            return (key, retries)
-        }
+        due = ArraySlice(keys.sorted())
+        dueSlot = earliest
+        return true
+    }
+
+    private func remove(_ key: Key) {
+        guard let slot = entries.removeValue(forKey: key)?.slot else { return }
+        slots[slot]?.remove(key)
+        // A set never shrinks, and renewals can leave a few keys in each of many slots that were large.
+        guard let keys = slots[slot], keys.count <= keys.capacity / 8 else { return }
+        slots[slot] = keys.isEmpty ? nil : Set(Array(keys))
     }
 
     private func insert(_ key: Key, slot: UInt64, retries: Int) {

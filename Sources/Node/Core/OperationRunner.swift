@@ -5,8 +5,11 @@ import KVTransport
 
 /// Admits operations, carries out the router's decisions and delivers the outcomes.
 final class OperationRunner {
-    /// The limit of expiries per tick of the machines, as clients share the node.
-    private static let expiriesPerTick = 256
+    /// The limit of deletes from the expiry queue in flight, as they share the node's queues with clients.
+    private static let maximumExpiring = 1_024
+    private static let expiryVisitsPerTick = 4_096
+    /// With this many operations in flight, expired keys are left for a retry or the next search.
+    private static let tooBusyForExpiry = 6_144
     private static let remindersPerTick = 32
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
@@ -19,6 +22,8 @@ final class OperationRunner {
     private let disk: DiskState
     private var router: Router
     private var prefetch = OperationPrefetch()
+    /// The keys from the expiry queue that are being deleted.
+    private var expiring: Set<Key> = []
     /// The response to all further operations, during a shutdown.
     private var closure: Refusal?
     /// When a client's operation last arrived here, or its record from another leader.
@@ -161,6 +166,7 @@ final class OperationRunner {
             countTraffic(ending)
             completion(Answer(outcome: outcome, leader: cluster.name(of: leader)))
         case .listing(let completion):
+            if case .get(let key) = ending.operation.operation { expiring.remove(key) }
             completion(outcome)
         case .peer(let node, let id), .detour(let node, let id):
             outcome = ending.operation.deliverable(
@@ -185,16 +191,16 @@ final class OperationRunner {
     // MARK: Expired keys
 
     func deleteExpired() {
-        var (deletes, reminders, visited) = (0, 0, 0)
-        while deletes < Self.expiriesPerTick, visited < 8 * Self.expiriesPerTick,
-            let expired = replicas.expiries.next(at: context.wall)
+        var (reminders, visited) = (0, 0)
+        while expiring.count < Self.maximumExpiring, visited < Self.expiryVisitsPerTick,
+            let expired = replicas.expiries.next(at: context.wall, limit: Self.maximumExpiring - expiring.count)
         {
             visited += expired.count
             for (key, retries) in expired {
                 let partition = key.partition(of: context.settings.partitions)
                 guard let leader = replicas[partition]?.machine.leader else { continue }
                 if leader == me {
-                    deletes += 1
+                    guard mayDeleteExpired(in: partition), expiring.insert(key).inserted else { continue }
                     deleteExpired(key, in: partition)
                 } else if retries.nonzeroBitCount == 1, reminders < Self.remindersPerTick, !disk.refusesWrites {
                     // A leader that has restarted since the write does not have the key in its queue. Followers remind
@@ -208,9 +214,13 @@ final class OperationRunner {
         }
     }
 
+    private func mayDeleteExpired(in partition: PartitionID) -> Bool {
+        replicas[partition]?.machine.isSynced == true && !disk.refusesWrites && router.count < Self.tooBusyForExpiry
+    }
+
     /// The leader reads the key, which turns an expired value into a tombstone.
     func deleteExpired(_ key: Key, in partition: PartitionID) {
-        guard replicas[partition]?.machine.isSynced == true, !disk.refusesWrites else { return }
+        guard mayDeleteExpired(in: partition) else { return }
         // No client asked for this read, so it must not slow repairs as client traffic does.
         let served = servedAt
         begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .listing { _ in })

@@ -13,7 +13,9 @@ import Testing
 
     private func expired(at time: UInt64) -> [String] {
         var names: [String] = []
-        while let slot = queue.next(at: time) { names += slot.map { String(decoding: $0.key.bytes, as: UTF8.self) } }
+        while let slot = queue.next(at: time, limit: 100) {
+            names += slot.map { String(decoding: $0.key.bytes, as: UTF8.self) }
+        }
         return names
     }
 
@@ -23,6 +25,30 @@ import Testing
         #expect(expired(at: 4_999) == [])
         #expect(expired(at: 5_100) == ["lock"])
         #expect(expired(at: 2_000_000) == ["lock"] + (0..<14).map { "session \($0)" })
+    }
+
+    @Test func keysThatExpireTogetherAreReturnedInBatches() {
+        for name in ["a", "b", "c", "d", "e", "f"] { store(name, expiresAt: 500) }
+        #expect(queue.next(at: 1_000, limit: 2)?.count == 2)
+        store("c", expiresAt: 500, value: nil)
+        store("d", expiresAt: 900_000)
+        store("e", expiresAt: 500)
+        #expect(expired(at: 1_000) == ["e", "f"])
+        #expect(expired(at: 2_000) == ["a", "b", "e", "f"])
+    }
+
+    @Test func renewalsFreeTheMemoryOfEarlierSlots() {
+        let large = ExpiryQueue()
+        // Each round renews all keys but one.
+        for round in 1...50 {
+            for number in round...500 {
+                let key = Key(unchecked: Array("\(number)".utf8))
+                large.stored(key, Record(key: key, version: .zero, value: [], expiresAt: UInt64(round) * 1_000))
+            }
+        }
+        let reserved: Int = large.slots.values.reduce(0) { $0 + $1.capacity }
+        #expect(large.slots.count == 50)
+        #expect(reserved < 4_000)
     }
 
     @Test func aKeyIsRetriedUntilItsRecordIsReplaced() {
