@@ -116,13 +116,13 @@ struct BatchItem {
     private static let limits = (operations: 1_000, bytes: 2 << 20)
 
     let document: BatchDocument.Operation
-    /// JSON.
+    /// JSON; empty in a transaction, which is encoded as a whole.
     private let bytes: [UInt8]
 
     var key: String { document.key }
     var isWrite: Bool { document.op != "get" }
 
-    init(_ operation: BatchOperation) throws(StoreError) {
+    init(_ operation: BatchOperation, inTransaction: Bool = false) throws(StoreError) {
         _ = try Request.key(operation.key)
         var document = BatchDocument.Operation(op: "get", key: operation.key)
         switch operation.action {
@@ -139,7 +139,7 @@ struct BatchItem {
             if let ttl { document.ttl = try Request.seconds(ttl) }
         }
         self.document = document
-        bytes = try Request.json(document)
+        if inTransaction { bytes = [] } else { bytes = try Request.json(document) }
     }
 
     /// The items that fit into one request, but at least one.

@@ -2,6 +2,7 @@ internal import Synchronization
 
 /// The routing state that all tasks of a client share.
 final class Directory: Sendable {
+    let waiters = ProbeWaiters()
     private let state: Mutex<ServerSelector>
 
     init(_ given: [ServerAddress], discoversNodes: Bool = true) {

@@ -10,6 +10,7 @@ struct Probe: Sendable {
 
     /// Records the result in the client's directory.
     func run(for client: StoreClient) async {
+        defer { client.directory.waiters.wakeAll() }
         do throws(StoreError) {
             let isController = asksForMap ? try await identify(client) : false
             if checksHealth, !isController { try await checkHealth(client) }

@@ -120,7 +120,7 @@ struct Reply {
 
     private var mediaType: String {
         let type = answer.header("content-type").prefix { $0 != ";" }
-        return type.trimmingCharacters(in: .whitespaces).lowercased()
+        return type.trimmingWhitespace().lowercased()
     }
 
     private func decode<Document: Decodable>(_ type: Document.Type) throws(StoreError) -> Document {

@@ -12,13 +12,16 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
     /// - Parameter isEncrypted: applies where the text has no scheme.
     /// - Throws: `StoreError` of the kind `invalid` that names the part that is no address.
     package init(_ text: String, isEncrypted: Bool = false) throws(StoreError) {
-        var text = text.trimmingCharacters(in: .whitespacesAndNewlines)
+        var text = text[...].trimmingWhitespace()
         for quote in ["\"", "'"] where text.count > 1 && text.hasPrefix(quote) && text.hasSuffix(quote) {
             text = String(text.dropFirst().dropLast())
         }
-        let parts = text.split(separator: "://", maxSplits: 1, omittingEmptySubsequences: false)
-        let scheme = parts.count == 2 ? parts[0].lowercased() : isEncrypted ? "https" : "http"
-        var rest = parts.last ?? ""
+        var scheme = isEncrypted ? "https" : "http"
+        var rest = text[...]
+        if let separator = text.indices.first(where: { text[$0...].hasPrefix("://") }) {
+            scheme = text[..<separator].lowercased()
+            rest = text[separator...].dropFirst(3)
+        }
         while rest.hasSuffix("/") { rest.removeLast() }
         guard scheme == "http" || scheme == "https" else {
             throw StoreError(.invalid, "\(text) has an unsupported URL scheme; use http:// or https://")

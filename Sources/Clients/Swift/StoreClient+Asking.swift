@@ -41,6 +41,7 @@ extension StoreClient {
         let search = ServerSelector.Search(
             key: key, isCautious: isCautious, began: .now, headStart: attempts.headStart, isRetry: attempts.isRetry)
         while !Task.isCancelled {
+            let seen = directory.waiters.finished
             let (decision, probes) = directory.update { $0.step(search, .now) }
             for probe in probes { Task { await probe.run(for: self) } }
             switch decision {
@@ -53,8 +54,7 @@ extension StoreClient {
             case .fail(let error): throw error
             case .wait:
                 guard attempts.hasTime(after: .zero) else { throw directory.read { $0.failure } }
-                let waited = ContinuousClock.now - search.began
-                _ = await Attempts.wait(min(max(.microseconds(250), waited / 4), .milliseconds(20)))
+                await directory.waiters.wait(after: seen, limit: search.headStart / 4)
             }
         }
         throw StoreError(.unavailable, "the call was cancelled before its request was sent")

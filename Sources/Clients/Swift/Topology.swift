@@ -16,7 +16,8 @@ struct Topology: Sendable {
     private var discovered: [String: [ServerAddress]] = [:]
     private var clusterID: String?
     /// By partition, or by slot until the number of partitions is known.
-    private var leaders = [String?](repeating: nil, count: Slot.count)
+    private var leaders: [Int: String] = [:]
+    private var slotsPerLeader = 1
 
     init(_ addresses: [ServerAddress], discoversNodes: Bool) {
         given = Self.unique(addresses)
@@ -44,7 +45,9 @@ struct Topology: Sendable {
     mutating func take(_ map: MapDocument, from address: ServerAddress, access: Access) -> Bool {
         let count = map.partitions.count
         guard 1...Slot.count ~= count, count.nonzeroBitCount == 1 else { return false }
-        leaders = map.partitions.map(\.leader)
+        leaders = [:]
+        slotsPerLeader = Slot.count / count
+        for (index, partition) in map.partitions.enumerated() { leaders[index] = partition.leader }
         discovered = [:]
         // Without an ID, as in older releases, a node cannot be distinguished from one of another cluster.
         if discoversNodes, let id = map.clusterID.flatMap({ UInt64($0) }) {
@@ -69,7 +72,7 @@ struct Topology: Sendable {
         all = Self.unique(nodes.values.shuffled().flatMap { $0 } + given)
     }
 
-    private func index(of key: Key) -> Int { Int(Slot(of: key).rawValue) / (Slot.count / leaders.count) }
+    private func index(of key: Key) -> Int { Int(Slot(of: key).rawValue) / slotsPerLeader }
 
     private static func unique(_ addresses: [ServerAddress]) -> [ServerAddress] {
         var seen: Set<ServerAddress> = []

@@ -55,8 +55,8 @@ extension StoreClient {
         var tests: [TransactionDocument.Comparison] = []
         for comparison in comparisons { tests.append(try TransactionDocument.Comparison(comparison)) }
         var branches: (then: [BatchItem], otherwise: [BatchItem]) = ([], [])
-        for operation in then { branches.then.append(try BatchItem(operation)) }
-        for operation in otherwise { branches.otherwise.append(try BatchItem(operation)) }
+        for operation in then { branches.then.append(try BatchItem(operation, inTransaction: true)) }
+        for operation in otherwise { branches.otherwise.append(try BatchItem(operation, inTransaction: true)) }
         let document = TransactionDocument(
             comparisons: tests, then: branches.then.map(\.document), otherwise: branches.otherwise.map(\.document))
         let key = comparisons.first?.key ?? then.first?.key ?? otherwise.first?.key

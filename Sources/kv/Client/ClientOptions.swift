@@ -40,8 +40,7 @@ struct TargetOptions: ParsableArguments {
     var urls: [String]? {
         guard let list = url ?? Self.variable("KV_URL") else { return nil }
         // Environment files often leave quotes around the whole list.
-        let padding = CharacterSet.whitespacesAndNewlines.union(CharacterSet(charactersIn: "\"'"))
-        let urls = list.split(separator: ",").map { $0.trimmingCharacters(in: padding) }.filter { !$0.isEmpty }
+        let urls = list.split(separator: ",").map { $0.trimmingWhitespace(and: ["\"", "'"]) }.filter { !$0.isEmpty }
         // An empty --url must be reported as invalid, not select the default cluster.
         return urls.isEmpty ? [list] : urls
     }
@@ -61,8 +60,10 @@ struct TargetOptions: ParsableArguments {
         return CommandClient(endpoints, to: destination, areDefaults: urls == nil)
     }
 
-    private static func variable(_ name: String) -> String? {
-        ProcessInfo.processInfo.environment[name].flatMap { $0.isEmpty ? nil : $0 }
+    /// An environment variable, unless it is empty. `ProcessInfo` would convert all of them on each call.
+    static func variable(_ name: String) -> String? {
+        guard let value = getenv(name), value.pointee != 0 else { return nil }
+        return String(cString: value)
     }
 
     /// The target of an operation on `key`.

@@ -8,10 +8,9 @@ enum ClientSecurity {
     /// The credentials from `KV_CA` and `KV_TOKEN`. Tokens are not accepted as arguments, which other users of the
     /// machine can see.
     static let environment = Result<Transport, CommandFailure> { () throws(CommandFailure) in
-        let variables = ProcessInfo.processInfo.environment
         // A secret from a file often ends with the file's newline.
         func value(_ name: String) -> String? {
-            variables[name].map { $0.trimmingCharacters(in: .newlines) }.flatMap { $0.isEmpty ? nil : $0 }
+            TargetOptions.variable(name).map { $0.trimmingCharacters(in: .newlines) }.flatMap { $0.isEmpty ? nil : $0 }
         }
         do throws(StoreError) {
             return Transport(try Access(token: value("KV_TOKEN"), authority: value("KV_CA")))

@@ -13,7 +13,13 @@ enum Race {
         of candidates: [Candidate], headStart: Duration,
         _ attempt: @escaping @Sendable (Candidate) async -> Result<Value, CommandFailure>
     ) async throws(CommandFailure) -> Value {
-        try await withTaskGroup(of: Event<Value>.self, returning: Result<Value, CommandFailure>.self) { group in
+        if candidates.count == 1 {
+            switch await attempt(candidates[0]) {
+            case .success(let value): return value
+            case .failure(let failure): throw CommandFailure(combining: [failure])
+            }
+        }
+        return try await withTaskGroup(of: Event<Value>.self, returning: Result<Value, CommandFailure>.self) { group in
             defer { group.cancelAll() }
             var failures: [Int: CommandFailure] = [:]
             var started = 0

@@ -3,6 +3,7 @@ import CWatchdog
 import Foundation
 import KVClient
 import KVSystem
+import NIOCore
 
 /// `kv lock`
 struct Lock: AsyncParsableCommand {
@@ -49,6 +50,8 @@ struct Lock: AsyncParsableCommand {
     }
 
     func run() async throws {
+        // The default is a thread per core. This traps unless it precedes the first HTTP client.
+        NIOSingletons.groupLoopCountSuggestion = 1
         // SIGTERM comes at 75% of the TTL, so this leaves at least 10% for clock skew between nodes.
         let child = try GuardedCommand(command, grace: min(lifetime * 0.15, .seconds(10)))
         let result: kv_watchdog_result

@@ -4,6 +4,11 @@ extension Lock {
     /// Reads a plain, valid command line without ArgumentParser, whose reflection is a large part of the startup time
     /// that limits handovers between short commands. Returns `nil` for anything else, which the parser then handles.
     static func parsePlain(_ arguments: [String]) -> Lock? {
+        var arguments = arguments
+        if arguments.count > 2, arguments[0] == "--url" {
+            let subcommand = arguments.remove(at: 2)
+            arguments.insert(subcommand, at: 0)
+        }
         guard arguments.first == "lock", let end = arguments.firstIndex(of: "--") else { return nil }
         var target = TargetOptions()
         (target.url, target.requestedTimeout) = (nil, nil)

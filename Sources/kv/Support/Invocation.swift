@@ -8,8 +8,8 @@ enum Invocation {
 
     /// Parses the command on its own if possible, because building the parser's tree of all commands slows every start.
     static func parse(_ typed: [String]) throws -> any ParsableCommand {
+        if let lock = Lock.parsePlain(typed) { return lock }
         let arguments = try normalized(typed)
-        if let lock = Lock.parsePlain(arguments) { return lock }
         let named = KV.children.first { $0.spellings.contains(arguments.first ?? "") }
         if let named, named.children.isEmpty {
             do {

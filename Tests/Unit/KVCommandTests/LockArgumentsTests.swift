@@ -6,11 +6,11 @@ import Testing
 @Suite struct LockArgumentsTests {
     private func words(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
 
-    @Test(arguments: ["lock a -- true", "lock --url h:1 a --ttl 2m --wait 0 -- x --ttl -- -h"])
+    @Test(arguments: ["lock a -- true", "--url h:1 lock a -- x", "lock --url h:1 a --ttl 2m --wait 0 -- x --ttl -- -h"])
     func `plain command lines mean the same as with the parser`(line: String) throws {
         let plain = try #require(kv.Lock.parsePlain(words(line)))
         // The descriptions include every option, so this also fails if a new one is left unset.
-        #expect(try String(describing: plain) == String(describing: KV.parseAsRoot(words(line))))
+        #expect(try String(describing: plain) == String(describing: KV.parseAsRoot(Invocation.normalized(words(line)))))
     }
 
     @Test(arguments: [

@@ -138,7 +138,13 @@ struct LockClaim: Sendable {
 
     private static func randomID() -> [UInt8] {
         let digits = Array("0123456789abcdef".utf8)
-        return (0..<32).map { _ in digits[Int.random(in: digits.indices)] }
+        var id: [UInt8] = []
+        // Each random number costs a system call.
+        for _ in 0..<2 {
+            let bits = UInt64.random(in: 0...UInt64.max)
+            for shift in stride(from: 0, to: 64, by: 4) { id.append(digits[Int((bits >> UInt64(shift)) & 15)]) }
+        }
+        return id
     }
 
     /// Avoids `ProcessInfo.hostName`, which can block on DNS.

@@ -1,0 +1,34 @@
+internal import Synchronization
+
+/// Wakes the calls that are waiting for a server when a probe finishes.
+final class ProbeWaiters: Sendable {
+    private struct State: Sendable {
+        var finished: UInt64 = 0
+        var timers: Set<Task<Bool, Never>> = []
+    }
+
+    private let state = Mutex(State())
+
+    /// The number of finished probes.
+    var finished: UInt64 { state.withLock { $0.finished } }
+
+    func wakeAll() {
+        let timers = state.withLock { state -> Set<Task<Bool, Never>> in
+            state.finished += 1
+            return state.timers
+        }
+        for timer in timers { timer.cancel() }
+    }
+
+    /// Returns when `finished` exceeds `seen`, or after `limit`. Cancellation does not shorten the wait.
+    func wait(after seen: UInt64, limit: Duration) async {
+        let timer = Task { await Attempts.wait(limit) }
+        let hasMissed = state.withLock { state -> Bool in
+            state.timers.insert(timer)
+            return state.finished > seen
+        }
+        if hasMissed { timer.cancel() }
+        _ = await timer.value
+        _ = state.withLock { $0.timers.remove(timer) }
+    }
+}
