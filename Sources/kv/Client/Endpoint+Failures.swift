@@ -40,6 +40,8 @@ extension Endpoint {
         case 404 where problem.code == "not_found": return CommandFailure(.notFound, message)
         case 412: return CommandFailure(.preconditionFailed, message)
         case 408, 421: return CommandFailure(.error, message, isTransient: true)
+        case 500 where isWrite && problem.outcome != "not_applied":
+            return CommandFailure(.outcomeUnknown, message + "; the write may take effect now, later or never")
         case 503:
             let isQuorum = noQuorumCodes.contains(problem.code ?? "")
             return CommandFailure(isQuorum ? .noQuorum : .error, message, isTransient: true)

@@ -18,6 +18,7 @@ import Testing
         (503, "no_quorum", .noQuorum), (503, "electing", .noQuorum), (503, "storage_failed", .error),
         (504, "outcome_unknown", .outcomeUnknown), (400, "bad_key", .error), (409, "not_a_number", .error),
         (404, "not_a_member", .error), (404, "unknown_node", .error), (404, "unknown_path", .error),
+        (500, "internal", .outcomeUnknown),
     ])
     func `a status and its problem become an exit code`(
         _ status: Int, _ word: String, _ code: CommandFailure.Code
