@@ -56,7 +56,8 @@ struct Probe: Sendable {
     private func get(_ path: String, _ client: StoreClient) async throws(StoreError) -> Reply {
         do throws(Silence) {
             let answer = try await client.transport.send(
-                .get, path, to: address, headers: Transport.headers(clusterID: requiredID),
+                .get, path, to: address,
+                headers: Transport.headers(clusterID: requiredID) + [(ServerHealth.probeHeader, "true")],
                 within: min(max(.seconds(2), client.timeout / 3), .seconds(10)))
             return Reply(answer: answer, address: address, isWrite: false)
         } catch {

@@ -7,6 +7,10 @@ package struct ServerHealth: Decodable, Sendable {
         var total: UInt32
     }
 
+    /// Makes a control port respond to `/map` and `/health` without waiting for the active controller. Servers reject
+    /// unknown headers that begin with `kv-`.
+    package static let probeHeader = "x-kv-probe"
+
     private var cluster: String
     private var peers: Peers?
     package var clusterID: String?

@@ -32,7 +32,9 @@ struct EndpointProbe: Sendable {
     private func isGuess(_ endpoint: Endpoint) -> Bool { defaultController != nil && endpoint.url != defaultController }
 
     private func probe(_ endpoint: Endpoint) async throws(CommandFailure) -> Endpoint {
-        let answer = try await endpoint.send(.get, "/health", headers: [("accept", "application/json")])
+        var headers = [("accept", "application/json")]
+        if destination == .anyServer { headers.append((ServerHealth.probeHeader, "true")) }
+        let answer = try await endpoint.send(.get, "/health", headers: headers)
         let identity: ServerHealth
         do throws(CommandFailure) {
             identity = try endpoint.decode(ServerHealth.self, from: answer)

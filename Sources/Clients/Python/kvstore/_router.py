@@ -135,7 +135,8 @@ class _Router:
                 self._changed.notify_all()
 
     def _get(self, probe: _Probe, path: str) -> _Answer:
-        server = _Selection(probe.address, self._fields_for(probe.required_id))
+        # Without this header, a control port waits for the active controller.
+        server = _Selection(probe.address, self._fields_for(probe.required_id) | {"X-KV-Probe": "true"})
         deadline = time.monotonic() + self._probe_seconds
         return self._exchange(server, _Request("GET", path, is_timed=False), deadline, deadline)
 
