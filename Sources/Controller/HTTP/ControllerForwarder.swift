@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import KVClient
 internal import KVController
 internal import KVHTTP
 internal import NIOCore
@@ -22,6 +23,7 @@ struct ControllerForwarder: Sendable {
     func forwarding(_ route: Route) -> Route { route.answering { try await respond($0, $1) } }
 
     private func respond(_ request: RequestContext, _ local: Endpoint) async throws -> Response {
+        if let response = try await probe(request, local) { return response }
         let isForwarded = request.headers.contains { $0.name.canonicalName == Self.marker }
         let deadline = ContinuousClock.now + ControllerDirectory.takeoverTime
         while true {
@@ -40,6 +42,24 @@ struct ControllerForwarder: Sendable {
                 return ending(try await local(request), onLeaving: .unknown)
             }
             try await Task.sleep(for: Self.pollInterval)
+        }
+    }
+
+    /// Clients probe an address before key operations, which must not wait for a controller. They get this node's own
+    /// map and health, which also shows whether it has lost its peers.
+    private func probe(_ request: RequestContext, _ local: Endpoint) async throws -> Response? {
+        guard request.headers.contains(where: { $0.name.canonicalName == ServerHealth.probeHeader }) else { return nil }
+        switch await service.location() {
+        case .here, .retired: return nil
+        case .at, .unknown: break
+        }
+        if request.path == "/health" { return try await passThrough.respond(request, .single) }
+        guard request.path == "/map" else { return nil }
+        do {
+            return try await local(request)
+        } catch is ControllerError {
+            // This node has no map to offer, so the request is forwarded as usual.
+            return nil
         }
     }
 

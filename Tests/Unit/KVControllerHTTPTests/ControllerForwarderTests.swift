@@ -31,6 +31,18 @@ import Testing
         #expect(seen.first?.headers[.authorization] == "Bearer t")
     }
 
+    @Test func `probes do not go to the active controller`() async throws {
+        try await withForwarder(to: [active]) { (cluster: Cluster) async throws in
+            #expect(try await cluster.request(.get, "/map", [("x-kv-probe", "true")]).status == 200)
+            #expect(try await cluster.request(.get, "/health", [("x-kv-probe", "true")]).status == 202)
+        }
+        // The fake is also the only node. Requests for the controller would carry the marker.
+        let seen = active.seen.withLock { $0 }
+        #expect(seen.map(\.target) == ["/health"])
+        let names = seen.flatMap { request in request.headers.map { $0.name.canonicalName } }
+        #expect(!names.contains("x-kv-forwarded"))
+    }
+
     @Test func `a change with an unknown outcome is not sent again`() async throws {
         let crashing = FakeNode("crashing") { _ in
             Response(status: .ok, body: ResponseBody(contentLength: 10) { _ in throw Crash() })
