@@ -141,7 +141,8 @@ package final class ControllerCore {
     package func flush() { store.flush() }
 
     private func plannerInput(now: Int) -> MovePlanner.Input? {
-        MoveScheduler.input(view, isHalted: losses.alarm.isRaised, yielding: handovers.nodes(view), now: now)
+        let isHalted = losses.alarm.isRaised || !monitor.detector.exempt.isEmpty
+        return MoveScheduler.input(view, isHalted: isHalted, yielding: handovers.nodes(view), now: now)
     }
 
     private func planMoves(now: Int) {
@@ -203,6 +204,11 @@ package final class ControllerCore {
 
     func note(tokenError error: String?) { host.note(tokenError: error) }
     func note(diskIsFull isFull: Bool) { host.note(diskIsFull: isFull, events: store.events) }
+
+    func note(controlPort port: ControlPortMonitor, of node: NodeInfo) {
+        monitor.exempt(port.exempt)
+        host.note(unreachable: node, from: port.blocked.map(view.name), events: store.events)
+    }
 
     /// Starts a recovery. Keep delivering heartbeats, and call `pollRecovery` until it returns a result or throws.
     package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {

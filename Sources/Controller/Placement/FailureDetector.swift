@@ -58,6 +58,8 @@ public struct FailureDetector: Sendable {
     }
 
     public let limits: Limits
+    /// Live nodes whose heartbeats cannot arrive. Silence makes them suspect, but not down.
+    package var exempt: Set<NodeID> = []
     private var entries: [NodeID: Status] = [:]
     private var lastStep: Int?
 
@@ -124,7 +126,7 @@ public struct FailureDetector: Sendable {
             }
             let silent = now - entry.lastHeard
             if entry.condition.isLive {
-                if silent >= limits.failAfter {
+                if silent >= limits.failAfter, !exempt.contains(node) {
                     entry.condition = .down
                     entry.since = now
                     changes.append(.failed(node, silentFor: silent, isFailing: false))

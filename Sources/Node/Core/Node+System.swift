@@ -6,6 +6,13 @@ import Synchronization
 extension Node {
     /// This node's replica of the system partition, for the embedded controller.
     package var system: any SystemPartition { systemAccess }
+
+    /// Requests a transfer of the system partition's leadership. The function does not retain the node, which owns the
+    /// controller through its link.
+    package var controllerTransfer: @Sendable (NodeID) -> Void {
+        let access = systemAccess
+        return { access.transferLeadership(to: $0) }
+    }
 }
 
 /// Connects the controller's thread with the node's event loop and peer links.
@@ -41,6 +48,10 @@ final class SystemAccess: SystemPartition {
         // A blocked event loop cannot enforce the timeout.
         _ = waiter.done.wait(timeout: .now() + .milliseconds(Int(SystemRequests.timeout) + 500))
         return waiter.response.withLock { $0 }
+    }
+
+    func transferLeadership(to node: NodeID) {
+        _ = core.put(.perform { $0?.system.transferLeadership(to: node) })
     }
 
     func notePeer(_ heartbeat: Heartbeat) {

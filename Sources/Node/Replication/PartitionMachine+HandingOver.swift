@@ -1,4 +1,4 @@
-import KVProtocols
+package import KVProtocols
 
 /// Orderly handover of the lead: to the preferred leader, or because this node can't go on leading.
 extension PartitionMachine {
@@ -20,6 +20,15 @@ extension PartitionMachine {
             let leadership, leadership.isComplete, leadership.isInSync(index), leadership.closing == nil
         else { return }
         close(.handOver(from), in: &turn)
+    }
+
+    /// Begins a transfer, which a later tick completes. Does nothing unless this node leads and the member is in sync.
+    package mutating func transferLeadership(to node: NodeID, now: UInt64) {
+        guard node != replica.me, replica.state.membership.members.contains(node), !replica.leavers.contains(node),
+            let index = replica.electorate.index(of: node), leadership?.isInSync(index) == true
+        else { return }
+        let deadline = now + replica.settings.drain
+        _ = leadership?.close(.handOver(node), deadline: deadline)
     }
 
     mutating func handedOver(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {

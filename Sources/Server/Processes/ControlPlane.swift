@@ -43,11 +43,12 @@ final class ControlPlane: Sendable {
 
     /// Call once, before the node runs.
     /// - Returns: the control port, if there is one. It must keep running until the node has transferred leadership.
-    func attach(_ system: any SystemPartition, security: ServerSecurity, logger: Logger) -> [any Service] {
-        directory.attach(system)
+    func attach(_ host: Node, security: ServerSecurity, logger: Logger) -> [any Service] {
+        directory.attach(host.system)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
-            name: node.name, settings: ControllerSettings(cluster), mayFound: mayFound, system: system, logger: logger)
+            name: node.name, settings: ControllerSettings(cluster), mayFound: mayFound, system: host.system,
+            logger: logger, transfer: host.controllerTransfer)
         hosted.withLock { $0 = controller }
         let service = EmbeddedService(
             controller, directory: directory, cluster: cluster.name,

@@ -102,7 +102,7 @@ package struct NodeProcess {
             let service = KeyService(node: node, maximumWatches: configuration.limits.maxStreams, now: wallMilliseconds)
             let http = makeServer(service, security, httpLoops)
             // The control port stops first, because it forwards key operations to the other port.
-            let listeners: [any Service] = [http] + control.attach(node.system, security: security, logger: logger)
+            let listeners: [any Service] = [http] + control.attach(node, security: security, logger: logger)
             let recovery = CorruptionRecovery(replacement(security))
             let leave: @Sendable () async -> Void = {
                 http.windDown()

@@ -21,8 +21,9 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
         (self.process, self.controller, self.time) = (process, controller, time)
         core = EmbeddedCore(
             name: process.name, settings: controller.settings, mayFound: mayFound, system: self,
-            logger: TraceLog.logger("\(process.name) controller", time: time), clock: controller.clock
-        ) { Randomness(time.random.next()) }
+            logger: TraceLog.logger("\(process.name) controller", time: time), clock: controller.clock,
+            transfer: { node in process.put(.perform { $0?.system.transferLeadership(to: node) }) },
+            makeRandom: { Randomness(time.random.next()) })
         tick()
     }
 

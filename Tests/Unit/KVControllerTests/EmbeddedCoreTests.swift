@@ -8,6 +8,7 @@ import Testing
 private final class SharedRecords: SystemPartition, @unchecked Sendable {
     var status = SystemStatus()
     var losesNextResponse = false
+    var transfers: [NodeID] = []
     private(set) var writes: [Int] = []
     private var records: [Int: (value: [UInt8], version: Version)] = [:]
 
@@ -58,8 +59,55 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
     private func node(_ settings: ControllerSettings? = nil, mayFound: Bool = false) -> EmbeddedCore {
         EmbeddedCore(
             name: four[0], settings: settings ?? cluster.fake.settings, mayFound: mayFound, system: system,
-            logger: FakeCluster.silent, clock: cluster.fake.clock.clock
-        ) { SystemRandomNumberGenerator() }
+            logger: FakeCluster.silent, clock: cluster.fake.clock.clock,
+            transfer: { [system] in system.transfers.append($0) }, makeRandom: { SystemRandomNumberGenerator() })
+    }
+
+    private var failAfter: Int { cluster.fake.settings.failAfterMilliseconds }
+
+    /// All peers are connected, but only the first `senders` nodes get their heartbeats through.
+    private func run(_ host: EmbeddedCore, senders: Int, for milliseconds: Int) throws {
+        system.status.connected = Set((1..<4).map { heartbeat($0).node })
+        for _ in 0..<milliseconds / 100 {
+            for index in 0..<senders { _ = try host.heartbeat(heartbeat(index)) }
+            cluster.fake.clock.advance(100)
+            host.tick()
+        }
+    }
+
+    @Test func anUnreachableControllerFailsNoPeersAndTriesEachSuccessor() throws {
+        let host = node()
+        try run(host, senders: 4, for: 100)
+        let core = try #require(host.active())
+        let map = try #require(core.clusterMap)
+        try run(host, senders: 1, for: 5 * failAfter)
+        let members: [NodeID] = map.system?.members ?? []
+        #expect(Set(system.transfers) == Set(members).subtracting([heartbeat(0).node]))
+        #expect(core.clusterMap == map)
+        #expect(core.health().reasonCodes?.contains(.linkDown) == true)
+        #expect(core.obstacle(toSparing: four[0]) != nil)
+
+        // The last peer gets time to reconnect. After that, its silence is its own failure.
+        system.transfers = []
+        try run(host, senders: 3, for: failAfter / 2)
+        #expect(!core.events().events.contains { $0.kind == .failureDetected })
+        try run(host, senders: 3, for: failAfter)
+        #expect(core.health().nodes.down == 1)
+        #expect(system.transfers.isEmpty)
+    }
+
+    @Test func anUnreachableControllerThatIsElectedAgainWaits() throws {
+        let host = node()
+        try run(host, senders: 1, for: failAfter + 500)
+        #expect(system.transfers.count == 1)
+        system.status.term = nil
+        system.status.leader = heartbeat(1).node
+        host.tick()
+        system.elect(3)
+        try run(host, senders: 1, for: 19 * failAfter)
+        #expect(system.transfers.count == 1)
+        try run(host, senders: 1, for: failAfter)
+        #expect(system.transfers.count == 2)
     }
 
     @Test func retiringNeedsControlAddressesAndIsFinal() throws {

@@ -12,12 +12,16 @@ package actor EmbeddedController {
 
     nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
-    /// - Parameter mayFound: whether this node creates the cluster if none of the configured nodes belongs to one.
+    /// - Parameters:
+    ///   - mayFound: whether this node creates the cluster if none of the configured nodes belongs to one.
+    ///   - transfer: asks the node to transfer the leadership of the system partition to this replica.
     package init(
-        name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger
+        name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger,
+        transfer: @escaping @Sendable (NodeID) -> Void
     ) {
         core = EmbeddedCore(
-            name: name, settings: settings, mayFound: mayFound, system: system, logger: logger, clock: .system
+            name: name, settings: settings, mayFound: mayFound, system: system, logger: logger, clock: .system,
+            transfer: transfer
         ) { SystemRandomNumberGenerator() }
     }
 

@@ -15,12 +15,14 @@ package final class EmbeddedCore {
     private let name: String
     private let settings: ControllerSettings
     private let system: any SystemPartition
+    private let transfer: (NodeID) -> Void
     private let logger: Logger
     private let clock: ControllerClock
     private let makeRandom: () -> any RandomNumberGenerator
     private var role = Role.idle
     private var founding: Founding
     private var observer = Standby()
+    private var port = ControlPortMonitor()
     /// Takes precedence over the role, because the recovery's fence ends all leadership.
     private var recovering: ControllerCore?
     /// The result of founding or recovering, until this node has saved it.
@@ -31,9 +33,10 @@ package final class EmbeddedCore {
 
     package init(
         name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger,
-        clock: ControllerClock, makeRandom: @escaping () -> any RandomNumberGenerator
+        clock: ControllerClock, transfer: @escaping (NodeID) -> Void,
+        makeRandom: @escaping () -> any RandomNumberGenerator
     ) {
-        (self.name, self.settings, self.system) = (name, settings, system)
+        (self.name, self.settings, self.system, self.transfer) = (name, settings, system, transfer)
         (self.logger, self.clock, self.makeRandom) = (logger, clock, makeRandom)
         founding = Founding(settings, isFounder: mayFound, now: clock.monotonic())
     }
@@ -61,9 +64,11 @@ package final class EmbeddedCore {
     /// Call every 100 ms.
     package func tick() {
         observer.tick(system.status, now: clock.monotonic(), make: makeStandby)
+        if case let status = system.status, status.term == nil, status.leader != nil { port.endTenure() }
         guard recovering == nil else { return }
         do throws(ControllerError) {
             if let core = active() {
+                checkControlPort(for: core)
                 core.tick(nowMilliseconds: clock.monotonic())
                 guard try core.systemChanges.adopt(.reported(in: core.view) ?? SharedSettings(settings)) else { return }
                 logger.notice("cluster settings changed: restarting the controller")
@@ -83,6 +88,7 @@ package final class EmbeddedCore {
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         founding.hear(heartbeat)
         observer.hear(heartbeat)
+        port.hear(heartbeat.node)
         if heartbeat.mapEpoch > 0 { peersCluster = heartbeat.cluster }
         if let recovering {
             // Its state may be stale, so it only sends the recovery's requests.
@@ -108,6 +114,18 @@ package final class EmbeddedCore {
     }
 
     // MARK: Leading
+
+    private func checkControlPort(for core: ControllerCore) {
+        guard let map = core.clusterMap, let me = map.node(named: name) else { return }
+        let (limits, now) = (core.view.detector.limits, clock.monotonic())
+        port.step(connected: system.status.connected, limits: limits, now: now)
+        core.note(controlPort: port, of: me)
+        let members = map.system?.members ?? []
+        if let successor = port.takeSuccessor(of: me.id, among: members, failAfter: limits.failAfter, now: now) {
+            core.flush()
+            transfer(successor)
+        }
+    }
 
     private func judge(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
         // A newer map is an alarm only if no other controller has taken over.

@@ -84,6 +84,8 @@ final class NodeMonitor {
         return true
     }
 
+    func exempt(_ nodes: Set<NodeID>) { detector.exempt = nodes }
+
     func detectFailures(now: Int) {
         for change in detector.step(now: now) { note(change) }
     }

@@ -1,13 +1,27 @@
 import KVDocuments
+import KVProtocols
 
 /// Problems of the controller's own host, as reported by the process around it.
 struct HostProblems {
     private var diskProblem: String?
     private var tokenProblem: String?
+    private var portProblem: Reason?
 
     var reasons: [Reason] {
-        [diskProblem.map { Reason(.controllerDiskFull, $0) }, tokenProblem.map { Reason(.controllerTokensStale, $0) }]
-            .compactMap { $0 }
+        let disk = diskProblem.map { Reason(.controllerDiskFull, $0) }
+        let tokens = tokenProblem.map { Reason(.controllerTokensStale, $0) }
+        return [disk, tokens, portProblem].compactMap { $0 }
+    }
+
+    /// - Parameter peers: empty while the control port is reachable.
+    mutating func note(unreachable node: NodeInfo, from peers: [String], events: EventRecorder) {
+        guard !peers.isEmpty else { return portProblem = nil }
+        let problem =
+            "Heartbeats from \(peers.joined(separator: ", ")) do not reach the control port of \(node.name) at "
+            + "\(node.controlAddress ?? "an unknown address"), although the peer links work. Allow traffic to "
+            + "that address, or correct control_advertise"
+        if portProblem == nil { events.logger.warning("control port unreachable", metadata: ["reason": "\(problem)"]) }
+        portProblem = Reason(.linkDown, problem + ". Re-replication is paused")
     }
 
     mutating func note(tokenError error: String?) {

@@ -91,6 +91,8 @@ final class SystemReplica {
         if mayVote, machine.state != .empty { step(.tick) }
     }
 
+    func transferLeadership(to node: NodeID) { machine.transferLeadership(to: node, now: context.now) }
+
     func note(responder node: NodeID) {
         responder = (node, context.now + 1_000 + 2 * context.settings.heartbeatMilliseconds)
     }

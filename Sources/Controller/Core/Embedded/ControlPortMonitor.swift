@@ -1,0 +1,74 @@
+import KVPlacement
+import KVProtocols
+
+/// Detects that heartbeats do not reach the active controller although its peer links work, and picks a successor.
+///
+/// If most connected peers are silent, this node's control port is the likely cause. Times are in milliseconds.
+struct ControlPortMonitor {
+    private static let retryInterval = 1_000
+    /// In units of `fail_after_ms`. If all control ports are blocked, the controller tries each one at this interval.
+    private static let cooldown = 20
+
+    /// The observations since this node became the active controller.
+    private struct Tenure {
+        var steppedAt: Int?
+        var silence: [NodeID: Int] = [:]
+        var exempt: Set<NodeID> = []
+        var exemptUntil = 0
+        var blocked: [NodeID] = []
+        var attempts = 0
+        var requestedAt: Int?
+        var cooldownEnd: Int?
+    }
+
+    private var tenure = Tenure()
+    private var cooldownEnd = Int.min
+
+    /// The peers whose silence must not count as a failure.
+    var exempt: Set<NodeID> { tenure.exempt }
+    /// The peers that cannot reach the control port. Empty unless they are the majority of the connected ones.
+    var blocked: [NodeID] { tenure.blocked }
+
+    mutating func hear(_ node: NodeID) {
+        tenure.silence[node] = nil
+        tenure.exempt.remove(node)
+    }
+
+    /// Call on every tick of the active controller, before it detects failures.
+    mutating func step(connected: Set<NodeID>, limits: FailureDetector.Limits, now: Int) {
+        let gap = now - (tenure.steppedAt ?? now)
+        let elapsed = gap > limits.stall ? 0 : gap
+        var silence: [NodeID: Int] = [:]
+        for node in connected { silence[node] = tenure.silence[node, default: 0] + elapsed }
+        (tenure.silence, tenure.steppedAt) = (silence, now)
+
+        func majority(silentFor duration: Int) -> [NodeID] {
+            let silent = connected.filter { silence[$0, default: 0] >= duration }
+            return 2 * silent.count > connected.count ? silent.sorted() : []
+        }
+        let suspects = majority(silentFor: limits.suspectAfter)
+        // The exemption outlasts the outage, because the peers do not all reconnect at the same moment.
+        if !suspects.isEmpty { tenure.exemptUntil = now + limits.failAfter }
+        tenure.exempt = now < tenure.exemptUntil ? tenure.exempt.union(suspects).intersection(connected) : []
+        tenure.blocked = majority(silentFor: limits.failAfter)
+    }
+
+    /// The replica to transfer leadership to, if a transfer is due. Leadership goes around a ring, so that two blocked
+    /// nodes do not pass it back and forth. A retry skips the candidate that did not take over.
+    mutating func takeSuccessor(of me: NodeID, among members: [NodeID], failAfter: Int, now: Int) -> NodeID? {
+        guard !blocked.isEmpty, now >= cooldownEnd else { return nil }
+        if let requestedAt = tenure.requestedAt, now < requestedAt + Self.retryInterval { return nil }
+        let peers = members.filter { tenure.silence[$0] != nil }.sorted()
+        let ring = peers.filter { $0 > me } + peers.filter { $0 < me }
+        guard !ring.isEmpty else { return nil }
+        (tenure.requestedAt, tenure.cooldownEnd) = (now, now + Self.cooldown * failAfter)
+        tenure.attempts += 1
+        return ring[(tenure.attempts - 1) % ring.count]
+    }
+
+    /// Call while another node is the leader.
+    mutating func endTenure() {
+        cooldownEnd = tenure.cooldownEnd ?? cooldownEnd
+        tenure = Tenure()
+    }
+}
