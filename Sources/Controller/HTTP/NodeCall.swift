@@ -90,6 +90,10 @@ extension NodeCall {
         self.isObsolete = isObsolete
         if case .at = location {
             fields.append((name: ControllerForwarder.marker, value: "true"))
+            // The controller's address may lead to another cluster. A recovering one has no ID to compare yet.
+            for field in request.headers where field.name.canonicalName == "kv-cluster-id" && !isRecovery {
+                fields.append((name: field.name.rawName, value: field.value))
+            }
         } else if isRecovery {
             // Slow reads go to several nodes, but concurrent recovery plans block each other.
             isRead = false

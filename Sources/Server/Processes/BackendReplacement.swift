@@ -78,9 +78,11 @@ struct BackendReplacement {
         let addresses = try (configured + known.filter { !configured.contains($0) }).map {
             try ServerAddress("\(security.scheme)://\($0)")
         }
+        let directory = configuration.backend.path
+        let id = try SavedClusterID(dataDirectory: directory).read() ?? Enrollment.read(in: directory)?.ticket.cluster
         let transport = Transport(Access(encryption: security.certificates?.client, token: nil))
         try await BackendReplacement.awaitOthers(
-            clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, addresses) }, tell: tell,
+            clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, addresses, id) }, tell: tell,
             pause: pause)
     }
 
@@ -140,19 +142,23 @@ struct BackendReplacement {
     }
 
     /// Why the node can't give up its data yet, as the controller judges it; `nil` when it can.
-    private func obstacle(_ transport: Transport, _ addresses: [ServerAddress]) async -> String? {
+    private func obstacle(_ transport: Transport, _ addresses: [ServerAddress], _ clusterID: UInt64?) async -> String? {
         let target = "/nodes/\(configuration.name.percentEncoded)/dispensable"
+        // An old address may now belong to another cluster that has a node of the same name.
+        let headers = Transport.headers(clusterID: clusterID.map { String($0) })
         var failure = ""
+        var rejection: String?
         // Every control port forwards the request to the active controller.
         for address in addresses {
             do throws(Silence) {
-                return BackendReplacement.obstacle(
-                    in: try await transport.send(.get, target, to: address, within: .seconds(2)))
+                let answer = try await transport.send(.get, target, to: address, headers: headers, within: .seconds(2))
+                if answer.status == 200 { return BackendReplacement.obstacle(in: answer) }
+                rejection = rejection ?? BackendReplacement.obstacle(in: answer)
             } catch {
                 failure = error.reason
             }
         }
-        return "the controller is unreachable (\(failure))"
+        return rejection ?? "the controller is unreachable (\(failure))"
     }
 
     static func obstacle(in answer: ServerAnswer) -> String? {

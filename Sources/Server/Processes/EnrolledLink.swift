@@ -9,11 +9,17 @@ struct EnrolledLink: ControllerLink {
     let ticket: JoinTicket?
     let access: AccessControl?
     let peers: KnownPeers
+    let clusterID: SavedClusterID
     /// The node names and the controller's settings in the configuration file.
     let configured: (nodes: Set<String>, settings: String)
     let logger: Logger
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+        do {
+            if heartbeat.mapEpoch > 0 { try clusterID.note(heartbeat.cluster) }
+        } catch {
+            logger.warning("failed to save the cluster ID", metadata: ["error": "\(error)"])
+        }
         var heartbeat = heartbeat
         (heartbeat.ticket, heartbeat.tokens) = (ticket, access?.report)
         // A joined node's cluster settings are a copy, not an operator's choice to compare with the controller's.

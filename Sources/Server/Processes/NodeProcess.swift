@@ -141,7 +141,7 @@ package struct NodeProcess {
         let directory = configuration.backend.path
         return EnrolledLink(
             link: link, ticket: try Enrollment.read(in: directory)?.ticket, access: security.access,
-            peers: KnownPeers(dataDirectory: directory),
+            peers: KnownPeers(dataDirectory: directory), clusterID: SavedClusterID(dataDirectory: directory),
             configured: (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedText()), logger: logger)
     }
 
