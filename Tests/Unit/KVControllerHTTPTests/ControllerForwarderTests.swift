@@ -24,6 +24,8 @@ import Testing
             #expect(try await cluster.request(.put, "/policy", [("KV-Cluster-ID", "8")], body: "body").status == 421)
             #expect(try await cluster.request(.put, "/policy", [("KV-Cluster-ID", "7")], body: "body").status == 202)
         }
+        let forwarded = active.seen.withLock { $0.first?.headers[HTTPField.Name("KV-Cluster-ID")!] }
+        #expect(forwarded == "7")
     }
 
     @Test func `a change that a former controller rejects goes to its successor`() async throws {

@@ -1,5 +1,6 @@
 import KVDocuments
 import KVProtocols
+import Logging
 
 /// Problems of the controller's own host, as reported by the process around it.
 struct HostProblems {
