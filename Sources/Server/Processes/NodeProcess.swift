@@ -102,7 +102,7 @@ package struct NodeProcess {
             let service = KeyService(node: node, maximumWatches: configuration.limits.maxStreams, now: wallMilliseconds)
             let http = makeServer(service, security, httpLoops)
             // The control port stops first, because it forwards key operations to the other port.
-            let listeners: [any Service] = [http] + control.attach(node.system, security: security, logger: logger)
+            let listeners: [any Service] = [http] + control.attach(node, security: security, logger: logger)
             let recovery = CorruptionRecovery(replacement(security))
             let leave: @Sendable () async -> Void = {
                 http.windDown()
@@ -141,7 +141,7 @@ package struct NodeProcess {
         let directory = configuration.backend.path
         return EnrolledLink(
             link: link, ticket: try Enrollment.read(in: directory)?.ticket, access: security.access,
-            peers: KnownPeers(dataDirectory: directory),
+            peers: KnownPeers(dataDirectory: directory), clusterID: SavedClusterID(dataDirectory: directory),
             configured: (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedText()), logger: logger)
     }
 
