@@ -4,7 +4,7 @@ internal import KVHTTP
 enum ControllerPaths {
     private static let paths: Set<Substring> = [
         "/", "/alarm/acknowledge", "/events", "/history", "/internal/heartbeat", "/map", "/nodes", "/partitions",
-        "/policy", "/recover", "/stream", "/upgrade", "/upgrade/finish",
+        "/policy", "/recover", "/stream", "/upgrade", "/upgrade/finish", "/controller/retire", "/join", "/tokens",
     ]
 
     static func notFound(_ path: Substring, node: String, controllerURL: String?) -> Problem {
