@@ -25,6 +25,8 @@ package struct EmbeddedService: ControllerService {
 
     package var expectsController: Bool { directory.expectsController }
 
+    package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
+
     package func location() async -> ControllerLocation {
         if directory.status.term != nil, await controller.active() != nil { return .here }
         guard let address = directory.current, address != directory.own else { return .unknown }
@@ -155,6 +157,7 @@ package struct EmbeddedService: ControllerService {
             let isPeer = status.map.map { $0.node(heartbeat.node)?.name == heartbeat.name } ?? true
             if status.leader == nil, isPeer { applyRevocations(ledger) }
         }
+        directory.noteSender(of: heartbeat)
         return try await controller.heartbeat(heartbeat)
     }
 }
