@@ -10,6 +10,7 @@ struct Probe: Sendable {
 
     /// Records the result in the client's directory.
     func run(for client: StoreClient) async {
+        defer { client.directory.waiters.wakeAll() }
         do throws(StoreError) {
             let isController = asksForMap ? try await identify(client) : false
             if checksHealth, !isController { try await checkHealth(client) }
@@ -55,7 +56,8 @@ struct Probe: Sendable {
     private func get(_ path: String, _ client: StoreClient) async throws(StoreError) -> Reply {
         do throws(Silence) {
             let answer = try await client.transport.send(
-                .get, path, to: address, headers: Transport.headers(clusterID: requiredID),
+                .get, path, to: address,
+                headers: Transport.headers(clusterID: requiredID) + [(ServerHealth.probeHeader, "true")],
                 within: min(max(.seconds(2), client.timeout / 3), .seconds(10)))
             return Reply(answer: answer, address: address, isWrite: false)
         } catch {

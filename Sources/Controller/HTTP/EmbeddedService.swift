@@ -151,13 +151,13 @@ package struct EmbeddedService: ControllerService {
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+        directory.noteSender(of: heartbeat)
         // Otherwise a wiped or restored node would let a revoked admin token run a recovery.
         if let ledger = heartbeat.tokens?.ledger {
             let status = directory.status
             let isPeer = status.map.map { $0.node(heartbeat.node)?.name == heartbeat.name } ?? true
             if status.leader == nil, isPeer { applyRevocations(ledger) }
         }
-        directory.noteSender(of: heartbeat)
         return try await controller.heartbeat(heartbeat)
     }
 }

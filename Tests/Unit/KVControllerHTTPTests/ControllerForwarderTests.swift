@@ -24,6 +24,8 @@ import Testing
             #expect(try await cluster.request(.put, "/policy", [("KV-Cluster-ID", "8")], body: "body").status == 421)
             #expect(try await cluster.request(.put, "/policy", [("KV-Cluster-ID", "7")], body: "body").status == 202)
         }
+        let forwarded = active.seen.withLock { $0.first?.headers[HTTPField.Name("KV-Cluster-ID")!] }
+        #expect(forwarded == "7")
     }
 
     @Test func `a change that a former controller rejects goes to its successor`() async throws {
@@ -36,6 +38,18 @@ import Testing
         #expect(seen.map(\.body) == ["body"])
         #expect(seen.first?.target == "/policy?node=a")
         #expect(seen.first?.headers[.authorization] == "Bearer t")
+    }
+
+    @Test func `probes do not go to the active controller`() async throws {
+        try await withForwarder(to: [active]) { (cluster: Cluster) async throws in
+            #expect(try await cluster.request(.get, "/map", [("x-kv-probe", "true")]).status == 200)
+            #expect(try await cluster.request(.get, "/health", [("x-kv-probe", "true")]).status == 202)
+        }
+        // The fake is also the only node. Requests for the controller would carry the marker.
+        let seen = active.seen.withLock { $0 }
+        #expect(seen.map(\.target) == ["/health"])
+        let names = seen.flatMap { request in request.headers.map { $0.name.canonicalName } }
+        #expect(!names.contains("x-kv-forwarded"))
     }
 
     @Test func `a change with an unknown outcome is not sent again`() async throws {
