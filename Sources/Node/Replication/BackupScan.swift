@@ -38,6 +38,8 @@ struct BackupScan: Sendable {
     private var failure: BackupReply.State?
     private var writesSinceStep = 0
     private var stalls = 0
+    /// The number of ranges when the scan last had to wait for a page of keys.
+    private var awaitedRanges = 0
     var usedAt: UInt64 = 0
     /// A corrupt record at which the scan waits.
     var damaged: Key?
@@ -73,7 +75,7 @@ struct BackupScan: Sendable {
         let offset = request.cursor?.offset ?? 0
         // A delayed duplicate also ends here, so the scan itself must survive.
         guard queue.seek(to: offset, acknowledged: request.acknowledged) else { return BackupReply(.lost) }
-        let before = position
+        let (before, rangesBefore) = (position, awaitedRanges)
         if offset == queue.firstUnsent, held.map(cut.includes) != true {
             // The scan has to outpace inserts, or it would follow them forever.
             advance(keys: min(Self.stepKeys, keys + 2 * writesSinceStep), integrity: &integrity, store: store)
@@ -84,16 +86,21 @@ struct BackupScan: Sendable {
         if isScanned, next.offset == queue.end {
             return BackupReply(queue.isEmpty ? .complete : .scanned, records: records, next: next)
         }
-        return BackupReply(records.isEmpty && position == before ? .waiting : .scanning, records: records, next: next)
+        // After a restart, no page can be verified until the audit has read the whole partition. That can take minutes,
+        // so its progress must keep the client from giving up.
+        let isStalled = records.isEmpty && position == before && awaitedRanges <= rangesBefore
+        return BackupReply(isStalled ? .waiting : .scanning, records: records, next: next)
     }
 
     private mutating func advance(keys: Int, integrity: inout Integrity, store: some ReplicaStore) {
         var remaining = keys
         // Pages end at range boundaries, so they are usually a little shorter than requested.
         while remaining > keys / 2, !isScanned, queue.unsentBytes < Self.stepBytes {
-            guard case .intact(let page) = integrity.verify(after: position, keys: remaining, store: store),
-                copy(page.entries, integrity: &integrity, store: store)
-            else { return }
+            guard case .intact(let page) = integrity.verify(after: position, keys: remaining, store: store) else {
+                awaitedRanges = integrity.rangeCount
+                return
+            }
+            guard copy(page.entries, integrity: &integrity, store: store) else { return }
             position = page.next
             isScanned =
                 page.next.map { !$0.bytes.starts(with: prefix) && prefix.lexicographicallyPrecedes($0.bytes) } ?? true

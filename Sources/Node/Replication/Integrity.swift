@@ -33,6 +33,8 @@ struct Integrity: Sendable {
     }
 
     var isQuarantined: Bool { quarantine != nil }
+    /// Grows with each page of a long range that is being split.
+    var rangeCount: Int { ranges.count }
 
     var work: AuditWork {
         if let salvage, !salvage.isFinished { return salvage.suspectBuckets == nil ? .urgent : .background }

@@ -32,6 +32,8 @@ struct RangeSums: Sendable {
     /// Whether a range may be too long to verify in one step.
     private(set) var needsSplitting = false
 
+    var count: Int { spans.count }
+
     /// The most keys that one call scans.
     private var scanLimit: Int { 16 * rangeKeys }
 

@@ -119,6 +119,19 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(result == original)
     }
 
+    @Test func `an audit that the scan waits for counts as progress`() {
+        // Without ticks, these keys stay in one range that is too long to verify.
+        for number in 60..<260 { script.ask(.put(key(number), "new")) }
+        let download = Download(script)
+        for _ in 0..<100 { download.step() }
+        for _ in 0..<2 {
+            #expect(download.step() == .waiting)
+            script.step(NodeID(1), .continueAudit)
+            #expect(download.step() == .scanning)
+        }
+        #expect(download.finish()?.count == 260)
+    }
+
     @Test func `lost responses and delayed requests are harmless`() {
         let download = Download(script)
         let first = download.request
