@@ -153,6 +153,14 @@ import Testing
         #expect(!prefetch(2))
     }
 
+    @Test func oneVeryLongScanMovesScansOffTheEventLoop() {
+        var latency = ReadLatency()
+        latency.observeScan(nanoseconds: 50_000_000, entries: 1_024)
+        #expect(!latency.isSlow)
+        latency.observeScan(nanoseconds: 1_000_000_000, entries: 1_024)
+        #expect(latency.isSlow)
+    }
+
     @Test func occasionalPreemptionDoesNotLookLikeASlowDisk() {
         var latency = ReadLatency()
         for read in 0..<10_000 {

@@ -7,6 +7,8 @@ struct ReadLatency {
     private static let largestCredit = 500_000
     private static let slowDebt = 9_000_000
     private static let maximumDebt = 20_000_000
+    /// One scan this long is enough, because waiting for more samples would block the event loop into an election.
+    private static let conclusiveScan: UInt64 = 250_000_000
 
     private var debt = 0
     private(set) var isSlow = false
@@ -16,6 +18,7 @@ struct ReadLatency {
 
     /// A scan may take long enough to open one cached file per entry.
     mutating func observeScan(nanoseconds: UInt64, entries: Int) {
+        if nanoseconds >= Self.conclusiveScan { debt = Self.maximumDebt }
         observe(nanoseconds, allowed: 300_000 + 15_000 * entries)
     }
 
