@@ -5,11 +5,9 @@ import KVTransport
 
 /// Admits operations, carries out the router's decisions and delivers the outcomes.
 final class OperationRunner {
-    /// The limit of deletes from the expiry queue in flight, as they share the node's queues with clients.
+    /// The limit of deletes in flight from the expiry queue, and from the search. Clients wait behind them.
     private static let maximumExpiring = 1_024
     private static let expiryVisitsPerTick = 4_096
-    /// With this many operations in flight, expired keys are left for a retry or the next search.
-    private static let tooBusyForExpiry = 6_144
     private static let remindersPerTick = 32
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
@@ -24,6 +22,8 @@ final class OperationRunner {
     private var prefetch = OperationPrefetch()
     /// The keys from the expiry queue that are being deleted.
     private var expiring: Set<Key> = []
+    /// Those from the search are counted separately, so that its backlog does not delay the queue.
+    private var searched: Set<Key> = []
     /// The response to all further operations, during a shutdown.
     private var closure: Refusal?
     /// When a client's operation last arrived here, or its record from another leader.
@@ -166,7 +166,7 @@ final class OperationRunner {
             countTraffic(ending)
             completion(Answer(outcome: outcome, leader: cluster.name(of: leader)))
         case .listing(let completion):
-            if case .get(let key) = ending.operation.operation { expiring.remove(key) }
+            if case .get(let key) = ending.operation.operation, expiring.remove(key) == nil { searched.remove(key) }
             completion(outcome)
         case .peer(let node, let id), .detour(let node, let id):
             outcome = ending.operation.deliverable(
@@ -192,16 +192,18 @@ final class OperationRunner {
 
     func deleteExpired() {
         var (reminders, visited) = (0, 0)
-        while expiring.count < Self.maximumExpiring, visited < Self.expiryVisitsPerTick,
-            let expired = replicas.expiries.next(at: context.wall, limit: Self.maximumExpiring - expiring.count)
+        let limit = context.prefetcher.isSlow ? Self.maximumExpiring / 4 : Self.maximumExpiring
+        while expiring.count < limit, visited < Self.expiryVisitsPerTick,
+            let expired = replicas.expiries.next(at: context.wall, limit: limit - expiring.count)
         {
             visited += expired.count
             for (key, retries) in expired {
                 let partition = key.partition(of: context.settings.partitions)
                 guard let leader = replicas[partition]?.machine.leader else { continue }
                 if leader == me {
-                    guard mayDeleteExpired(in: partition), expiring.insert(key).inserted else { continue }
-                    deleteExpired(key, in: partition)
+                    guard mayDeleteExpired(key, in: partition) else { continue }
+                    expiring.insert(key)
+                    readExpired(key, in: partition)
                 } else if retries.nonzeroBitCount == 1, reminders < Self.remindersPerTick, !disk.refusesWrites {
                     // A leader that has restarted since the write does not have the key in its queue. Followers remind
                     // it with a read, at doubling intervals, and ignore the reply.
@@ -214,13 +216,20 @@ final class OperationRunner {
         }
     }
 
-    private func mayDeleteExpired(in partition: PartitionID) -> Bool {
-        replicas[partition]?.machine.isSynced == true && !disk.refusesWrites && router.count < Self.tooBusyForExpiry
+    /// Deletes a key that the search has found. At the limit, the key is left for its next pass.
+    func deleteExpired(_ key: Key, in partition: PartitionID) {
+        guard searched.count < Self.maximumExpiring, mayDeleteExpired(key, in: partition) else { return }
+        searched.insert(key)
+        readExpired(key, in: partition)
+    }
+
+    private func mayDeleteExpired(_ key: Key, in partition: PartitionID) -> Bool {
+        guard !expiring.contains(key), !searched.contains(key) else { return false }
+        return replicas[partition]?.machine.isSynced == true && !disk.refusesWrites
     }
 
     /// The leader reads the key, which turns an expired value into a tombstone.
-    func deleteExpired(_ key: Key, in partition: PartitionID) {
-        guard mayDeleteExpired(in: partition) else { return }
+    private func readExpired(_ key: Key, in partition: PartitionID) {
         // No client asked for this read, so it must not slow repairs as client traffic does.
         let served = servedAt
         begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .listing { _ in })
