@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+from unittest import mock
 
 import kvstore
 from harness.interceptor import Interceptor
@@ -91,6 +92,25 @@ class Scenarios:
         self.assertGreaterEqual(len(seen), 5, "join, acquire, renew, release and cleanup")
         self.assertEqual(self.keys(), [])
 
+    def test_a_failed_queue_cleanup_does_not_change_the_result_of_the_release(self):
+        def drop_cleanup(body, send):
+            first = json.loads(body)["then"][0]
+            return None if first["op"] == "delete" and first["key"] != self.name else send()
+
+        for status in (0, 7):
+            self.name += "x"
+            self.store.put(self.name, b"other")
+            proxy = self.proxy()
+            proxy.on_write = drop_cleanup
+            holder = self.start(url=proxy.url)
+            self.await_waiters(1)
+            self.store.delete(self.name)
+            self.token(holder)
+            if status:
+                self.store.delete(self.name)
+            holder.stdin.close()
+            self.assertNotIn("cannot release", self.exits(holder, status))
+
     def test_a_delayed_renewal_has_no_effect(self):
         delayed, proxy = [], self.proxy()
         holder = self.start(url=proxy.url, ttl=6)
@@ -149,6 +169,18 @@ class PythonTests(Scenarios, LockCase):
                     os._exit(held)
             self.assertEqual(os.waitpid(child, 0)[1], 0)
             self.assertEqual(self.keys(), [self.name])
+
+    def test_a_waiter_keeps_its_deadline_if_its_watch_cannot_start(self):
+        self.store.put(self.name, b"other")
+        attempts = []
+
+        def reject(_):
+            attempts.append(None)
+            self.assertLess(len(attempts), 20, "the watch is still retried after the deadline")
+            raise kvstore.Unavailable("too many streams")
+
+        with mock.patch.object(kvstore.Watch, "_connect", side_effect=reject), self.assertRaises(kvstore.LockTimeout):
+            self.enterContext(self.store.lock(self.name, ttl=600, wait=1))
 
     def test_tokens_compare_numerically(self):
         self.assertLess(kvstore.FencingToken.parse("2.3.9"), kvstore.FencingToken.parse("2.3.10"))

@@ -158,16 +158,16 @@ def _validate(name: str, ttl: float, wait: float | None, label: str) -> None:
 
 def _release(claim: _Claim, seconds: float) -> bool | None:
     """Retries for `seconds`. Returns whether the claim still owned the lock, or None if that is unknown."""
-    deadline, is_retry = _now() + seconds, False
+    deadline, may_have_deleted = _now() + seconds, False
     while True:
         try:
             was_owner = claim.release()
-            return None if is_retry else was_owner
+            return None if may_have_deleted else was_owner
         except StoreError as error:
             if not isinstance(error, _TRANSIENT) or _now() >= deadline:
                 logging.getLogger("kvstore").warning(
                     "cannot release the lock %r, so it will expire: %s", claim.name, error
                 )
                 return None
-        is_retry = True
+            may_have_deleted |= error.outcome == "unknown"
         time.sleep(_RETRY_SECONDS)

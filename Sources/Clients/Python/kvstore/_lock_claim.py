@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import secrets
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
+from ._errors import StoreError
 from ._types import Comparison, Delete, Entry, Get, Operation, Put
 
 if TYPE_CHECKING:
@@ -102,7 +104,9 @@ class _Claim:
         done = self.client.transaction([Comparison(self.name, value=self.owner)], [Delete(self.name), *rest], rest)
         tail = done.results[-1].entry
         if tail is not None and tail.value == self._ticket:
-            self.client.transaction([Comparison(self._tail, value=tail.value)], [Delete(self._tail)])
+            # The release is complete. A leftover tail blocks nobody and expires.
+            with contextlib.suppress(StoreError):
+                self.client.transaction([Comparison(self._tail, value=tail.value)], [Delete(self._tail)])
         return done.committed
 
     def _put(self) -> Put:

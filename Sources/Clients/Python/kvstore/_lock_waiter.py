@@ -8,6 +8,7 @@ import time
 from ._errors import NotApplied, OutcomeUnknown, StoreError, Unavailable
 from ._lock_claim import _Busy, _Claim, _Lease, _now
 from ._types import Reset
+from ._watch import Watch
 
 _TRANSIENT = (NotApplied, OutcomeUnknown, Unavailable)
 _RETRY_SECONDS = 0.1
@@ -70,7 +71,8 @@ class _Waiter:
 
     def _await_removal(self, key: str, seconds: float) -> None:
         client = self._claim.client
-        with client.watch_key(key, values=False) as watch:
+        # `watch_key` would wait for the connection before the timer starts.
+        with Watch(client, key, None, values=False, is_key=True) as watch:
             timer = threading.Timer(seconds, watch.close)
             timer.daemon = True
             timer.start()

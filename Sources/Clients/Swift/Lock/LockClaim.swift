@@ -99,15 +99,15 @@ struct LockClaim: Sendable {
     func release(retryingFor limit: Duration) async -> HeldLock.Release {
         await Task { () -> HeldLock.Release in
             let deadline = ContinuousClock.now + limit
-            var isRetry = false
+            var mayHaveDeleted = false
             while true {
                 do throws(StoreError) {
                     // A retry cannot distinguish its own earlier deletion from another client's.
-                    return try await releaseOnce() || isRetry ? .released : .notOwner
+                    return try await releaseOnce() || mayHaveDeleted ? .released : .notOwner
                 } catch {
                     guard error.isTemporary, ContinuousClock.now < deadline else { return .failed(error) }
+                    if error.mayHaveHappened { mayHaveDeleted = true }
                 }
-                isRetry = true
                 await Self.pause(until: .now + Self.retryInterval)
             }
         }.value
@@ -123,7 +123,11 @@ struct LockClaim: Sendable {
         let rest = leaving + [.get(tail)]
         let done = try await store.transaction(if: [.value(name, owner)], then: [.delete(name)] + rest, else: rest)
         if let ticket, done.results.last?.entry?.value == ticket {
-            try await store.transaction(if: [.value(tail, ticket)], then: [.delete(tail)])
+            do throws(StoreError) {
+                try await store.transaction(if: [.value(tail, ticket)], then: [.delete(tail)])
+            } catch {
+                // The release is complete. A leftover tail blocks nobody and expires.
+            }
         }
         return done.isCommitted
     }
