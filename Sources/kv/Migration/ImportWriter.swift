@@ -62,7 +62,9 @@ struct ImportWriter: Sendable {
                 guard error.isTemporary, ContinuousClock.now < deadline else {
                     let key = ImportReport.quoted(writes.first?.entry.key.bytes ?? [])
                     throw CommandFailure(
-                        .error, "the import stopped at \(key): \(error.message). Run the same command again to resume")
+                        .error,
+                        "the import stopped at \(key): \(error.message). The totals omit requests that were in "
+                            + "progress. To resume, fix the cause and run the same command again")
                 }
                 try await Task.sleep(for: .milliseconds(200))
             }
