@@ -12,7 +12,8 @@ struct SystemReport {
             let missing = system.everyone.filter { !canVote($0) }.map(view.name)
             let cause = missing.isEmpty ? "" : " (no heartbeat from \(missing.joined(separator: ", ")))"
             let message =
-                "No controller is active\(cause). Re-replication is paused. Start or reconnect the missing nodes. If "
+                "No controller is active\(cause). Re-replication is paused. Start the missing nodes, or allow "
+                + "traffic to their peer and control ports. If "
                 + "their data is permanently lost, or a recovery was interrupted, run kv recover"
             return [Reason(.noController, message)]
         }
