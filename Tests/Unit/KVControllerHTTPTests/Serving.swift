@@ -103,7 +103,7 @@ func withCluster(
             let server = HTTPServer(
                 host: "127.0.0.1", port: 0, limits: HTTPServerLimits(), security: .none, routes: node.routes,
                 eventLoopGroup: MultiThreadedEventLoopGroup.singleton,
-                logger: logger, onBound: { bound.yield($0) })
+                logger: logger, clusterID: { "7" }, onBound: { bound.yield($0) })
             group.addTask { try await server.run() }
             for await port in ports {
                 endpoints.append(NodeEndpoint(name: node.name, address: "127.0.0.1:\(port)"))

@@ -52,7 +52,7 @@ import Testing
         #expect(first["leader"] is NSNull)
         #expect(first["previous"] is NSNull)
         let whole = try json(try await cluster.controller.map())
-        #expect(Set(whole.keys) == ["cluster", "epoch", "policy", "nodes", "partitions"])
+        #expect(Set(whole.keys) == ["cluster", "cluster_id", "epoch", "policy", "nodes", "partitions"])
     }
 
     @Test func nodesComeWithTheirProblemsFirst() async throws {
