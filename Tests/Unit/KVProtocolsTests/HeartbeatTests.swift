@@ -4,6 +4,9 @@ import Testing
 
 /// A member that the JSON form left out would never arrive, and nobody would miss it.
 @Suite struct HeartbeatTests {
+    private let ledger = TokenLedger(
+        tokens: [.init(name: "a", sha256: "b", rights: "read", prefix: "c")], revoked: ["d"])
+
     private func arrives<Message: Codable & Equatable>(_ message: Message) throws {
         for (name, value) in Mirror(reflecting: message).children {
             let isAbsent =
@@ -34,6 +37,11 @@ import Testing
         heartbeat.holdings = Holdings(fence: 17, map: nil, partitions: [])
         heartbeat.conditions = [NodeCondition(.diskStalled, "hung", milliseconds: 19)]
         heartbeat.corruption = CorruptionReport(quarantined: [PartitionID(20)], quarantines: 21, mismatches: 22)
+        heartbeat.ticket = JoinTicket(cluster: 23, invitation: 24)
+        heartbeat.tokens = TokenReport(digest: "25", saved: true, ledger: ledger)
+        (heartbeat.settings, heartbeat.controlAddress) = ("{}", "127.0.0.1:3")
+        heartbeat.system = .init(partition: .system, ballot: .zero, epoch: 26, synced: true, lagging: [])
+        (heartbeat.pendingFence, heartbeat.settingsChecksum) = (27, 28)
         try arrives(heartbeat)
     }
 
@@ -43,6 +51,7 @@ import Testing
             verdict: .welcome, reason: "because", cluster: 1, node: NodeID(2), map: map, nextMilliseconds: 3)
         (reply.controller, reply.mapEpoch, reply.fence, reply.missedBy) = (4, 5, 6, [NodeID(7)])
         reply.isYielding = true
+        (reply.tokens, reply.ballot, reply.isRelay) = (ledger, Ballot(counter: 8, node: NodeID(9)), true)
         try arrives(reply)
     }
 }
