@@ -1,7 +1,6 @@
 #include "watchdog.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -79,18 +78,45 @@ static int report_failure(const char *program) {
     return number == ENOENT ? 127 : 126;
 }
 
-static pid_t spawn(char *const *command, const start_message *start) {
-    if (setenv("KV_FENCING_TOKEN", start->token, 1) != 0 || setenv("KV_LOCK_OWNER", start->owner, 1) != 0) return -1;
-    pid_t child = fork();
-    if (child != 0) return child;
+/// Executes the command when the start message arrives. Returns an exit code otherwise.
+static int await_start(int gate, char *const *command) {
 #ifdef __linux__
     prctl(PR_SET_PDEATHSIG, SIGKILL);
 #endif
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    execvp(command[0], command);
-    _exit(report_failure(command[0]));
+    start_message start;
+    if (!receive(gate, &start, sizeof start)) return 126;
+    close(gate);
+    if (setenv("KV_FENCING_TOKEN", start.token, 1) == 0 && setenv("KV_LOCK_OWNER", start.owner, 1) == 0) {
+        sigset_t none;
+        sigemptyset(&none);
+        sigprocmask(SIG_SETMASK, &none, NULL);
+        execvp(command[0], command);
+    }
+    return report_failure(command[0]);
+}
+
+/// Forks the command's process in advance, so that the fork does not add to the time under the lock.
+/// The process waits for a start message on `gate`. Returns -1 and sets errno on failure.
+static pid_t prepare(int socket, char *const *command, int *gate) {
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0) return -1;
+    pid_t child = fork();
+    if (child < 0) return -1;
+    if (child == 0) {
+        close(socket);
+        close(ends[0]);
+        _exit(await_start(ends[1], command));
+    }
+    close(ends[1]);
+    *gate = ends[0];
+    return child;
+}
+
+/// Ends a prepared process that was not started.
+static void discard(pid_t child) {
+    if (child < 0) return;
+    kill(child, SIGKILL);
+    waitpid(child, NULL, 0);
 }
 
 /// Returns whether any child is still running.
@@ -160,16 +186,27 @@ static void run_watchdog(int socket, char *const *command, int64_t grace_ms) {
     prctl(PR_SET_NAME, "lock-watchdog");
 #endif
     kv_descendants_adopt();
+    int gate = -1;
+    pid_t child = prepare(socket, command, &gate);
+    int failure = errno;
+    // The command stays in kv's process group and so keeps the terminal. Stopping that group must not stop us.
+    setsid();
     start_message start;
-    if (!receive(socket, &start, sizeof start)) return;
-    supervision state = {.socket = socket, .deadline = start.deadline, .linger_until = NEVER, .kill_at = NEVER};
+    if (!receive(socket, &start, sizeof start)) {
+        discard(child);
+        return;
+    }
+    supervision state = {
+        .socket = socket, .command = child, .deadline = start.deadline, .linger_until = NEVER, .kill_at = NEVER};
     if (kv_watchdog_now() >= start.deadline) {
         state.result.overdue = true;
-    } else if ((state.command = spawn(command, &start)) < 0) {
+        discard(child);
+    } else if (child < 0) {
+        errno = failure;
         state.result.code = report_failure(command[0]);
     } else {
-        // The command stays in kv's process group and so keeps the terminal. Stopping that group must not stop us.
-        setsid();
+        post(gate, &start, sizeof start);
+        close(gate);
         supervise(&state, grace_ms);
     }
     post(socket, &state.result, sizeof state.result);
@@ -180,7 +217,6 @@ static void run_watchdog(int socket, char *const *command, int64_t grace_ms) {
 int kv_watchdog_create(kv_watchdog *watchdog, char *const *command, int64_t grace_ms) {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM, 0, ends) != 0) return errno;
-    fcntl(ends[1], F_SETFD, FD_CLOEXEC);
     kv_descendants_adopt();
     errno = EMFILE;
     pid_t process = ends[1] < FD_SETSIZE ? fork() : -1;

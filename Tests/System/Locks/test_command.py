@@ -45,6 +45,16 @@ class CommandTests(LockCase):
         self.finish(holder, 9)
         self.assertEqual(self.keys(), [])
 
+    def test_a_waiter_that_ends_never_runs_its_command(self):
+        for number in (signal.SIGTERM, signal.SIGKILL):
+            self.name += "x"
+            self.store.put(self.name, b"other")
+            waiter = self.cli("echo started")
+            self.await_waiters(1)
+            waiter.send_signal(number)
+            # The pipes close only after the watchdog and the process prepared for the command have exited.
+            self.assertEqual(waiter.communicate(timeout=120), (b"", b""))
+
     def test_nohup_is_inherited(self):
         self.exits(self.spawn(["nohup", *self.command_line("sh", "-c", "kill -HUP 0; exit 9")]), 9)
 
