@@ -19,7 +19,7 @@ package struct ConnectionSettings: Sendable {
     }
 
     /// The caller must shut the client down.
-    package func makeClient(on group: any EventLoopGroup, tls: TLSConfiguration?) -> HTTPClient {
+    package func makeClient(on group: any EventLoopGroup, tls: TLSConfiguration?, traces: Bool = true) -> HTTPClient {
         // Our servers never redirect, so a redirect would take the request and its token somewhere else.
         var configuration = HTTPClient.Configuration(
             tlsConfiguration: tls, redirectConfiguration: .disallow, timeout: timeout,
@@ -28,6 +28,7 @@ package struct ConnectionSettings: Sendable {
         // Report a refused connection immediately, so that the caller can fail over.
         configuration.connectionPool.retryConnectionEstablishment = false
         configuration.httpVersion = .http1Only
+        if !traces { configuration.tracing.tracer = nil }
         return HTTPClient(eventLoopGroup: group, configuration: configuration)
     }
 }

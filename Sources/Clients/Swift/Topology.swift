@@ -75,6 +75,7 @@ struct Topology: Sendable {
     private func index(of key: Key) -> Int { Int(Slot(of: key).rawValue) / slotsPerLeader }
 
     private static func unique(_ addresses: [ServerAddress]) -> [ServerAddress] {
+        guard addresses.count > 1 else { return addresses }
         var seen: Set<ServerAddress> = []
         return addresses.filter { seen.insert($0).inserted }
     }

@@ -22,16 +22,17 @@ package final class Transport: Sendable {
     private let streams: HTTPClient
 
     /// - Parameter timeout: that of calls. Connecting gives up earlier, so that a write is known to be unsent.
-    package init(_ access: Access, timeout: Duration = .seconds(10)) {
+    /// - Parameter traces: whether requests create tracing spans, which cost time even without a tracer.
+    package init(_ access: Access, timeout: Duration = .seconds(10), traces: Bool = true) {
         let connecting = min(Transport.connecting, TimeAmount(timeout * 0.75))
         self.access = access
         let group = HTTPClient.defaultEventLoopGroup
         requests = ConnectionSettings(connectTimeout: connecting, connectionsPerHost: Transport.connections)
-            .makeClient(on: group, tls: access.encryption)
+            .makeClient(on: group, tls: access.encryption, traces: traces)
         streams = ConnectionSettings(
             connectTimeout: connecting, readTimeout: Transport.silence,
             connectionsPerHost: Transport.streamsOfServer
-        ).makeClient(on: group, tls: access.encryption)
+        ).makeClient(on: group, tls: access.encryption, traces: traces)
     }
 
     deinit {

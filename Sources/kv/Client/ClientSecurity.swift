@@ -13,7 +13,7 @@ enum ClientSecurity {
             TargetOptions.variable(name).map { $0.trimmingCharacters(in: .newlines) }.flatMap { $0.isEmpty ? nil : $0 }
         }
         do throws(StoreError) {
-            return Transport(try Access(token: value("KV_TOKEN"), authority: value("KV_CA")))
+            return Transport(try Access(token: value("KV_TOKEN"), authority: value("KV_CA")), traces: false)
         } catch {
             throw CommandFailure(.error, error.message)
         }

@@ -68,6 +68,7 @@ final class CommandClient: Sendable {
     /// path, are included only if they pass the probe.
     func store() async throws(CommandFailure) -> StoreClient {
         let selected = try await select(excluding: [])
+        guard endpoints.count > 1 else { return try selected.server.store(fallbacks: []) }
         let others = await withTaskGroup(of: Result<Endpoint, CommandFailure>.self) { [probe] group in
             for (index, endpoint) in endpoints.enumerated() where index != selected.index {
                 guard probe.defaultController != nil || endpoint.hasPath || probe.destination != .anyServer else {
