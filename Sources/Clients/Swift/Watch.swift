@@ -100,12 +100,23 @@ public final class Watch: AsyncSequence, Sendable {
         /// - Returns: `nil` when the task is cancelled.
         public mutating func next() async throws(StoreError) -> WatchEvent? {
             watch.place.withLock { $0.position = $0.next }
+            return try await next(converting: watch.take)
+        }
+
+        /// The next event's name, without the cost of decoding its data. The position does not advance.
+        mutating func nextName() async throws(StoreError) -> String? {
+            try await next(converting: { event throws(StoreError) -> String? in event.name })
+        }
+
+        private mutating func next<Event>(
+            converting convert: (EventParser.Event) throws(StoreError) -> Event?
+        ) async throws(StoreError) -> Event? {
             var attempts = Attempts(within: watch.client.timeout)
             while !Task.isCancelled {
                 do throws(StoreError) {
                     while let event = try await read(attempts) {
                         attempts.succeeded()
-                        if let news = try watch.take(event) { return news }
+                        if let news = try convert(event) { return news }
                     }
                     events = nil  // The server stops.
                     _ = await attempts.pauseAnyway()

@@ -1,7 +1,9 @@
 import ArgumentParser
+import AsyncHTTPClient
 import CWatchdog
 import Foundation
 import KVClient
+import KVHTTP
 import KVSystem
 import NIOCore
 
@@ -24,6 +26,8 @@ struct Lock: AsyncParsableCommand {
 
     static let defaultTTL = DurationArgument<Seconds>(seconds: 15)
     private static let lostStatus: Int32 = 7
+    /// Running on the connections' thread saves two thread switches per request.
+    private static let executor = LoopExecutor(HTTPClient.defaultEventLoopGroup.next())
 
     @OptionGroup var target: TargetOptions
 
@@ -57,20 +61,22 @@ struct Lock: AsyncParsableCommand {
         let result: kv_watchdog_result
         do {
             defer { child.finish() }
-            result = try await run(child, under: try await acquire(for: child))
+            result = try await withTaskExecutorPreference(Self.executor) {
+                try await run(child, under: try await acquire(for: child))
+            }
         } catch let error as StoreError where error.kind == .lockLost {
             Terminal.complain(error.message)
             throw ExitCode(Self.lostStatus)
         }
         if result.signal == SIGINT { kv_signals_exit(SIGINT) }
-        let status = result.signal == 0 ? result.code : 128 + result.signal
-        if status != 0 { throw ExitCode(status) }
+        // Returning would start another thread, only to exit on the main actor. No output is buffered.
+        _exit(result.signal == 0 ? result.code : 128 + result.signal)
     }
 
     private func acquire(for child: GuardedCommand) async throws -> HeldLock {
         let client = target.client()
         let wait = wait.map { Duration.milliseconds($0.milliseconds) }
-        let waiting = Task { [name, lifetime, label] in
+        let waiting = Task(executorPreference: Self.executor) { [name, lifetime, label] in
             try await client.store().acquireLock(name, ttl: lifetime, wait: wait, label: label) {
                 if Terminal.Stream.error.isTerminal { Output.note("waiting for the lock \(name)") }
             }
@@ -81,7 +87,7 @@ struct Lock: AsyncParsableCommand {
 
     private func run(_ child: GuardedCommand, under lock: HeldLock) async throws -> kv_watchdog_result {
         let result: Result<kv_watchdog_result, any Error>
-        do { result = .success(try await child.run(under: lock)) } catch { result = .failure(error) }
+        do { result = .success(try await child.run(under: lock, on: Self.executor)) } catch { result = .failure(error) }
         // If kv was paused after the command had finished in time, an expired key is not a loss.
         let isCurrent = ContinuousClock.now < lock.deadline
         switch await lock.release() {

@@ -45,7 +45,7 @@ final class GuardedCommand: Sendable {
 
     /// Runs the command and renews the lock until the command and its descendants have exited.
     /// - Throws: `StoreError` of the kind `lockLost` if they had to be stopped.
-    func run(under lock: HeldLock) async throws -> kv_watchdog_result {
+    func run(under lock: HeldLock, on executor: any TaskExecutor) async throws -> kv_watchdog_result {
         let (results, continuation) = AsyncStream.makeStream(of: kv_watchdog_result.self)
         try state.withLock { state in
             guard state.interruption == nil else { throw CancellationError() }
@@ -58,7 +58,7 @@ final class GuardedCommand: Sendable {
             kv_watchdog_start(
                 watchdog, Self.deadline(of: lock), lock.token.description, String(decoding: lock.owner, as: UTF8.self))
         }
-        let keeper = Task { [watchdog] in
+        let keeper = Task(executorPreference: executor) { [watchdog] in
             let loss = await lock.keep { kv_watchdog_set_deadline(watchdog, Self.deadline(of: lock)) }
             if loss != nil { kv_watchdog_set_deadline(watchdog, min(kv_watchdog_now(), Self.deadline(of: lock))) }
             return loss

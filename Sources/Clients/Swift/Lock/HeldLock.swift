@@ -71,7 +71,9 @@ public final class HeldLock: Sendable {
 
     /// Renews the lock until it is lost, and returns the reason. Returns `nil` if the task is cancelled.
     package func keep(onRenewal: @escaping @Sendable () -> Void = {}) async -> StoreError? {
-        await withTaskGroup(of: StoreError?.self) { group in
+        // Most locks are released before their first renewal, and stopping the tasks below would delay that.
+        guard await LockClaim.pause(until: renewalTime) else { return nil }
+        return await withTaskGroup(of: StoreError?.self) { group in
             group.addTask { await self.renew(onRenewal) }
             // The deadline also applies while a request hangs.
             group.addTask {
@@ -85,6 +87,7 @@ public final class HeldLock: Sendable {
         }
     }
 
+    /// Must run in a task that is not cancelled.
     package func release() async -> Release {
         let limit = isHeld ? min(claim.ttl, timeout) : .zero
         state.withLock { $0.isEnded = true }
@@ -94,8 +97,6 @@ public final class HeldLock: Sendable {
     private func renew(_ onRenewal: @Sendable () -> Void) async -> StoreError? {
         while true {
             let last = state.withLock { $0.lease }
-            let due = last.sentAt + claim.ttl * Self.renewAfter
-            guard await LockClaim.pause(until: max(due, .now + LockClaim.retryInterval)) else { return nil }
             guard isHeld else { return overdueError }
             do throws(StoreError) {
                 guard let lease = try await claim.renew(last.version) else {
@@ -107,7 +108,12 @@ public final class HeldLock: Sendable {
             } catch {
                 if !error.isCancelled { state.withLock { $0.lastFailure = error } }
             }
+            guard await LockClaim.pause(until: max(renewalTime, .now + LockClaim.retryInterval)) else { return nil }
         }
+    }
+
+    private var renewalTime: ContinuousClock.Instant {
+        state.withLock { $0.lease.sentAt } + claim.ttl * Self.renewAfter
     }
 
     private func end(of lease: LockClaim.Lease) -> ContinuousClock.Instant { lease.sentAt + claim.ttl * Self.lostAfter }

@@ -95,22 +95,20 @@ struct LockClaim: Sendable {
         try await store.transaction(if: [.value(tail, ticket)], then: entries, else: [entries[0]])
     }
 
-    /// Frees the lock and the place, even if the calling task is cancelled.
+    /// Frees the lock and the place. Cancellation aborts it, so a cancellable caller must use a separate task.
     func release(retryingFor limit: Duration) async -> HeldLock.Release {
-        await Task { () -> HeldLock.Release in
-            let deadline = ContinuousClock.now + limit
-            var mayHaveDeleted = false
-            while true {
-                do throws(StoreError) {
-                    // A retry cannot distinguish its own earlier deletion from another client's.
-                    return try await releaseOnce() || mayHaveDeleted ? .released : .notOwner
-                } catch {
-                    guard error.isTemporary, ContinuousClock.now < deadline else { return .failed(error) }
-                    if error.mayHaveHappened { mayHaveDeleted = true }
-                }
-                await Self.pause(until: .now + Self.retryInterval)
+        let deadline = ContinuousClock.now + limit
+        var mayHaveDeleted = false
+        while true {
+            do throws(StoreError) {
+                // A retry cannot distinguish its own earlier deletion from another client's.
+                return try await releaseOnce() || mayHaveDeleted ? .released : .notOwner
+            } catch {
+                guard error.isTemporary, ContinuousClock.now < deadline else { return .failed(error) }
+                if error.mayHaveHappened { mayHaveDeleted = true }
             }
-        }.value
+            await Self.pause(until: .now + Self.retryInterval)
+        }
     }
 
     /// - Returns: `false` if the task was cancelled.

@@ -30,7 +30,7 @@ struct LockWaiter {
                 let hasTime = (claim.isQueued && !isLast) || ContinuousClock.now < progressAt + timeout
                 guard error.isTemporary, hasTime else {
                     // If this fails too, the keys expire, and the first error is the one to report.
-                    if mayHaveWritten { _ = await claim.release(retryingFor: .zero) }
+                    if mayHaveWritten { _ = await Task { [claim] in await claim.release(retryingFor: .zero) }.value }
                     throw error
                 }
                 await LockClaim.pause(until: .now + LockClaim.retryInterval)
@@ -96,10 +96,11 @@ struct LockWaiter {
 
     private static func watch(_ key: String, _ store: StoreClient) async throws(StoreError) {
         var events = store.watch(key: key, values: false).makeAsyncIterator()
-        while let event = try await events.next() {
-            switch event {
-            case .reset: if try await store.get(key) == nil { return }
-            case .change(let change): if change.kind != .put { return }
+        while let name = try await events.nextName() {
+            switch name {
+            case "reset": if try await store.get(key) == nil { return }
+            case "delete", "expire": return
+            default: break
             }
         }
     }

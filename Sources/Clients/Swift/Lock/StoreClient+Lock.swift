@@ -37,7 +37,7 @@ extension StoreClient {
         let wasHeld = lock.isHeld
         keeper.cancel()
         let loss = await keeper.value
-        let release = await lock.release()
+        let release = await Task { await lock.release() }.value
         guard wasHeld else { throw loss ?? lock.overdueError }
         if case .notOwner = release { throw lock.notOwnerError }
         return try result.get()
