@@ -15,11 +15,13 @@ final class WindingDown: Sendable {
     func socketClosed() { sockets.subtract(1, ordering: .relaxed) }
 
     /// Hummingbird does not wait for connections that arrived at the last moment, and exiting would reset them. Waits
-    /// for up to 5 s, or until the task is cancelled.
+    /// for up to 5 s, even if the task is cancelled: a node that restarts within its process binds the same port next.
     func awaitSockets() async {
-        let deadline = ContinuousClock.now + .seconds(5)
-        while sockets.load(ordering: .relaxed) > 0, ContinuousClock.now < deadline {
-            do { try await Task.sleep(for: .milliseconds(5)) } catch { return }
-        }
+        await Task {
+            let deadline = ContinuousClock.now + .seconds(5)
+            while sockets.load(ordering: .relaxed) > 0, ContinuousClock.now < deadline {
+                do { try await Task.sleep(for: .milliseconds(5)) } catch { return }
+            }
+        }.value
     }
 }
