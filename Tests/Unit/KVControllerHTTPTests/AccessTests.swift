@@ -42,7 +42,7 @@ import HTTPTypes
                     #expect((refused == 401) != isProbe, "\(method) \(path) \(refused)")
                     guard method != .get || path == "/recover", path != "/batch", path != "/txn" else { continue }
                     #expect(try await cluster.request(method, path, [fields["read", default: ("", "")]]).status == 403)
-                    let isKey = ["/kv/a", "/keys", "/ttl/a", "/restore/floor"].contains(path)
+                    let isKey = ["/kv/", "/keys", "/ttl/", "/restore/floor"].contains(where: path.hasPrefix)
                     let written = try await cluster.request(method, path, [fields["write", default: ("", "")]]).status
                     #expect((written == 403) != isKey, "\(method) \(path) \(written)")
                 }
