@@ -1,0 +1,16 @@
+public import KVProtocols
+public import KVReplication
+
+/// Backup and restore requests for any partition, which the node forwards to its leader. Safe from any thread.
+public protocol BackupSource: Sendable {
+    /// `nil` until the node has joined a cluster.
+    func clusterMap() async -> ClusterMap?
+
+    /// About 4 MiB of a point-in-time scan at most, plus one value. Needs `ClusterLevel.backups`.
+    /// `.complete` means that all records of the scan are committed.
+    func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply
+
+    /// Durably makes the first component of the partition's future versions at least `counter`. Needs
+    /// `ClusterLevel.backups`. Returns `false` if that was not confirmed within two seconds; it may still take effect.
+    func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool
+}
