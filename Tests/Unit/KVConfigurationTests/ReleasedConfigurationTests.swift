@@ -18,7 +18,7 @@ import Testing
         for name in names {
             let path = configurations.appending(path: name).path
             let cluster = try ClusterConfiguration.load(path: path, knownBackends: Fixture.backends)
-            #expect(cluster.nodes.count == 4, "\(name)")
+            #expect(cluster.nodes.count == (name.hasSuffix("ha.json") ? 3 : 4), "\(name)")
         }
     }
 }
