@@ -134,7 +134,7 @@ let package = Package(
         // What both kinds of server share
         room("KVSecurity", "Server/Security", ["KVProtocols", "KVSystem", logging, nioCore, nioSSL]),
         room(
-            "KVLimits", "Server/Limits", ["KVSecurity"]),
+            "KVLimits", "Server/Limits", ["KVSecurity", "KVSystem"]),
         room(
             "KVHTTP", "Server/HTTP",
             [
@@ -155,7 +155,8 @@ let package = Package(
             "KVNode", "Node/Core",
             ["KVProtocols", "KVSystem", "KVReplication", "KVStorage", "KVTransport", logging, nioCore]),
         room(
-            "KVService", "Node/Service", ["KVProtocols", "KVOperations", "KVNode", "KVSecurity", "KVLimits"]),
+            "KVService", "Node/Service",
+            ["KVProtocols", "KVSystem", "KVOperations", "KVNode", "KVSecurity", "KVLimits"]),
         room(
             "KVNodeHTTP", "Node/HTTP",
             [
@@ -173,7 +174,7 @@ let package = Package(
             "KVControllerHTTP", "Controller/HTTP",
             [
                 "KVProtocols", "KVDocuments", "KVClient", "KVController", "KVHTTP", "KVSecurity", "KVWebUI",
-                "KVLimits",
+                "KVLimits", "KVSystem",
                 hummingbirdCore,
                 httpTypes, lifecycle, asyncHTTPClient, logging, nioCore, nioEmbedded, nioHTTP1,
                 nioHTTPCompression, nioPosix, nioSSL,
@@ -182,7 +183,10 @@ let package = Package(
         // For programs that use a cluster
         room(
             "KVClient", "Clients/Swift",
-            ["KVProtocols", "KVDocuments", "KVSecurity", asyncHTTPClient, nioCore, nioHTTP1, nioPosix, nioSSL],
+            [
+                "KVProtocols", "KVSystem", "KVDocuments", "KVSecurity", asyncHTTPClient, nioCore, nioHTTP1, nioPosix,
+                nioSSL,
+            ],
             exclude: ["README.md"]),
 
         // A node or a controller as a process

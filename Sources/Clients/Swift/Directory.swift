@@ -1,3 +1,4 @@
+internal import KVSystem
 internal import Synchronization
 
 /// The routing state that all tasks of a client share.
@@ -9,9 +10,9 @@ final class Directory: Sendable {
         state = Mutex(ServerSelector(Topology(given, discoversNodes: discoversNodes)))
     }
 
-    func read<Result: Sendable>(_ body: (ServerSelector) -> Result) -> Result { state.withLock { body($0) } }
+    func read<Result: Sendable>(_ body: (ServerSelector) -> Result) -> Result { state.locked { body($0) } }
 
     func update<Result: Sendable>(_ body: (inout sending ServerSelector) -> Result) -> Result {
-        state.withLock { body(&$0) }
+        state.locked { body(&$0) }
     }
 }

@@ -1,3 +1,4 @@
+internal import KVSystem
 internal import Synchronization
 
 /// Wakes the calls that are waiting for a server when a probe finishes.
@@ -10,10 +11,10 @@ final class ProbeWaiters: Sendable {
     private let state = Mutex(State())
 
     /// The number of finished probes.
-    var finished: UInt64 { state.withLock { $0.finished } }
+    var finished: UInt64 { state.locked { $0.finished } }
 
     func wakeAll() {
-        let timers = state.withLock { state -> Set<Task<Bool, Never>> in
+        let timers = state.locked { state -> Set<Task<Bool, Never>> in
             state.finished += 1
             return state.timers
         }
@@ -23,12 +24,12 @@ final class ProbeWaiters: Sendable {
     /// Returns when `finished` exceeds `seen`, or after `limit`. Cancellation does not shorten the wait.
     func wait(after seen: UInt64, limit: Duration) async {
         let timer = Task { await Attempts.wait(limit) }
-        let hasMissed = state.withLock { state -> Bool in
+        let hasMissed = state.locked { state -> Bool in
             state.timers.insert(timer)
             return state.finished > seen
         }
         if hasMissed { timer.cancel() }
         _ = await timer.value
-        _ = state.withLock { $0.timers.remove(timer) }
+        _ = state.locked { $0.timers.remove(timer) }
     }
 }

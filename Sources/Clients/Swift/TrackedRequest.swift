@@ -1,4 +1,5 @@
 package import AsyncHTTPClient
+internal import KVSystem
 package import NIOCore
 internal import NIOHTTP1
 internal import Synchronization
@@ -52,7 +53,7 @@ private final class PendingBody: Sendable {
 
     init(_ body: ByteBuffer) { self.body = Mutex(body) }
 
-    func take() -> ByteBuffer? { body.withLock { $0.take() } }
+    func take() -> ByteBuffer? { body.locked { $0.take() } }
 }
 
 private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
@@ -66,12 +67,12 @@ private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
     }
 
     func didReceiveHead(task: HTTPClient.Task<ServerAnswer>, _ head: HTTPResponseHead) -> EventLoopFuture<Void> {
-        answer.withLock { $0 = ServerAnswer(status: Int(head.status.code), body: [], headers: head.headers) }
+        answer.locked { $0 = ServerAnswer(status: Int(head.status.code), body: [], headers: head.headers) }
         return task.eventLoop.makeSucceededVoidFuture()
     }
 
     func didReceiveBodyPart(task: HTTPClient.Task<ServerAnswer>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
-        let length = answer.withLock { answer in
+        let length = answer.locked { answer in
             answer.body.append(contentsOf: buffer.readableBytesView)
             return answer.body.count
         }
@@ -79,5 +80,5 @@ private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
         return task.eventLoop.makeFailedFuture(NIOTooManyBytesError(maxBytes: Transport.maximumAnswerLength))
     }
 
-    func didFinishRequest(task: HTTPClient.Task<ServerAnswer>) throws -> ServerAnswer { answer.withLock { $0 } }
+    func didFinishRequest(task: HTTPClient.Task<ServerAnswer>) throws -> ServerAnswer { answer.locked { $0 } }
 }

@@ -1,6 +1,7 @@
 internal import Foundation
 internal import KVDocuments
 public import KVProtocols
+internal import KVSystem
 internal import Synchronization
 
 /// An event of a watch.
@@ -86,7 +87,7 @@ public final class Watch: AsyncSequence, Sendable {
     ///
     /// Everything up to the event before the current one counts as processed; the current one does when the next is
     /// requested. `nil` as long as no event has arrived.
-    public var position: String? { place.withLock { $0.position } }
+    public var position: String? { place.locked { $0.position } }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(watch: self) }
 
@@ -99,7 +100,7 @@ public final class Watch: AsyncSequence, Sendable {
 
         /// - Returns: `nil` when the task is cancelled.
         public mutating func next() async throws(StoreError) -> WatchEvent? {
-            watch.place.withLock { $0.position = $0.next }
+            watch.place.locked { $0.position = $0.next }
             return try await next(converting: watch.take)
         }
 
@@ -176,7 +177,7 @@ public final class Watch: AsyncSequence, Sendable {
             client.report(error, at: address)
             guard error.code == "bad_event_id", after != nil else { throw error }
             // The store no longer knows this position; without one, a reset comes first.
-            place.withLock { $0 = Place() }
+            place.locked { $0 = Place() }
             throw StoreError(.unavailable, "the watch is restarting")
         }
     }
@@ -185,7 +186,7 @@ public final class Watch: AsyncSequence, Sendable {
     private func take(_ event: EventParser.Event) throws(StoreError) -> WatchEvent? {
         switch event.name {
         case "reset":
-            place.withLock { $0.next = event.id ?? $0.position }
+            place.locked { $0.next = event.id ?? $0.position }
             return .reset
         case "put", "delete", "expire":
             guard let change = Change(event) else {
@@ -193,7 +194,7 @@ public final class Watch: AsyncSequence, Sendable {
             }
             return .change(change)
         default:
-            if let id = event.id { place.withLock { $0 = Place(position: id, next: id) } }
+            if let id = event.id { place.locked { $0 = Place(position: id, next: id) } }
             return nil
         }
     }

@@ -1,4 +1,5 @@
 package import KVProtocols
+internal import KVSystem
 internal import Synchronization
 
 /// Where a node looks for the controller. Addresses are `host:port`. They are only hints: a process that is not the
@@ -33,9 +34,9 @@ package final class ControllerDirectory: Sendable {
     }
 
     /// The node is created after its controller link, which needs this directory.
-    package func attach(_ system: any SystemPartition) { state.withLock { $0.system = system } }
+    package func attach(_ system: any SystemPartition) { state.locked { $0.system = system } }
 
-    package var status: SystemStatus { state.withLock { $0.system }?.status ?? SystemStatus() }
+    package var status: SystemStatus { state.locked { $0.system }?.status ?? SystemStatus() }
 
     var usesSeparateController: Bool { separate != nil && status.map?.system == nil }
 
@@ -43,7 +44,7 @@ package final class ControllerDirectory: Sendable {
     package var current: String? {
         let status = status
         let leader = status.active?.controlAddress
-        let known = state.withLock { state in
+        let known = state.locked { state in
             if leader != state.leader { (state.leader, state.latest) = (leader, leader ?? state.latest) }
             return state.latest ?? leader
         }
@@ -54,21 +55,21 @@ package final class ControllerDirectory: Sendable {
     package func alternatives() -> Set<String> {
         let map = status.map
         let replicas = (map?.system?.members ?? []).map { map?.node($0)?.controlAddress }
-        let sender: String? = map == nil ? state.withLock({ $0.sender }) : nil
+        let sender: String? = map == nil ? state.locked({ $0.sender }) : nil
         let hints: [String?] = [own, configured.first, map?.system == nil ? separate : nil, sender]
         let likely = Set((replicas + hints).compactMap { $0 })
-        guard state.withLock({ $0.isSearching }) else { return likely }
+        guard state.locked({ $0.isSearching }) else { return likely }
         let others = Set(configured + (map?.nodes ?? []).compactMap(\.controlAddress)).subtracting(likely)
         return likely.union(others.shuffled().prefix(Self.sampleSize))
     }
 
     /// Whether the controller was seen so recently that requests should wait for its successor.
-    var expectsController: Bool { state.withLock { .now < $0.contact + heartbeat + Self.takeoverTime } }
+    var expectsController: Bool { state.locked { .now < $0.contact + heartbeat + Self.takeoverTime } }
 
     package func note(_ reply: HeartbeatReply, from address: String) {
         // The separate controller must be forgotten as soon as the map shows that it has retired.
         let isSeparate = address == separate && status.map?.system == nil
-        state.withLock { state in
+        state.locked { state in
             (state.latest, state.isSearching) = (isSeparate ? nil : address, false)
             if reply.fence == nil, reply.isRelay != true { state.contact = .now }
         }
@@ -76,8 +77,8 @@ package final class ControllerDirectory: Sendable {
 
     func noteSender(of heartbeat: Heartbeat) {
         guard heartbeat.ticket != nil, heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress else { return }
-        state.withLock { $0.sender = address }
+        state.locked { $0.sender = address }
     }
 
-    package func noteFailedSearch() { state.withLock { ($0.latest, $0.isSearching) = (nil, true) } }
+    package func noteFailedSearch() { state.locked { ($0.latest, $0.isSearching) = (nil, true) } }
 }

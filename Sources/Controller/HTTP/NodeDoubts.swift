@@ -1,4 +1,5 @@
 internal import KVController
+internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
@@ -11,7 +12,7 @@ final class NodeDoubts: Sendable {
     private let until = Mutex<[String: NIODeadline]>([:])
 
     func add(_ node: NodeEndpoint) {
-        until.withLock { until in
+        until.locked { until in
             let now = NIODeadline.now()
             until = until.filter { $0.value > now }
             until[node.name] = now + NodeDoubts.lasting
@@ -19,12 +20,12 @@ final class NodeDoubts: Sendable {
     }
 
     func remove(_ node: NodeEndpoint) {
-        until.withLock { if !$0.isEmpty { $0[node.name] = nil } }
+        until.locked { if !$0.isEmpty { $0[node.name] = nil } }
     }
 
     /// The same nodes, those without doubts first.
     func sorted(_ nodes: [NodeEndpoint]) -> [NodeEndpoint] {
-        let doubted = until.withLock { until in
+        let doubted = until.locked { until in
             let now = NIODeadline.now()
             return Set(until.filter { $0.value > now }.keys)
         }

@@ -1,5 +1,6 @@
 internal import KVDocuments
 internal import KVHTTP
+internal import KVSystem
 internal import Synchronization
 
 /// The cluster's state for all open streams: taken twice a second however many there are, and encoded once.
@@ -43,7 +44,7 @@ final class StateSample: Sendable {
     }
 
     func encoded() throws -> [UInt8] {
-        try whole.withLock { whole in
+        try whole.locked { whole in
             if let whole { return whole }
             let bytes = try JSON.encode(state)
             whole = bytes
@@ -55,7 +56,7 @@ final class StateSample: Sendable {
     func encodedChanges(since other: StateSample) throws -> [UInt8]? {
         guard number != other.number, steady != other.steady else { return nil }
         guard other.number + 1 == number else { return try JSON.encode(StateChanges(from: other, to: self)) }
-        return try changes.withLock { changes in
+        return try changes.locked { changes in
             if let changes { return changes }
             let bytes = try JSON.encode(StateChanges(from: other, to: self))
             changes = bytes

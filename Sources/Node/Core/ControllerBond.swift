@@ -1,5 +1,6 @@
 import KVProtocols
 import KVStorage
+import KVSystem
 import Synchronization
 
 /// A node's relation to its controller: whether it trusts it, and what it has to report besides figures. The heartbeats
@@ -35,17 +36,17 @@ final class ControllerBond: Sendable {
     }
 
     /// Why the controller's last answer was ignored, in a sentence for a person.
-    var complaint: String? { state.withLock { $0.sentence } }
+    var complaint: String? { state.locked { $0.sentence } }
 
     /// Why this node has to start again with an empty folder; `nil` while it need not.
-    var successionReason: String? { state.withLock { $0.successionReason } }
+    var successionReason: String? { state.locked { $0.successionReason } }
 
     /// Judges an answer.
     /// - Returns: whether it counts, and the objection to it when that is a new one.
     func weigh(
         _ reply: HeartbeatReply, cluster: UInt64, epoch: UInt64, now: UInt64
     ) -> (isHeeded: Bool, news: String?) {
-        state.withLock { state in
+        state.locked { state in
             if let ballot = reply.ballot, ballot != .zero {
                 let isForeign = reply.cluster != cluster
                 guard isForeign || state.trust.follow(ballot, now: now) else { return (false, nil) }
@@ -61,15 +62,15 @@ final class ControllerBond: Sendable {
     }
 
     /// The journal position to show to the controller: see `StartPosition`.
-    func shownPosition(_ durable: UInt64) -> UInt64 { state.withLock { $0.position.shown(durable) } }
-    func welcomed() { state.withLock { $0.position.welcomed() } }
+    func shownPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.shown(durable) } }
+    func welcomed() { state.locked { $0.position.welcomed() } }
 
     /// When this is not `nil`, the next heartbeat carries this node's holdings.
-    var owed: UInt64? { state.withLock { $0.owed } }
+    var owed: UInt64? { state.locked { $0.owed } }
 
     /// - Parameter controller: is sent the holdings once, without having asked; 0 when the controller asked for them.
     func oweHoldings(to controller: UInt64 = 0) {
-        state.withLock { state in
+        state.locked { state in
             guard controller == 0 || state.told != controller else { return }
             state.owed = controller
         }
@@ -77,7 +78,7 @@ final class ControllerBond: Sendable {
 
     /// The heartbeat with the holdings has arrived.
     func delivered(_ owed: UInt64?) {
-        state.withLock { state in
+        state.locked { state in
             guard let owed else { return }
             state.owed = nil
             if owed != 0 { state.told = owed }
@@ -86,7 +87,7 @@ final class ControllerBond: Sendable {
 
     /// The checksum of the node's map. O(partitions) for a new map, O(1) after that.
     func checksum(of map: ClusterMap) -> UInt32 {
-        state.withLock { state in
+        state.locked { state in
             if let known = state.checksum, known.cluster == map.cluster, known.epoch == map.epoch { return known.value }
             let value = map.checksum
             state.checksum = (map.cluster, map.epoch, value)
@@ -97,21 +98,21 @@ final class ControllerBond: Sendable {
     /// The folders that hold this node's earlier data, set aside when it started again as a new member; `nil` when a
     /// person has removed them all. Reads the disk every 10 seconds at most.
     func setAside(now: UInt64) -> [String]? {
-        let known = state.withLock { state -> [String]? in
+        let known = state.locked { state -> [String]? in
             if state.aside != nil, now < state.asideSeen + Self.asideMilliseconds { return state.aside }
             state.asideSeen = now
             return nil
         }
         if let known { return known.isEmpty ? nil : known }
         // Only a start adds folders, so the whole data folder, which may be long, is listed once.
-        let found = folder.keptAside(of: state.withLock { $0.aside })
-        state.withLock { $0.aside = found }
+        let found = folder.keptAside(of: state.locked { $0.aside })
+        state.locked { $0.aside = found }
         return found.isEmpty ? nil : found
     }
 
     /// Whether the controller is to hear of the clients' operations again: every 5 seconds.
     func isTrafficDue(now: UInt64) -> Bool {
-        state.withLock { state in
+        state.locked { state in
             guard now >= state.trafficAt + Self.trafficMilliseconds else { return false }
             state.trafficAt = now
             return true
@@ -120,7 +121,7 @@ final class ControllerBond: Sendable {
 
     /// The controller gave this node's place to a new member: the data is set aside and the node starts again as that
     /// member.
-    func beginAnew(because reason: String) { state.withLock { $0.successionReason = reason } }
+    func beginAnew(because reason: String) { state.locked { $0.successionReason = reason } }
 }
 
 /// `Node.run` throws this when the controller made the node a new member while it holds data: the caller sets the

@@ -18,7 +18,7 @@ final class CoreWatchdog: Sendable {
 
     /// The core's last report with the duration of the blockage; `nil` while the core responds.
     var blockedReport: CoreReport? {
-        state.withLock { state in
+        state.locked { state in
             guard let since = state.blockedSince, var report = state.last else { return nil }
             report.storageHealth.blockedMilliseconds = Clocks.monotonicMilliseconds() - since
             report.leading = []
@@ -26,7 +26,7 @@ final class CoreWatchdog: Sendable {
         }
     }
 
-    func remember(_ report: CoreReport) { state.withLock { $0.last = report } }
+    func remember(_ report: CoreReport) { state.locked { $0.last = report } }
 
     /// Runs `body` on the core, and calls `whileBlocked` twice a second once that is overdue. One caller at a time.
     func perform<Value: Sendable>(
@@ -39,7 +39,7 @@ final class CoreWatchdog: Sendable {
             return await core.perform(body)
         }
         if blockedReport != nil { logger.notice("event loop resumed") }
-        state.withLock { $0.blockedSince = nil }
+        state.locked { $0.blockedSince = nil }
         return value
     }
 
@@ -50,7 +50,7 @@ final class CoreWatchdog: Sendable {
             do { try await Task.sleep(for: Self.interval) } catch { return }
             if count == Self.toleratedIntervals {
                 logger.error("event loop blocked, probably in a backend read: check the disk")
-                state.withLock { $0.blockedSince = since }
+                state.locked { $0.blockedSince = since }
             }
             if let report = blockedReport { await whileBlocked(report) }
         }

@@ -1,4 +1,5 @@
 import Dispatch
+import KVSystem
 import Logging
 import Synchronization
 
@@ -47,11 +48,11 @@ final class DiskProbe: Sendable {
     }
 
     /// How long the current sync has been running; 0 when there is none.
-    var pendingMilliseconds: UInt64 { state.withLock { $0.isSyncing ? $0.elapsed : 0 } }
+    var pendingMilliseconds: UInt64 { state.locked { $0.isSyncing ? $0.elapsed : 0 } }
 
     /// Starts a sync if one is due; at most one runs at a time. Call it several times a second.
     func tick(durable: UInt64, now: UInt64) {
-        let isDue = state.withLock { state in
+        let isDue = state.locked { state in
             state.elapsed = durable == state.durable ? state.elapsed + min(now - state.tickedAt, Self.longestGap) : 0
             (state.durable, state.tickedAt) = (durable, now)
             guard !state.isSyncing, state.elapsed >= Self.intervalMilliseconds else { return false }
@@ -64,7 +65,7 @@ final class DiskProbe: Sendable {
     /// An error is only logged: the journal decides whether the disk has failed, at its next write.
     private func probe() {
         let error = sync()
-        let hadFailed = state.withLock { state in
+        let hadFailed = state.locked { state in
             defer { (state.isSyncing, state.hasFailed) = (false, error != 0) }
             return state.hasFailed
         }

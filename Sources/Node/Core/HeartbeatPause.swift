@@ -1,3 +1,4 @@
+import KVSystem
 import Synchronization
 
 /// The pause between two heartbeats. It ends early when something happened that the controller waits for, such as a
@@ -15,7 +16,7 @@ final class HeartbeatPause: Sendable {
 
     /// Ends the current pause, or the next one. Safe from any thread; repeated calls are cheap.
     func hurry() {
-        state.withLock { state in
+        state.locked { state in
             state.isHurried = true
             state.sleeper?.cancel()
         }
@@ -26,7 +27,7 @@ final class HeartbeatPause: Sendable {
     func rest(milliseconds: Int64) async throws {
         try await Task.sleep(for: .milliseconds(min(milliseconds, Self.shortest)))
         let left = milliseconds - Self.shortest
-        let sleeper = state.withLock { state -> Task<Void, Never>? in
+        let sleeper = state.locked { state -> Task<Void, Never>? in
             guard left > 0, !state.isHurried else { return nil }
             // The error only says that the sleep was cancelled, which its end shows already.
             let sleeper = Task { _ = try? await Task.sleep(for: .milliseconds(left)) }
@@ -38,7 +39,7 @@ final class HeartbeatPause: Sendable {
         } onCancel: {
             sleeper?.cancel()
         }
-        state.withLock { $0 = State() }
+        state.locked { $0 = State() }
         try Task.checkCancellation()
     }
 }

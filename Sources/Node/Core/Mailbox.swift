@@ -1,4 +1,5 @@
 import KVStorage
+import KVSystem
 import KVTransport
 import Synchronization
 
@@ -20,7 +21,7 @@ final class Mailbox: Sendable {
     /// - Returns: `isTaken` is `false` when the core has stopped, or is so far behind that a peer's messages were
     ///   dropped. When `wakes` is `true` the caller must have `take` called.
     func put(_ command: CoreCommand) -> (isTaken: Bool, wakes: Bool) {
-        state.withLock { state in
+        state.locked { state in
             guard !state.isClosed else { return (false, false) }
             if case .peer(.received(_, _)) = command, state.commands.count >= Mailbox.limit { return (false, false) }
             state.commands.append(command)
@@ -31,7 +32,7 @@ final class Mailbox: Sendable {
 
     /// Returns all waiting commands, perhaps none.
     func take() -> [CoreCommand] {
-        state.withLock { state in
+        state.locked { state in
             let commands = state.commands
             state.commands = []
             state.commands.reserveCapacity(min(commands.count, 1_024))
@@ -42,7 +43,7 @@ final class Mailbox: Sendable {
 
     /// Refuses all further commands and returns those that were left.
     func close() -> [CoreCommand] {
-        state.withLock { state in
+        state.locked { state in
             state.isClosed = true
             defer { state.commands = [] }
             return state.commands

@@ -63,7 +63,7 @@ final class FarewellLink: ControllerLink {
             release()
         }
         await withCheckedContinuation { continuation in
-            let isTold = state.withLock { state in
+            let isTold = state.locked { state in
                 if !state.isTold { state.waiting.append(continuation) }
                 return state.isTold
             }
@@ -73,7 +73,7 @@ final class FarewellLink: ControllerLink {
     }
 
     private func release() {
-        let waiting = state.withLock { state in
+        let waiting = state.locked { state in
             state.isTold = true
             defer { state.waiting = [] }
             return state.waiting

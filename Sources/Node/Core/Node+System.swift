@@ -1,5 +1,6 @@
 import Dispatch
 package import KVProtocols
+import KVSystem
 import KVTransport
 import Synchronization
 
@@ -22,7 +23,7 @@ final class SystemAccess: SystemPartition {
         let done = DispatchSemaphore(value: 0)
 
         func finish(_ value: SystemResponse) {
-            response.withLock { $0 = value }
+            response.locked { $0 = value }
             done.signal()
         }
     }
@@ -47,7 +48,7 @@ final class SystemAccess: SystemPartition {
         guard core.put(command) else { return .rejected }
         // A blocked event loop cannot enforce the timeout.
         _ = waiter.done.wait(timeout: .now() + .milliseconds(Int(SystemRequests.timeout) + 500))
-        return waiter.response.withLock { $0 }
+        return waiter.response.locked { $0 }
     }
 
     func transferLeadership(to node: NodeID) {
@@ -55,11 +56,11 @@ final class SystemAccess: SystemPartition {
     }
 
     func notePeer(_ heartbeat: Heartbeat) {
-        addresses.withLock { if $0.note(heartbeat) { dial($0) } }
+        addresses.locked { if $0.note(heartbeat) { dial($0) } }
     }
 
     func updatePeers(from map: ClusterMap, besides node: NodeID) {
-        addresses.withLock { book in
+        addresses.locked { book in
             book.update(map, besides: node)
             dial(book)
         }

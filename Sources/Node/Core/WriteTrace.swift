@@ -40,10 +40,10 @@ final class WriteTrace: Sendable {
         (self.partition, self.members) = (partition, members)
     }
 
-    var isOver: Bool { state.withLock { $0.isOver } }
+    var isOver: Bool { state.locked { $0.isOver } }
 
     func stored(_ version: Version, by node: NodeID) {
-        state.withLock { state in
+        state.locked { state in
             guard state.stored.count < Self.maximumVersions, state.stored[version]?[node] == nil else { return }
             state.stored[version, default: [:]][node] = WriteTrace.now()
         }
@@ -51,7 +51,7 @@ final class WriteTrace: Sendable {
 
     /// The write has its answer. `nil` when this node did not lead its key.
     func end(_ outcome: Outcome) -> WritePath? {
-        state.withLock { state in
+        state.locked { state in
             state.isOver = true
             guard case .written(let version, _, _, _) = outcome, let stored = state.stored[version] else { return nil }
             return WritePath(

@@ -2,6 +2,7 @@ internal import KVLimits
 internal import KVNode
 internal import KVOperations
 internal import KVProtocols
+internal import KVSystem
 internal import Synchronization
 
 /// Runs the operations of one batch: in the given order for each key, and concurrently for different keys.
@@ -72,11 +73,11 @@ private final class AnswerRoom: Sendable {
         state = Mutex((bytes, true))
     }
 
-    var isLeft: Bool { state.withLock { $0.left > 0 } }
+    var isLeft: Bool { state.locked { $0.left > 0 } }
 
     /// Whether a value of `count` bytes fits; the first one always does.
     func take(_ count: Int) -> Bool {
-        state.withLock { state in
+        state.locked { state in
             let fits = count <= state.left || state.isUntouched
             if fits { state = (state.left - count, false) } else { state.left = 0 }
             return fits

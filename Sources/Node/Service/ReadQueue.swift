@@ -1,3 +1,4 @@
+internal import KVSystem
 internal import Synchronization
 
 /// Limits the concurrency of reads whose size is unknown until they have been loaded. Others wait in arrival order;
@@ -21,7 +22,7 @@ final class ReadQueue: Sendable {
     func enter() async throws(ServiceError) {
         let deadline = ContinuousClock.now + maximumWait
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            let isFree = state.withLock { state in
+            let isFree = state.locked { state in
                 let isFree = state.free > 0
                 if isFree { state.free -= 1 } else { state.waiting.append(continuation) }
                 return isFree
@@ -34,7 +35,7 @@ final class ReadQueue: Sendable {
     }
 
     func leave() {
-        let next = state.withLock { state -> CheckedContinuation<Void, Never>? in
+        let next = state.locked { state -> CheckedContinuation<Void, Never>? in
             guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
             state.free += 1
             return nil

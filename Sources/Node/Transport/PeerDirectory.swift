@@ -1,4 +1,5 @@
 internal import KVProtocols
+internal import KVSystem
 internal import Synchronization
 
 /// The links' state for other threads. The event loop writes it.
@@ -9,35 +10,35 @@ final class PeerDirectory: Sendable {
     private let complaints = Mutex<[NodeID]>([])
     private let figures = Mutex(PeerCounters())
 
-    var connected: [NodeID] { reported.withLock { $0.sorted() } }
-    var counters: PeerCounters { figures.withLock { $0 } }
+    var connected: [NodeID] { reported.locked { $0.sorted() } }
+    var counters: PeerCounters { figures.locked { $0 } }
 
-    var troubles: [PeerTrouble] { missing.withLock { $0.values.sorted { $0.peer.node < $1.peer.node } } }
+    var troubles: [PeerTrouble] { missing.locked { $0.values.sorted { $0.peer.node < $1.peer.node } } }
 
     var missedBy: [NodeID] {
-        get { complaints.withLock { $0 } }
-        set { complaints.withLock { $0 = newValue } }
+        get { complaints.locked { $0 } }
+        set { complaints.locked { $0 = newValue } }
     }
 
     func setTrouble(_ trouble: PeerTrouble?, of node: NodeID) {
-        missing.withLock { $0[node] = trouble }
+        missing.locked { $0[node] = trouble }
     }
 
     func outbox(of node: NodeID) -> PeerOutbox? {
-        outboxes.withLock { $0[node] }
+        outboxes.locked { $0[node] }
     }
 
     func setOutbox(_ outbox: PeerOutbox?, of node: NodeID) {
-        outboxes.withLock { $0[node] = outbox }
+        outboxes.locked { $0[node] = outbox }
     }
 
     func setConnected(_ isConnected: Bool, _ node: NodeID) {
-        reported.withLock { nodes in
+        reported.locked { nodes in
             if isConnected { nodes.insert(node) } else { nodes.remove(node) }
         }
     }
 
     func count(_ change: (inout PeerCounters) -> Void) {
-        figures.withLock { change(&$0) }
+        figures.locked { change(&$0) }
     }
 }

@@ -62,7 +62,7 @@ final class PeerNames: @unchecked Sendable {
             do {
                 try WorkerThread.detach("kv-resolver") { [self, lookUp] in
                     let answer = lookUp(host)
-                    isOpen.withLock { isOpen in
+                    isOpen.locked { isOpen in
                         if isOpen { loop.execute { self.take(answer, of: host) } }
                     }
                 }
@@ -83,7 +83,7 @@ final class PeerNames: @unchecked Sendable {
 
     /// Ignores all later answers.
     func close() {
-        isOpen.withLock { $0 = false }
+        isOpen.locked { $0 = false }
         waiting = []
         onAnswer = { _ in }
     }

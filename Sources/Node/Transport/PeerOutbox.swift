@@ -1,5 +1,6 @@
 internal import KVProtocols
 internal import KVReplication
+internal import KVSystem
 internal import Synchronization
 
 /// The messages that wait for one peer. Any thread fills it, and the event loop empties it; the lock is held only for
@@ -34,7 +35,7 @@ final class PeerOutbox: Sendable {
         self.maximumLargeBytes = maximumLargeBytes
     }
 
-    var isHalfFull: Bool { state.withLock { $0.bytes >= maximumBytes / 2 || $0.largeBytes >= maximumLargeBytes / 2 } }
+    var isHalfFull: Bool { state.locked { $0.bytes >= maximumBytes / 2 || $0.largeBytes >= maximumLargeBytes / 2 } }
 
     /// The memory of a waiting message: its place in the array and its content.
     static func cost(of message: PeerMessage) -> Int {
@@ -45,7 +46,7 @@ final class PeerOutbox: Sendable {
     func append(_ messages: [PeerMessage]) -> (wake: Bool, dropped: Int) {
         var cost = 0
         for message in messages { cost += PeerOutbox.cost(of: message) }
-        return state.withLock { state in
+        return state.locked { state in
             guard state.isOpen else { return (false, messages.count) }
             var dropped = 0
             if cost < PeerOutbox.largeLength, state.bytes + cost <= maximumBytes, state.large.isEmpty {
@@ -80,7 +81,7 @@ final class PeerOutbox: Sendable {
     /// Swaps the waiting small messages into `messages`, which must be empty. If none are waiting, the next `append`
     /// wakes the event loop.
     func take(into messages: inout [PeerMessage]) {
-        state.withLock { state in
+        state.locked { state in
             swap(&state.messages, &messages)
             if messages.isEmpty, state.large.isEmpty || state.isFirstTaken { state.isAwake = false }
         }
@@ -88,7 +89,7 @@ final class PeerOutbox: Sendable {
 
     /// Takes the next large message; its space stays reserved until `releaseLarge`.
     func takeLarge() -> PeerMessage? {
-        state.withLock { state in
+        state.locked { state in
             guard !state.isFirstTaken, let first = state.large.first else { return nil }
             state.isFirstTaken = true
             return first.message
@@ -97,12 +98,12 @@ final class PeerOutbox: Sendable {
 
     /// Frees the space of messages that were taken and have been sent.
     func release(_ bytes: Int) {
-        state.withLock { $0.bytes = max(0, $0.bytes - bytes) }
+        state.locked { $0.bytes = max(0, $0.bytes - bytes) }
     }
 
     /// Removes the large message that was taken and has been sent.
     func releaseLarge() {
-        state.withLock { state in
+        state.locked { state in
             guard state.isFirstTaken, !state.large.isEmpty else { return }
             state.large.removeFirst()
             state.isFirstTaken = false
@@ -110,12 +111,12 @@ final class PeerOutbox: Sendable {
     }
 
     func open() {
-        state.withLock { $0 = State(isOpen: true) }
+        state.locked { $0 = State(isOpen: true) }
     }
 
     /// Drops all messages that are waiting or only partly sent, and returns their number.
     func close() -> Int {
-        let waiting = state.withLock { state in
+        let waiting = state.locked { state in
             let left = state
             state = State()
             return left

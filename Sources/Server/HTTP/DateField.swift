@@ -25,7 +25,7 @@ final class DateField: Sendable {
 
     private var current: Cached {
         let now = time(nil)
-        return cached.withLock { cached in
+        return cached.locked { cached in
             if cached.second != now {
                 let text = DateField.text(now)
                 let security = HTTPField.security.map { "\($0.name.rawName): \($0.value)\r\n" }.joined()

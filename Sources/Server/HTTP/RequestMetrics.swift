@@ -1,6 +1,7 @@
 internal import Foundation
 internal import KVLimits
 internal import KVSecurity
+internal import KVSystem
 internal import Synchronization
 
 /// Counts and times answers per class of route. The set of classes is fixed, so the number of labels is bounded.
@@ -33,7 +34,7 @@ package final class RequestMetrics: Sendable {
 
     func count(label: Int, status: Int, microseconds: UInt64) {
         let bucket = RequestMetrics.bounds.firstIndex { microseconds <= $0 } ?? RequestMetrics.bounds.count
-        rows.withLock { rows in
+        rows.locked { rows in
             rows[label].statuses[min(max(status / 100, 1), 5) - 1] += 1
             rows[label].buckets[bucket] += 1
             rows[label].microseconds &+= microseconds
@@ -43,7 +44,7 @@ package final class RequestMetrics: Sendable {
     package func write(to text: inout PrometheusText) {
         writeSecurity(to: &text)
         text.gauge("kv_http_response_bytes", "Memory reserved for large responses in flight.", responses.usedBytes)
-        let rows = rows.withLock { $0 }
+        let rows = rows.locked { $0 }
         text.family("kv_http_requests_total", "Completed requests, by route and status class.", "counter")
         for (route, row) in zip(labels, rows) {
             for (status, count) in zip(RequestMetrics.statuses, row.statuses) where count > 0 {

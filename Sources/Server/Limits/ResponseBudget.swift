@@ -1,3 +1,4 @@
+internal import KVSystem
 internal import Synchronization
 
 /// Limits the memory of all responses that one server is building or sending.
@@ -15,12 +16,12 @@ package final class ResponseBudget: Sendable {
 
     package init(limit: Int = ResponseBudget.defaultLimit) { self.limit = limit }
 
-    package var usedBytes: Int { used.withLock { $0 } }
+    package var usedBytes: Int { used.locked { $0 } }
     package var isExhausted: Bool { usedBytes >= limit }
 
     fileprivate func add(_ bytes: Int, isForced: Bool) -> Bool {
         guard bytes != 0 else { return true }
-        return used.withLock { used in
+        return used.locked { used in
             guard isForced || used < limit else { return false }
             used += bytes
             return true
@@ -47,7 +48,7 @@ public final class ResponseLease: Sendable {
     package func settle(at bytes: Int) { _ = resize(isForced: true) { _ in bytes } }
 
     private func resize(isForced: Bool, _ newSize: (Int) -> Int) -> Bool {
-        size.withLock { size in
+        size.locked { size in
             let (bytes, exempt) = (newSize(size), ResponseBudget.exemptBytes)
             guard budget.add(max(bytes, exempt) - max(size, exempt), isForced: isForced) else { return false }
             size = bytes

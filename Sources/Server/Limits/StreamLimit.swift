@@ -1,4 +1,5 @@
 package import KVSecurity
+internal import KVSystem
 internal import Synchronization
 
 /// Limits the number of streams that a server keeps open.
@@ -23,7 +24,7 @@ package final class StreamLimit: Sendable {
 
     package func takePlace(for grant: Grant) throws(Exceeded) -> Place {
         let owner = grant.rights == .admin ? nil : grant.name
-        let cause = open.withLock { open -> String? in
+        let cause = open.locked { open -> String? in
             let own = owner.map { open.shares[$0, default: 0] } ?? 0
             guard own < max(1, limit / 2) else { return "this token has reached its limit of \(own)" }
             guard open.all < limit - (owner == nil ? 0 : limit / 8) else { return "the server has \(open.all) open" }
@@ -46,7 +47,7 @@ package final class StreamLimit: Sendable {
         }
 
         deinit {
-            streams.open.withLock { open in
+            streams.open.locked { open in
                 open.all -= 1
                 guard let owner else { return }
                 let left = open.shares[owner, default: 1] - 1

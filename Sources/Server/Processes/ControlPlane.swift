@@ -5,6 +5,7 @@ import KVHTTP
 import KVNode
 import KVProtocols
 import KVSecurity
+import KVSystem
 import Logging
 import NIOCore
 import NIOPosix
@@ -36,7 +37,7 @@ final class ControlPlane: Sendable {
         let failover = FailoverControllerLink(directory: directory) { [self] address in
             var link = template
             link.address = address
-            if address == directory.own { link.local = hosted.withLock { $0 } }
+            if address == directory.own { link.local = hosted.locked { $0 } }
             return link
         }
         return FounderBeacon(failover)
@@ -50,7 +51,7 @@ final class ControlPlane: Sendable {
         let controller = EmbeddedController(
             name: node.name, settings: ControllerSettings(cluster), mayFound: mayFound, system: host.system,
             logger: logger, transfer: host.controllerTransfer)
-        hosted.withLock { $0 = controller }
+        hosted.locked { $0 = controller }
         let service = EmbeddedService(
             controller, directory: directory, cluster: cluster.name,
             own: NodeEndpoint(name: node.name, address: node.advertise.description),
@@ -66,7 +67,7 @@ final class ControlPlane: Sendable {
     }
 
     /// Saves the latest events while this node can still do so.
-    func flush() async { await hosted.withLock { $0 }?.flush() }
+    func flush() async { await hosted.locked { $0 }?.flush() }
 
     /// Has its own event loop, so that the console and heartbeats do not compete with the node's core.
     private struct ControlPort: Service {

@@ -1,6 +1,7 @@
 import KVControllerHTTP
 import KVNode
 import KVProtocols
+import KVSystem
 import Synchronization
 
 /// While a joined node runs the controller, copies its heartbeats to the nodes that are down.
@@ -32,7 +33,7 @@ final class FounderBeacon: ControllerLink {
 
     private func takeTurn() -> Bool {
         let now = ContinuousClock.now
-        return dueAt.withLock { due in
+        return dueAt.locked { due in
             guard now >= due else { return false }
             due = now + Self.interval
             return true

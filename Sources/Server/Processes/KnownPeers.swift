@@ -19,11 +19,11 @@ final class KnownPeers: Sendable {
         saved = Mutex(FileManager.default.contents(atPath: path).map { String(decoding: $0, as: UTF8.self) })
     }
 
-    var exist: Bool { saved.withLock { $0 != nil } }
+    var exist: Bool { saved.locked { $0 != nil } }
 
     /// Those of the latest map, or else those from the time of joining.
     func controlAddresses() throws(StorageError) -> [String] {
-        let lines = saved.withLock { $0 }?.split(separator: "\n") ?? []
+        let lines = saved.locked { $0 }?.split(separator: "\n") ?? []
         let addresses = lines.compactMap { NetworkAddress(String($0))?.description }
         guard addresses.isEmpty else { return addresses }
         return try Enrollment.read(in: directory)?.controllers ?? []
@@ -33,8 +33,8 @@ final class KnownPeers: Sendable {
     func note(_ map: ClusterMap, configured: Set<String>) throws(StorageError) {
         guard map.nodes.contains(where: { !configured.contains($0.name) }) else { return }
         let text = map.controllerAddresses.sorted().joined(separator: "\n") + "\n"
-        guard saved.withLock({ $0 }) != text else { return }
+        guard saved.locked({ $0 }) != text else { return }
         try FileReplacement.write(Array(text.utf8), to: path)
-        saved.withLock { $0 = text }
+        saved.locked { $0 = text }
     }
 }

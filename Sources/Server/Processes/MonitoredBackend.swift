@@ -1,6 +1,7 @@
 import CFaults
 import KVProtocols
 import KVStorage
+import KVSystem
 import Synchronization
 
 /// Detects that a node's backend is corrupt as a whole. A corrupt record is not such a finding: it makes point reads
@@ -26,18 +27,18 @@ final class MonitoredBackend: StorageBackend {
     }
 
     /// Why the backend is considered corrupt; `nil` if it is not.
-    var finding: String? { firstFinding.withLock { $0 } }
+    var finding: String? { firstFinding.locked { $0 } }
 
     func note(_ report: CorruptionReport) {
-        guard let partition = quarantines.withLock({ $0.recurring(in: report) }) else { return }
-        firstFinding.withLock { $0 = $0 ?? "partition \(partition) was quarantined \(QuarantineHistory.limit) times" }
+        guard let partition = quarantines.locked({ $0.recurring(in: report) }) else { return }
+        firstFinding.locked { $0 = $0 ?? "partition \(partition) was quarantined \(QuarantineHistory.limit) times" }
     }
 
     private func monitoring<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
         do throws(StorageError) {
             return try body()
         } catch {
-            if error.code == .damaged { firstFinding.withLock { $0 = $0 ?? error.description } }
+            if error.code == .damaged { firstFinding.locked { $0 = $0 ?? error.description } }
             throw error
         }
     }

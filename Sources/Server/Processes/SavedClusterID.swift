@@ -19,8 +19,8 @@ final class SavedClusterID: Sendable {
 
     /// Accesses the disk once per ID, so that a full or slow disk does not delay every heartbeat.
     func note(_ id: UInt64) throws(StorageError) {
-        guard noted.withLock({ $0 }) != id else { return }
-        noted.withLock { $0 = id }
+        guard noted.locked({ $0 }) != id else { return }
+        noted.locked { $0 = id }
         if read() != id { try FileReplacement.write(Array(Self.text(id).utf8), to: path) }
     }
 

@@ -1,5 +1,6 @@
 internal import Foundation
 package import KVProtocols
+internal import KVSystem
 public import Logging
 internal import Synchronization
 
@@ -65,42 +66,42 @@ public final class AccessControl: Sendable {
     package func keepClusterTokens(inDataDirectory directory: String) throws(SecurityError) {
         let path = TokenReplica.path(inDataDirectory: directory)
         let stored = try TokenReplica.read(path)
-        state.withLock { $0.replicaPath = path }
+        state.locked { $0.replicaPath = path }
         update { $0.restore(stored) }
     }
 
-    package var report: TokenReport { sources.withLock { $0.report } }
+    package var report: TokenReport { sources.locked { $0.report } }
 
     /// Applies the controller's response to `report` immediately. Does no I/O.
     package func receive(_ ledger: TokenLedger?) {
-        guard let ledger else { return sources.withLock { $0.receive(nil) } }
+        guard let ledger else { return sources.locked { $0.receive(nil) } }
         update { $0.receive(ledger) }
     }
 
     /// Call when no controller has responded to `report`.
-    package func noteFailedReport() { sources.withLock { $0.noteFailedReport() } }
+    package func noteFailedReport() { sources.locked { $0.noteFailedReport() } }
 
     /// Applies the revocations in another node's ledger. Only the controller can tell whether that node may add tokens.
     package func applyRevocations(of ledger: TokenLedger) { update { $0.revoke(ledger.revoked) } }
 
     private func update(_ change: @Sendable (inout TokenSources) -> Void) {
-        sources.withLock { sources in
+        sources.locked { sources in
             change(&sources)
             let tokens = AccessControl.known(sources.entries)
-            state.withLock { $0.tokens = tokens }
+            state.locked { $0.tokens = tokens }
         }
     }
 
     func saveClusterTokens(logger: Logger) {
-        guard let path = state.withLock({ $0.replicaPath }), let replica = sources.withLock({ $0.unsaved }) else {
+        guard let path = state.locked({ $0.replicaPath }), let replica = sources.locked({ $0.unsaved }) else {
             return
         }
         do {
             try replica.write(to: path)
-            sources.withLock { $0.markSaved(replica) }
-            state.withLock { $0.hasSaveFailed = false }
+            sources.locked { $0.markSaved(replica) }
+            state.locked { $0.hasSaveFailed = false }
         } catch {
-            guard !state.withLock({ exchange(&$0.hasSaveFailed, with: true) }) else { return }
+            guard !state.locked({ exchange(&$0.hasSaveFailed, with: true) }) else { return }
             logger.error("failed to save the cluster's tokens; retrying every second", metadata: ["error": "\(error)"])
         }
     }
@@ -125,7 +126,7 @@ public final class AccessControl: Sendable {
 
     private func grant(of token: Substring) -> Grant? {
         let name = String(token.prefix { $0 != "." })
-        guard let known = state.withLock({ $0.tokens[name] }) else { return nil }
+        guard let known = state.locked({ $0.tokens[name] }) else { return nil }
         let digest = AccessToken.hash(token)
         return known.first { AccessControl.areEqual(digest, $0.digest) }?.grant
     }
@@ -136,7 +137,7 @@ public final class AccessControl: Sendable {
     }
 
     private func countFailure() -> Refusal {
-        state.withLock { state in
+        state.locked { state in
             let now = ContinuousClock.now
             if now >= state.windowEnds {
                 state.windowEnds = now + AccessControl.window
@@ -149,16 +150,16 @@ public final class AccessControl: Sendable {
     }
 
     /// Requests with a wrong token since the start.
-    public var wrongTokens: UInt64 { state.withLock { $0.allFailures } }
+    public var wrongTokens: UInt64 { state.locked { $0.allFailures } }
 
     /// Why the token file could not be reloaded; `nil` while the tokens in use are those of the file. Until a reload
     /// succeeds, revoked tokens stay valid.
-    public var reloadError: String? { state.withLock { $0.reloadError } }
+    public var reloadError: String? { state.locked { $0.reloadError } }
 
     /// Logs failed tokens, at most once per window, however many there are.
     private func tellOfFailures(_ logger: Logger, _ last: inout ContinuousClock.Instant) {
         guard ContinuousClock.now >= last + AccessControl.window else { return }
-        let count = state.withLock { state in
+        let count = state.locked { state in
             defer { state.toldFailures = state.allFailures }
             return state.allFailures - state.toldFailures
         }
@@ -184,7 +185,7 @@ public final class AccessControl: Sendable {
     }
 
     private func warnIfValid(_ missing: Set<TokenLedger.Token>, _ logger: Logger) {
-        let entries = sources.withLock { $0.entries }
+        let entries = sources.locked { $0.entries }
         let names = entries.filter { missing.contains($0.token) }.map(\.name)
         guard !names.isEmpty else { return }
         let list = names.prefix(10).joined(separator: ", ")
@@ -196,15 +197,15 @@ public final class AccessControl: Sendable {
     func reload(logger: Logger) {
         do {
             let file = try TokenFile(path: path)
-            let previous = sources.withLock { $0.file }
+            let previous = sources.locked { $0.file }
             update { $0.reload(file) }
             warnIfValid(Set(previous.entries.map(\.token)).subtracting(file.entries.map(\.token)), logger)
-            state.withLock { $0.reloadError = nil }
+            state.locked { $0.reloadError = nil }
             logger.notice("tokens reloaded", metadata: ["tokens": "\(file.entries.count)"])
         } catch {
             let reason = String("\(error)".prefix(500))
             guard reason != reloadError else { return }
-            state.withLock { $0.reloadError = reason }
+            state.locked { $0.reloadError = reason }
             logger.error("failed to reload tokens; the previous tokens stay valid", metadata: ["error": "\(reason)"])
         }
     }

@@ -1,4 +1,5 @@
 public import Foundation
+internal import KVSystem
 public import Logging
 public import NIOCore
 public import NIOSSL
@@ -31,12 +32,12 @@ public final class ClusterCertificates: Sendable {
 
     /// The configuration for clients of this cluster's HTTP servers: it presents the own certificate, and requires the
     /// server's to have the requested name or address.
-    public var client: TLSConfiguration { content.withLock { $0.client } }
+    public var client: TLSConfiguration { content.locked { $0.client } }
     /// `client` with the renewed files; `nil` until they are renewed. HTTP clients that were created with `client` need
     /// it with each request.
     public var renewedClient: TLSConfiguration? { renewals.load(ordering: .relaxed) == 0 ? nil : client }
     /// When the own certificate expires.
-    public var end: Date { content.withLock { $0.end } }
+    public var end: Date { content.locked { $0.end } }
 
     /// - Throws: `SecurityError` also when others may read the key.
     public init(folder: String, name: String) throws(SecurityError) {
@@ -81,7 +82,7 @@ public final class ClusterCertificates: Sendable {
     public func follow(logger: Logger) async {
         var seen = firstStamps
         var toldAt = Date.distantPast
-        if let remark = content.withLock({ $0.remark }) { logger.warning("\(remark)") }
+        if let remark = content.locked({ $0.remark }) { logger.warning("\(remark)") }
         while !Task.isCancelled {
             tellOfEnd(logger, &toldAt)
             do { try await Task.sleep(for: ClusterCertificates.pause) } catch { return }
@@ -91,7 +92,7 @@ public final class ClusterCertificates: Sendable {
             seen = now
             do {
                 let renewed = try ClusterCertificates.read(paths)
-                content.withLock { $0 = renewed }
+                content.locked { $0 = renewed }
                 renewals.add(1, ordering: .relaxed)
                 toldAt = .distantPast
                 logger.notice("certificate reloaded", metadata: ["end": "\(renewed.end)"])
@@ -153,14 +154,14 @@ public final class ClusterCertificates: Sendable {
     // MARK: Connections
 
     /// Encrypts a connection of an HTTP server. Clients may have a certificate.
-    public func httpHandler() -> NIOSSLServerHandler { NIOSSLServerHandler(context: content.withLock { $0.http }) }
+    public func httpHandler() -> NIOSSLServerHandler { NIOSSLServerHandler(context: content.locked { $0.http }) }
 
     /// Encrypts a connection between peers, where both sides must have a certificate.
     /// - Parameter isAccepted: whether the other side has dialled.
     public func peerHandler(isAccepted: Bool) throws -> NIOSSLHandler {
         isAccepted
-            ? NIOSSLServerHandler(context: content.withLock { $0.peerServer })
-            : try NIOSSLClientHandler(context: content.withLock { $0.peerClient }, serverHostname: nil)
+            ? NIOSSLServerHandler(context: content.locked { $0.peerServer })
+            : try NIOSSLClientHandler(context: content.locked { $0.peerClient }, serverHostname: nil)
     }
 }
 

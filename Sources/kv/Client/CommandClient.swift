@@ -1,4 +1,5 @@
 import KVClient
+import KVSystem
 import Synchronization
 
 /// Sends a command's requests to one of the user's endpoints, and fails over to the others.
@@ -53,7 +54,7 @@ final class CommandClient: Sendable {
     /// Opens a stream of server-sent events, which resumes after the event `id`.
     func events(_ target: String, after id: String?) async throws(CommandFailure) -> EventStream {
         // A second call means that the previous stream broke.
-        if let previous = state.withLock({ $0.selection }) { demote(previous.index) }
+        if let previous = state.locked({ $0.selection }) { demote(previous.index) }
         return try await oneAtATime(isWrite: false) { server async throws(CommandFailure) in
             try await server.events(target, after: id)
         }
@@ -96,10 +97,10 @@ final class CommandClient: Sendable {
         try current.decode(type, from: answer)
     }
 
-    private var current: Endpoint { state.withLock { $0.selection?.server } ?? endpoints[0] }
+    private var current: Endpoint { state.locked { $0.selection?.server } ?? endpoints[0] }
 
     private func select(excluding failed: [Int]) async throws(CommandFailure) -> Selection {
-        let known = state.withLock { $0 }
+        let known = state.locked { $0 }
         if let selection = known.selection { return selection }
         // An unusable entry is an error now, not on the day when the endpoints before it are down.
         for endpoint in endpoints { try endpoint.validate() }
@@ -109,12 +110,12 @@ final class CommandClient: Sendable {
         ) { [self] index in
             await probe.resolve(endpoints[index]).map { Selection(index: index, server: $0) }
         }
-        state.withLock { $0.selection = selection }
+        state.locked { $0.selection = selection }
         return selection
     }
 
     private func demote(_ index: Int) {
-        state.withLock { state in state = State(order: state.order.filter { $0 != index } + [index]) }
+        state.locked { state in state = State(order: state.order.filter { $0 != index } + [index]) }
     }
 
     /// Each attempt gets the whole timeout, because cutting a write short would make its outcome unknown. To bound the
@@ -145,7 +146,7 @@ final class CommandClient: Sendable {
     private func read(_ target: String, _ headers: [(String, String)]) async throws(CommandFailure) -> ServerAnswer {
         let first = try await select(excluding: [])
         let deadline = ContinuousClock.now + timeout
-        let order = [first.index] + state.withLock { $0.order }.filter { $0 != first.index }
+        let order = [first.index] + state.locked { $0.order }.filter { $0 != first.index }
         let winner: (index: Int, result: Result<ServerAnswer, CommandFailure>) = try await Race.first(
             of: order, headStart: timeout / max(4, order.count + 1)
         ) { [self] index in
@@ -164,7 +165,7 @@ final class CommandClient: Sendable {
             }
         }
         if winner.index != first.index { demote(first.index) }
-        state.withLock { $0.selection = Selection(index: winner.index, server: endpoints[winner.index]) }
+        state.locked { $0.selection = Selection(index: winner.index, server: endpoints[winner.index]) }
         return try winner.result.get()
     }
 }

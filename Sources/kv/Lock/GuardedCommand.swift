@@ -36,7 +36,7 @@ final class GuardedCommand: Sendable {
 
     /// Calls `action` if a signal arrives, or has arrived, before the command starts.
     func onInterruption(_ action: @escaping @Sendable () -> Void) {
-        let isInterrupted = state.withLock { state in
+        let isInterrupted = state.locked { state in
             state.onInterruption = action
             return state.interruption != nil
         }
@@ -47,7 +47,7 @@ final class GuardedCommand: Sendable {
     /// - Throws: `StoreError` of the kind `lockLost` if they had to be stopped.
     func run(under lock: HeldLock, on executor: any TaskExecutor) async throws -> kv_watchdog_result {
         let (results, continuation) = AsyncStream.makeStream(of: kv_watchdog_result.self)
-        try state.withLock { state in
+        try state.locked { state in
             guard state.interruption == nil else { throw CancellationError() }
             try WorkerThread.detach("kv-command") { [watchdog] in
                 var result = kv_watchdog_result()
@@ -75,13 +75,13 @@ final class GuardedCommand: Sendable {
     /// Reaps the watchdog. Does not return if a signal prevented the command from starting.
     func finish() {
         kv_watchdog_finish(watchdog)
-        if let signal = state.withLock({ $0.interruption }) { kv_signals_exit(signal) }
+        if let signal = state.locked({ $0.interruption }) { kv_signals_exit(signal) }
     }
 
     private func handleNextSignal() {
         var isFromTerminal = false
         let signal = kv_signals_next(&isFromTerminal)
-        let current = state.withLock { state in
+        let current = state.locked { state in
             if !state.isStarted { state.interruption = signal }
             return state
         }

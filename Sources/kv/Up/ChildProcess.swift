@@ -1,6 +1,7 @@
 import Foundation
 import KVProtocols
 import KVServer
+import KVSystem
 import Synchronization
 
 #if canImport(Glibc)
@@ -69,7 +70,7 @@ final class ChildProcess: Sendable {
     var ending: Ending {
         get async {
             await withCheckedContinuation { continuation in
-                let ending = state.withLock { state in
+                let ending = state.locked { state in
                     if state.ending == nil { state.waiting.append(continuation) }
                     return state.ending
                 }
@@ -80,7 +81,7 @@ final class ChildProcess: Sendable {
 
     /// Asks the process to stop cleanly. Harmless when repeated, or after its end.
     func stop() {
-        state.withLock { state in
+        state.locked { state in
             if state.input >= 0 { close(state.input) }
             state.input = -1
             if let process = state.process { _ = kill(process, SIGTERM) }
@@ -89,7 +90,7 @@ final class ChildProcess: Sendable {
 
     /// Kills the process.
     func destroy() {
-        state.withLock { state in
+        state.locked { state in
             if let process = state.process { _ = kill(process, SIGKILL) }
         }
     }
@@ -97,7 +98,7 @@ final class ChildProcess: Sendable {
     private func reap() {
         var information = siginfo_t()
         while waitid(P_PID, id_t(processID), &information, WEXITED | WNOWAIT) != 0, errno == EINTR {}
-        let (ending, waiting) = state.withLock { state in
+        let (ending, waiting) = state.locked { state in
             var status: Int32 = 0
             _ = waitpid(processID, &status, 0)
             let signal = status & 0x7F
@@ -127,7 +128,7 @@ extension ChildProcess {
     private static func start(
         _ executable: String, _ arguments: [String]
     ) throws(CommandFailure) -> (process: pid_t, input: Int32, output: Int32) {
-        try starting.withLock { _ throws(CommandFailure) in
+        try starting.locked { _ throws(CommandFailure) in
             let input = try makePipe()
             defer { close(input.read) }
             var opened = [input.write]

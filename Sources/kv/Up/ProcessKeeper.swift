@@ -1,4 +1,5 @@
 import KVServer
+import KVSystem
 import Logging
 import Synchronization
 
@@ -41,7 +42,7 @@ struct ProcessKeeper: Sendable {
             let trouble: String
             do throws(CommandFailure) {
                 let child = try ChildProcess(executable: executable, arguments: member.arguments) { [self] line in
-                    log.withLock { $0.append(line) }
+                    log.locked { $0.append(line) }
                     if let level = LogLine.level(of: line), level < .warning { return }
                     show(String(line))
                 }
@@ -83,9 +84,9 @@ struct ProcessKeeper: Sendable {
                 do { try await Task.sleep(for: ProcessKeeper.stopTimeout) } catch { return }
                 child.destroy()
             }
-            killing.withLock { $0 = task }
+            killing.locked { $0 = task }
         }
-        killing.withLock { $0?.cancel() }
+        killing.locked { $0?.cancel() }
         return ending
     }
 }

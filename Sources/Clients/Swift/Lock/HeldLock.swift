@@ -1,4 +1,5 @@
 public import KVProtocols
+internal import KVSystem
 internal import Synchronization
 
 /// A lock acquired by `StoreClient.withLock`.
@@ -39,13 +40,13 @@ public final class HeldLock: Sendable {
     public var owner: [UInt8] { claim.owner }
 
     /// Whether at least a quarter of the TTL remains. Sends no request. Once false, it stays false.
-    public var isHeld: Bool { state.withLock { isValid($0) } }
+    public var isHeld: Bool { state.locked { isValid($0) } }
 
     /// When the lock is considered lost, unless it is renewed first.
-    package var deadline: ContinuousClock.Instant { state.withLock { end(of: $0.lease) } }
+    package var deadline: ContinuousClock.Instant { state.locked { end(of: $0.lease) } }
 
     package var overdueError: StoreError {
-        let failure = state.withLock { $0.lastFailure }
+        let failure = state.locked { $0.lastFailure }
         return loss("it was not renewed in time" + (failure.map { " (\($0.message))" } ?? ""))
     }
 
@@ -90,30 +91,30 @@ public final class HeldLock: Sendable {
     /// Must run in a task that is not cancelled.
     package func release() async -> Release {
         let limit = isHeld ? min(claim.ttl, timeout) : .zero
-        state.withLock { $0.isEnded = true }
+        state.locked { $0.isEnded = true }
         return await claim.release(retryingFor: limit)
     }
 
     private func renew(_ onRenewal: @Sendable () -> Void) async -> StoreError? {
         while true {
-            let last = state.withLock { $0.lease }
+            let last = state.locked { $0.lease }
             guard isHeld else { return overdueError }
             do throws(StoreError) {
                 guard let lease = try await claim.renew(last.version) else {
-                    state.withLock { $0.isEnded = true }
+                    state.locked { $0.isEnded = true }
                     return notOwnerError
                 }
-                state.withLock { if isValid($0) { $0 = State(lease: lease) } }
+                state.locked { if isValid($0) { $0 = State(lease: lease) } }
                 onRenewal()
             } catch {
-                if !error.isCancelled { state.withLock { $0.lastFailure = error } }
+                if !error.isCancelled { state.locked { $0.lastFailure = error } }
             }
             guard await LockClaim.pause(until: max(renewalTime, .now + LockClaim.retryInterval)) else { return nil }
         }
     }
 
     private var renewalTime: ContinuousClock.Instant {
-        state.withLock { $0.lease.sentAt } + claim.ttl * Self.renewAfter
+        state.locked { $0.lease.sentAt } + claim.ttl * Self.renewAfter
     }
 
     private func end(of lease: LockClaim.Lease) -> ContinuousClock.Instant { lease.sentAt + claim.ttl * Self.lostAfter }

@@ -1,5 +1,6 @@
 import KVProtocols
 import KVStorage
+import KVSystem
 import Synchronization
 
 /// Shares the status of the system partition with other threads.
@@ -18,12 +19,12 @@ final class SystemStatusBoard: Sendable {
     }
 
     var status: SystemStatus {
-        let (status, updatedAt) = latest.withLock { $0 }
+        let (status, updatedAt) = latest.locked { $0 }
         guard clock.monotonicMilliseconds() >= updatedAt + Self.lifetime else { return status }
         var expired = status
         (expired.term, expired.leader) = (nil, nil)
         return expired
     }
 
-    func publish(_ status: SystemStatus, now: UInt64) { latest.withLock { $0 = (status, now) } }
+    func publish(_ status: SystemStatus, now: UInt64) { latest.locked { $0 = (status, now) } }
 }
