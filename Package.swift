@@ -63,7 +63,8 @@ let package = Package(
     traits: [
         .trait(name: "SQLite", description: "The sqlite backend (needs libsqlite3)"),
         .trait(name: "LMDB", description: "The lmdb backend (needs liblmdb)"),
-        .default(enabledTraits: ["SQLite", "LMDB"]),
+        .trait(name: "Redis", description: "The Redis listener (needs Lua 5.1, lua-cjson and lua-bitop)"),
+        .default(enabledTraits: ["SQLite", "LMDB", "Redis"]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.100.0"),
@@ -165,6 +166,9 @@ let package = Package(
                 httpTypes, lifecycle,
                 logging, nioCore,
             ]),
+
+        // Redis
+        room("KVRedisCommands", "Redis/Commands", ["KVProtocols"]),
 
         // Controller
         room("KVPlacement", "Controller/Placement", ["KVProtocols"]),
@@ -289,6 +293,7 @@ let package = Package(
                 lifecycle,
                 logging, nioCore, nioEmbedded, nioHTTP1, nioPosix,
             ]),
+        tests("KVRedisTests", ["KVRedisCommands", "KVProtocols"]),
         tests("KVPlacementTests", ["KVPlacement", "KVProtocols"]),
         tests("KVControllerTests", ["KVDocuments", "KVController", "KVPlacement", "KVProtocols", logging]),
         tests("KVWebUITests", ["KVWebUI"]),

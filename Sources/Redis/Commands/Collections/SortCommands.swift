@@ -1,0 +1,3 @@
+enum SortCommands {
+    static let all: [Command] = []
+}

@@ -1,0 +1,69 @@
+/// A row of the command table, which drives dispatch, routing, permissions, `COMMAND` and the documentation.
+package struct Command: Sendable {
+    /// Receives the arguments including the name, in a number that matches the arity. A `CommandError` undoes the
+    /// command's writes.
+    package typealias Handler = @Sendable (_ arguments: [Bytes], _ context: CommandContext) throws -> Reply
+
+    package struct Flags: OptionSet, Sendable {
+        package let rawValue: UInt8
+
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        /// Changes data, and needs the write permission.
+        package static let write = Flags(rawValue: 1)
+        /// May write, for some arguments or as a side effect. The handler checks the permission.
+        package static let mayWrite = Flags(rawValue: 2)
+        /// May call `CommandContext.wait`.
+        package static let blocking = Flags(rawValue: 4)
+        package static let noScript = Flags(rawValue: 8)
+        /// Its time is not bounded by the bytes that it receives and reads, so it never runs on the node's event loop.
+        package static let long = Flags(rawValue: 16)
+        /// May call `CommandContext.continueLater`.
+        package static let incremental = Flags(rawValue: 32)
+    }
+
+    /// The positions of the keys among the arguments.
+    package enum Keys: Hashable, Sendable {
+        case none
+        /// A negative `last` counts from the end.
+        case range(first: Int, last: Int, step: Int = 1)
+        /// The argument at this position is the number of keys that follow it. With `hasDestination`, argument 1 is a
+        /// key too.
+        case counted(at: Int, hasDestination: Bool = false)
+
+        package static let one = Keys.range(first: 1, last: 1)
+        package static let two = Keys.range(first: 1, last: 2)
+        package static let all = Keys.range(first: 1, last: -1)
+    }
+
+    /// In lower case.
+    package let name: String
+    /// The number of arguments including the name. A negative arity is a minimum.
+    package let arity: Int
+    package let flags: Flags
+    package let keys: Keys
+    /// `nil` for commands that need a connection, which the listener handles.
+    package let handler: Handler?
+
+    package init(_ name: String, _ arity: Int, _ flags: Flags = [], keys: Keys = .none, _ handler: Handler?) {
+        (self.name, self.arity, self.flags, self.keys, self.handler) = (name, arity, flags, keys, handler)
+    }
+
+    package var mayWrite: Bool { !flags.isDisjoint(with: [.write, .mayWrite]) }
+
+    /// The keys that the arguments name, as far as they are valid.
+    package func keys(in arguments: [Bytes]) -> [Bytes] {
+        switch keys {
+        case .none:
+            return []
+        case .range(let first, let last, let step):
+            let end = min(last < 0 ? arguments.count + last : last, arguments.count - 1)
+            return stride(from: first, through: end, by: step).map { arguments[$0] }
+        case .counted(let position, let hasDestination):
+            guard position < arguments.count, let count = arguments[position].asInteger, count >= 0,
+                count < arguments.count - position
+            else { return [] }
+            return (hasDestination ? [arguments[1]] : []) + arguments[(position + 1)...].prefix(Int(count))
+        }
+    }
+}

@@ -1,0 +1,122 @@
+/// The parts of the executor that outlive a group commit.
+package protocol CommandEnvironment: AnyObject {
+    var cursors: CursorTable { get }
+    var scripts: (any ScriptEngine)? { get }
+    /// The number of blocked clients that wait for the key and arrived before `ticket`.
+    func waiters(for key: Bytes, in database: Int, type: ValueType, before ticket: UInt64?) -> Int
+    /// The number of clients subscribed to each channel, or to each pattern.
+    func subscriptions(patterns: Bool) -> [Bytes: Int]
+}
+
+/// The state in which one command, transaction or script runs.
+package final class CommandContext {
+    /// A blocking command that found nothing.
+    package struct Wait: Hashable, Sendable {
+        package var keys: [Bytes]
+        package var type: ValueType
+        /// In milliseconds; 0 means forever.
+        package var timeout: UInt64
+        /// The command to run when a key is ready, if it differs from the original.
+        package var retry: [Bytes]?
+    }
+
+    package let keyspace: Keyspace
+    package let environment: any CommandEnvironment
+    package var database: Int
+    /// For the few replies whose structure depends on it. Scripts change it while they call commands.
+    package var version: ProtocolVersion
+    /// Whether the client's token permits writes.
+    package var mayWrite = true
+    /// False inside a transaction or script, which can neither block nor continue later.
+    package var isStandalone = true
+    /// The place in line of a blocking command that is being retried.
+    package var ticket: UInt64?
+    /// The position that an incremental command passed to `continueLater`.
+    package var resumePosition: Bytes?
+
+    package private(set) var pendingWait: Wait?
+    package private(set) var continuation: Bytes?
+    /// Delivered once the group commit is durable.
+    package private(set) var publications: [(channel: Bytes, message: Bytes)] = []
+    private var publishedBytes = 0
+
+    package init(keyspace: Keyspace, environment: any CommandEnvironment, database: Int, version: ProtocolVersion) {
+        (self.keyspace, self.environment, self.database, self.version) = (keyspace, environment, database, version)
+    }
+
+    /// Milliseconds since 1970. It does not advance during a group commit.
+    package var now: UInt64 { keyspace.records.now }
+    package var limits: CommandLimits { keyspace.records.limits }
+
+    /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
+    package func call(_ command: Command, _ arguments: [Bytes]) throws -> Reply {
+        guard mayWrite || !command.flags.contains(.write) else { return CommandError.noPermission(command.name).reply }
+        guard let handler = command.handler else {
+            return CommandError("the '\(command.name)' command is not allowed here").reply
+        }
+        keyspace.records.beginCommand()
+        do {
+            return try handler(arguments, self)
+        } catch let error as CommandError {
+            keyspace.records.rollBackCommand()
+            keyspace.forgetRoot()
+            return error.reply
+        }
+    }
+
+    // MARK: The selected database
+
+    package func get(_ key: Bytes) throws -> Entry? { try keyspace.get(key, in: database) }
+
+    /// - Throws: `CommandError.wrongType` if the key has another type.
+    package func get(_ key: Bytes, as type: ValueType) throws -> Entry? {
+        guard let entry = try get(key) else { return nil }
+        guard entry.type == type else { throw CommandError.wrongType }
+        return entry
+    }
+
+    package func put(_ key: Bytes, _ entry: Entry) throws { try keyspace.put(key, entry, in: database) }
+
+    @discardableResult
+    package func delete(_ key: Bytes) throws -> Bool { try keyspace.delete(key, in: database) }
+
+    func publish(_ message: Bytes, to channel: Bytes) throws {
+        publishedBytes += channel.count + message.count + 64
+        guard publishedBytes <= limits.writtenBytes else {
+            throw CommandAbort.overLimit("publishes more than \(limits.writtenBytes) bytes")
+        }
+        publications.append((channel, message))
+    }
+
+    // MARK: Blocking and incremental commands
+
+    /// Whether a blocking pop may take from the key now: it has more elements than earlier clients are waiting for.
+    /// - Throws: `CommandError.wrongType`, but not on a retry, when the client keeps waiting as it does in Redis.
+    package func isReady(_ key: Bytes, as type: ValueType) throws -> Bool {
+        guard let entry = try ticket == nil ? get(key, as: type) : get(key), entry.type == type else { return false }
+        return !isStandalone || entry.count > environment.waiters(for: key, in: database, type: type, before: ticket)
+    }
+
+    /// Blocks the client until a key is ready, when the command runs again. Return the result from the handler.
+    /// - Parameter reply: sent on a timeout, or immediately inside a transaction or script.
+    package func wait(
+        for keys: [Bytes], type: ValueType, timeout: UInt64, retry: [Bytes]? = nil, otherwise reply: Reply
+    ) -> Reply {
+        if isStandalone { pendingWait = Wait(keys: keys, type: type, timeout: timeout, retry: retry) }
+        return reply
+    }
+
+    /// Runs a standalone command again in a later group commit, with `resumePosition` set. The client receives the
+    /// sum of the integer replies, or the concatenation of the array replies.
+    package func continueLater(at position: Bytes) { continuation = position }
+
+    /// Parses the timeout of a blocking command, from seconds to milliseconds.
+    package func timeout(seconds argument: Bytes) throws -> UInt64 {
+        let seconds = try argument.double(or: CommandError("timeout is not a float or out of range"))
+        guard seconds >= 0 else { throw CommandError("timeout is negative") }
+        guard let milliseconds = Int64(exactly: (seconds * 1_000).rounded(.up)),
+            milliseconds <= .max - Int64(clamping: now)
+        else { throw CommandError("timeout is out of range") }
+        return UInt64(milliseconds)
+    }
+}

@@ -1,0 +1,45 @@
+/// The arguments that SCAN, HSCAN, SSCAN and ZSCAN share.
+struct ScanOptions {
+    /// COUNT is only a hint, so a larger one is reduced.
+    private static let maximumCount: Int64 = 10_000
+
+    /// Where the previous call ended; `nil` at the start.
+    let position: Bytes?
+    private(set) var pattern: Glob?
+    private(set) var count = 10
+    private(set) var type: String?
+    private let scope: Bytes
+
+    /// - Parameters:
+    ///   - arguments: the cursor and the options.
+    ///   - key: the collection, or `nil` for SCAN, which alone accepts TYPE.
+    init(_ arguments: ArraySlice<Bytes>, key: Bytes?, _ context: CommandContext) throws {
+        guard let cursor = arguments.first.flatMap({ UInt64($0.text) }) else { throw CommandError("invalid cursor") }
+        // A cursor of another iteration must not skip elements of this one.
+        var scope: Bytes = [UInt8(context.database), key == nil ? 0 : 1]
+        scope.appendSized(key ?? [])
+        let stored = context.environment.cursors.position(of: cursor)
+        position = stored.flatMap { $0.starts(with: scope) ? Array($0.dropFirst(scope.count)) : nil }
+        self.scope = scope
+        var rest = arguments.dropFirst()
+        while let option = rest.popFirst() {
+            guard let value = rest.popFirst() else { throw CommandError.syntax }
+            switch option.keyword {
+            case "match": pattern = Glob(value)
+            case "type" where key == nil: type = value.keyword
+            case "count":
+                let number = try value.integer()
+                guard number >= 1 else { throw CommandError.syntax }
+                count = Int(min(number, Self.maximumCount))
+            default: throw CommandError.syntax
+            }
+        }
+    }
+
+    func matches(_ name: Bytes) -> Bool { pattern?.matches(name) ?? true }
+
+    /// - Parameter next: where to continue; `nil` at the end.
+    func reply(_ items: [Reply], next: Bytes?, _ context: CommandContext) -> Reply {
+        .array([.text(String(context.environment.cursors.cursor(for: next.map { scope + $0 }))), .array(items)])
+    }
+}

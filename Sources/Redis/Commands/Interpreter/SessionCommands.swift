@@ -1,0 +1,83 @@
+/// Commands about the connection and the server. Those with a handler also work inside scripts.
+enum SessionCommands {
+    static let transactions = [
+        Command("multi", 1, .noScript, nil),
+        Command("exec", 1, .noScript, nil),
+        Command("discard", 1, .noScript, nil),
+        Command("watch", -2, .noScript, keys: .all, nil),
+        Command("unwatch", 1, .noScript, nil),
+    ]
+
+    static let pubsub = [
+        Command("publish", 3, .write, publish),
+        Command("pubsub", -2, .long, pubsubStatus),
+        Command("subscribe", -2, .noScript, nil),
+        Command("unsubscribe", -1, .noScript, nil),
+        Command("psubscribe", -2, .noScript, nil),
+        Command("punsubscribe", -1, .noScript, nil),
+    ]
+
+    static let connection = [
+        Command("auth", -2, .noScript, nil),
+        Command("client", -2, .noScript, nil),
+        Command("echo", 2) { arguments, _ in .bulk(arguments[1]) },
+        Command("hello", -1, .noScript, nil),
+        Command("ping", -1) { arguments, _ in try ping(arguments) },
+        Command("quit", -1, .noScript, nil),
+        Command("reset", 1, .noScript, nil),
+        Command("select", 2) { arguments, context in
+            context.database = try arguments[1].databaseNumber()
+            return .ok
+        },
+    ]
+
+    static let server = [
+        Command("command", -1, .noScript, nil),
+        Command("config", -2, .noScript, nil),
+        Command("info", -1, .noScript, nil),
+        Command("role", 1, .noScript, nil),
+        Command("sentinel", -2, .noScript, nil),
+        Command("time", 1) { _, context in
+            .array([.text(String(context.now / 1_000)), .text(String(context.now % 1_000 * 1_000))])
+        },
+        Command("wait", 3, .noScript, nil),
+        Command("waitaof", 4, .noScript, nil),
+    ]
+
+    private static func ping(_ arguments: [Bytes]) throws -> Reply {
+        guard arguments.count <= 2 else { throw CommandError.arity("ping") }
+        return arguments.count == 2 ? .bulk(arguments[1]) : .simple("PONG")
+    }
+
+    private static func publish(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let (channel, message) = (arguments[1], arguments[2])
+        try context.keyspace.checkLength(message.count)
+        try context.publish(message, to: channel)
+        let patterns = context.environment.subscriptions(patterns: true).lazy.filter { Glob($0.key).matches(channel) }
+        let direct = context.environment.subscriptions(patterns: false)[channel] ?? 0
+        return .count(patterns.reduce(direct) { $0 + $1.value })
+    }
+
+    private static func pubsubStatus(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let channels = context.environment.subscriptions(patterns: false)
+        switch (arguments[1].keyword, arguments.count) {
+        case ("channels", 2...3):
+            let pattern = Glob(arguments.count == 3 ? arguments[2] : Array("*".utf8))
+            return .array(
+                channels.keys.filter(pattern.matches).sorted { $0.lexicographicallyPrecedes($1) }.map(Reply.bulk))
+        case ("numsub", _): return .array(arguments[2...].flatMap { [.bulk($0), .count(channels[$0] ?? 0)] })
+        case ("numpat", 2): return .count(context.environment.subscriptions(patterns: true).count)
+        default: throw CommandError.unknownSubcommand(arguments)
+        }
+    }
+}
+
+extension Bytes {
+    /// Parses the argument of SELECT or MOVE.
+    package func databaseNumber() throws -> Int {
+        let number = try integer()
+        guard Int32(exactly: number) != nil else { throw CommandError.notAnInteger }
+        guard (0..<Int64(CommandLimits.databases)).contains(number) else { throw CommandError.databaseOutOfRange }
+        return Int(number)
+    }
+}

@@ -1,0 +1,3 @@
+enum ExpiryCommands {
+    static let all: [Command] = []
+}

@@ -1,0 +1,3 @@
+enum ScanCommands {
+    static let all: [Command] = []
+}

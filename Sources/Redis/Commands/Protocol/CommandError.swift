@@ -1,0 +1,50 @@
+/// An error reply. The command changes nothing, and the transaction or script around it continues.
+package struct CommandError: Error, Hashable, Sendable {
+    /// Starts with the error code.
+    package let message: String
+
+    /// An error with the code `ERR`.
+    package init(_ text: String) { message = "ERR " + text }
+    package init(code: String, _ text: String) { message = code + " " + text }
+
+    package var reply: Reply { .failure(message) }
+
+    package static let syntax = CommandError("syntax error")
+    package static let notAnInteger = CommandError("value is not an integer or out of range")
+    package static let notAFloat = CommandError("value is not a valid float")
+    package static let notPositive = CommandError("value is out of range, must be positive")
+    package static let noSuchKey = CommandError("no such key")
+    package static let databaseOutOfRange = CommandError("DB index is out of range")
+    package static let wrongType = CommandError(
+        code: "WRONGTYPE", "Operation against a key holding the wrong kind of value")
+
+    package static func arity(_ name: String) -> CommandError {
+        CommandError("wrong number of arguments for '\(name)' command")
+    }
+
+    package static func unknownSubcommand(_ arguments: [Bytes]) -> CommandError {
+        let (command, subcommand) = (arguments.first ?? [], arguments.dropFirst().first ?? [])
+        return CommandError("unknown subcommand '\(subcommand.excerpt)'. Try \(command.keyword.uppercased()) HELP.")
+    }
+
+    package static func corrupt(_ key: Bytes) -> CommandError {
+        CommandError("the stored value of '\(key.excerpt)' is corrupt; delete the key or restore it from a backup")
+    }
+
+    package static func noPermission(_ name: String) -> CommandError {
+        CommandError(code: "NOPERM", "this token has no permissions to run the '\(name)' command")
+    }
+}
+
+/// Ends a whole command, transaction or script with an error reply, and discards all its writes. Scripts cannot
+/// catch it.
+package struct CommandAbort: Error, Hashable, Sendable {
+    package let error: CommandError
+
+    package init(_ error: CommandError) { self.error = error }
+
+    /// - Parameter excess: completes "the command ...".
+    package static func overLimit(_ excess: String) -> CommandAbort {
+        CommandAbort(CommandError("the command \(excess); nothing was changed. Split it into smaller commands"))
+    }
+}

@@ -1,0 +1,2 @@
+/// Runs the scripts of one database, one at a time.
+package protocol ScriptEngine: AnyObject {}

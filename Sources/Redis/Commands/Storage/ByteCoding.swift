@@ -1,0 +1,98 @@
+/// The bytes are not in the expected format.
+package struct MalformedBytes: Error {
+    package init() {}
+}
+
+extension Bytes {
+    /// Appends an unsigned LEB128 number.
+    package mutating func appendVarint(_ number: UInt64) {
+        var rest = number
+        while rest >= 0x80 {
+            append(UInt8(truncatingIfNeeded: rest) | 0x80)
+            rest >>= 7
+        }
+        append(UInt8(rest))
+    }
+
+    package mutating func appendCount(_ count: Int) { appendVarint(UInt64(clamping: count)) }
+
+    /// Appends eight bytes, big-endian.
+    package mutating func appendFixed(_ number: UInt64) {
+        Swift.withUnsafeBytes(of: number.bigEndian) { append(contentsOf: $0) }
+    }
+
+    /// Appends the length and then the bytes.
+    package mutating func appendSized(_ bytes: Bytes) {
+        appendCount(bytes.count)
+        append(contentsOf: bytes)
+    }
+}
+
+/// Reads the output of the `append` methods. Any input is safe.
+package struct ByteReader {
+    private let bytes: Bytes
+    package private(set) var offset: Int
+
+    package init(_ bytes: Bytes, offset: Int = 0) { (self.bytes, self.offset) = (bytes, min(offset, bytes.count)) }
+
+    package var remaining: Int { bytes.count - offset }
+
+    package mutating func byte() throws -> UInt8 {
+        guard offset < bytes.count else { throw MalformedBytes() }
+        defer { offset += 1 }
+        return bytes[offset]
+    }
+
+    package mutating func varint() throws -> UInt64 {
+        var (number, shift): (UInt64, UInt64) = (0, 0)
+        while shift < 64 {
+            let next = try byte()
+            number |= UInt64(next & 0x7F) << shift
+            if next < 0x80 { return number }
+            shift += 7
+        }
+        throw MalformedBytes()
+    }
+
+    /// A number below 2^48, so that sums of counts cannot overflow.
+    package mutating func count() throws -> Int {
+        let number = try varint()
+        guard number < 1 << 48 else { throw MalformedBytes() }
+        return Int(number)
+    }
+
+    /// The number of items that follow, each of at least one byte. It is safe to allocate that many.
+    package mutating func length() throws -> Int {
+        let number = try count()
+        guard number <= remaining else { throw MalformedBytes() }
+        return number
+    }
+
+    package mutating func fixed() throws -> UInt64 {
+        let start = try skip(8).lowerBound
+        return bytes.withUnsafeBytes { UInt64(bigEndian: $0.loadUnaligned(fromByteOffset: start, as: UInt64.self)) }
+    }
+
+    package mutating func sized() throws -> Bytes { try take(length()) }
+
+    package mutating func take(_ length: Int) throws -> Bytes {
+        let range = try skip(length)
+        return bytes.withUnsafeBufferPointer { Array(UnsafeBufferPointer(rebasing: $0[range])) }
+    }
+
+    /// Returns the offsets of the skipped bytes.
+    @discardableResult
+    package mutating func skip(_ length: Int) throws -> Range<Int> {
+        guard length >= 0, length <= remaining else { throw MalformedBytes() }
+        defer { offset += length }
+        return offset..<offset + length
+    }
+
+    package mutating func list<Item>(_ item: (inout ByteReader) throws -> Item) throws -> [Item] {
+        let length = try length()
+        var items: [Item] = []
+        items.reserveCapacity(min(length, 1_024))
+        for _ in 0..<length { items.append(try item(&self)) }
+        return items
+    }
+}

@@ -1,0 +1,102 @@
+/// The type of a Redis value. The raw values are stored.
+package enum ValueType: UInt8, CaseIterable, Sendable {
+    case string = 0
+    case list = 1
+    case set = 2
+    case zset = 3
+    case hash = 4
+    case stream = 5
+
+    /// As `TYPE` prints it.
+    package var name: String { "\(self)" }
+}
+
+/// The header of every record that is not a plain string.
+package enum Envelope {
+    /// The kinds of internal records. The kind of a Redis value is its `ValueType`.
+    package enum Kind: UInt8 {
+        case page = 16
+        case root = 17
+        case deduplication = 18
+        case reclaim = 19
+    }
+
+    /// No UTF-8 text starts with 0xFF.
+    package static let magic: Bytes = [0xFF] + "kvredis".utf8
+    private static let format: UInt8 = 1
+
+    package static func header(_ kind: Kind) -> Bytes { header(kind: kind.rawValue) }
+
+    /// A reader positioned after the header.
+    /// - Throws: `MalformedBytes` for another kind or format.
+    package static func open(_ bytes: Bytes, as kind: Kind) throws -> ByteReader {
+        var reader = try open(bytes)
+        guard try reader.byte() == kind.rawValue else { throw MalformedBytes() }
+        return reader
+    }
+
+    static func header(kind: UInt8) -> Bytes { magic + [format, kind] }
+    static func isPresent(in bytes: Bytes) -> Bool { bytes.first == 0xFF && bytes.starts(with: magic) }
+
+    /// A reader positioned at the kind.
+    static func open(_ bytes: Bytes) throws -> ByteReader {
+        var reader = ByteReader(bytes, offset: magic.count)
+        guard isPresent(in: bytes), try reader.byte() == format else { throw MalformedBytes() }
+        return reader
+    }
+}
+
+/// The value of a Redis key: a string, or the head of a collection.
+package struct Entry: Hashable, Sendable {
+    package var type: ValueType
+    /// The string itself, or the root nodes of a collection.
+    package var payload: Bytes
+    /// Milliseconds since 1970; 0 means never.
+    package var expiresAt: UInt64
+    /// The number of a collection's elements.
+    package var count = 0
+    /// The random ID under which a collection's pages are stored; 0 until it has had any.
+    package var tree: UInt64 = 0
+    /// The number of records under that ID.
+    package var pageCount = 0
+
+    package init(type: ValueType = .string, payload: Bytes, expiresAt: UInt64 = 0) {
+        (self.type, self.payload, self.expiresAt) = (type, payload, expiresAt)
+    }
+
+    /// - Throws: `MalformedBytes`.
+    package init(stored: RecordSet.Value) throws {
+        self.init(payload: stored.bytes, expiresAt: stored.expiresAt)
+        guard Envelope.isPresent(in: stored.bytes) else { return }
+        var reader = try Envelope.open(stored.bytes)
+        guard let type = ValueType(rawValue: try reader.byte()) else { throw MalformedBytes() }
+        self.type = type
+        try reader.skip(reader.length())
+        if type != .string { (count, tree, pageCount) = (try reader.count(), try reader.varint(), try reader.count()) }
+        payload = try reader.take(reader.remaining)
+    }
+
+    /// The whole key in the record of a cut key.
+    package static func key(in stored: Bytes) throws -> Bytes {
+        var reader = try Envelope.open(stored)
+        try reader.skip(1)
+        return try reader.sized()
+    }
+
+    /// - Parameter cutKey: the whole key, if its stored form is cut.
+    func stored(cutKey: Bytes?) -> RecordSet.Value {
+        if type == .string, cutKey == nil, !Envelope.isPresent(in: payload) {
+            return RecordSet.Value(payload, expiresAt: expiresAt)
+        }
+        var bytes = Envelope.header(kind: type.rawValue)
+        bytes.reserveCapacity(payload.count + 48)
+        bytes.appendSized(cutKey ?? [])
+        if type != .string {
+            bytes.appendCount(count)
+            bytes.appendVarint(tree)
+            bytes.appendCount(pageCount)
+        }
+        bytes += payload
+        return RecordSet.Value(bytes, expiresAt: expiresAt)
+    }
+}

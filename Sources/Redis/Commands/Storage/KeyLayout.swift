@@ -1,0 +1,98 @@
+package import KVProtocols
+
+/// The names of a database's records. They share a hash tag, and therefore a partition. This format is permanent;
+/// docs/redis-internals.md specifies it.
+package struct KeyLayout: Hashable, Sendable {
+    /// With the longest database name and space, a stored key stays within `Key.maximumLength`.
+    private static let maximumEscapedLength = 400
+    private static let cutMarker = Array("%#".utf8)
+
+    /// `{NAME}`.
+    package let prefix: Bytes
+
+    /// `nil` unless the name has 1 to 32 of the characters `a-z0-9_-`.
+    package init?(database name: String) {
+        let isAllowed: (UInt8) -> Bool = { $0 &- 0x61 < 26 || $0 &- 0x30 < 10 || $0 == 0x5F || $0 == 0x2D }
+        guard (1...32).contains(name.utf8.count), name.utf8.allSatisfy(isAllowed) else { return nil }
+        prefix = Array("{\(name)}".utf8)
+    }
+
+    package var root: Key { key("!root") }
+
+    /// The prefix of the keys in a space. Spaces below 16 are the initial ones; later ones are random.
+    package func space(_ space: UInt64) -> Bytes {
+        prefix + "\(String(space, radix: space < 16 ? 10 : 16))/".utf8
+    }
+
+    /// The prefix of a collection's pages.
+    package func pages(of tree: UInt64) -> Bytes { prefix + "!p/\(String(tree, radix: 16))/".utf8 }
+
+    package func page(_ number: UInt64, of tree: UInt64) -> Key {
+        Key(unchecked: pages(of: tree) + String(number, radix: 16).utf8)
+    }
+
+    package func scripts(generation: UInt64) -> Bytes { prefix + "!s/\(String(generation, radix: 16))/".utf8 }
+
+    /// The deduplication record of a sender, and its continuations from part 1 on.
+    package func deduplication(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
+
+    /// The prefix of the reclaim tasks, which sort by their due time.
+    package var reclaimQueue: Bytes { prefix + "!r/".utf8 }
+
+    private func key(_ suffix: String) -> Key { Key(unchecked: prefix + suffix.utf8) }
+
+    // MARK: Redis keys
+
+    /// Appends the stored form of a Redis key to the prefix of its space.
+    /// - Returns: also whether the key was cut, in which case its value must hold the whole key.
+    static func stored(_ key: Bytes, in space: Bytes) -> (key: Key, isCut: Bool) {
+        var bytes = Bytes()
+        bytes.reserveCapacity(space.count + min(key.count, maximumEscapedLength))
+        bytes += space
+        if key.count <= maximumEscapedLength, key.allSatisfy({ $0 &- 1 < 0x7F && $0 != UInt8(ascii: "%") }) {
+            bytes += key
+            return (Key(unchecked: bytes), false)
+        }
+        let cutLength = space.count + maximumEscapedLength - cutMarker.count - 2 * SHA256.byteCount
+        var (index, cut) = (0, bytes.count)
+        while index < key.count, bytes.count <= space.count + maximumEscapedLength {
+            let length = characterLength(in: key, at: index)
+            if length == 0 {
+                bytes += ((key[index] < 16 ? "%0" : "%") + String(key[index], radix: 16, uppercase: true)).utf8
+            } else {
+                bytes += key[index..<index + length]
+            }
+            index += max(length, 1)
+            if bytes.count <= cutLength { cut = bytes.count }
+        }
+        guard bytes.count > space.count + maximumEscapedLength else { return (Key(unchecked: bytes), false) }
+        return (Key(unchecked: bytes[..<cut] + cutMarker + SHA256.hexadecimal(key).utf8), true)
+    }
+
+    /// The Redis key for the part of a stored key after its space; `nil` if it was cut or is not escaped correctly.
+    package static func unescaped(_ stored: ArraySlice<UInt8>) -> Bytes? {
+        guard stored.contains(UInt8(ascii: "%")) else { return Array(stored) }
+        var (key, rest) = (Bytes(), stored)
+        while let byte = rest.popFirst() {
+            guard byte == UInt8(ascii: "%") else {
+                key.append(byte)
+                continue
+            }
+            guard rest.count >= 2, let code = UInt8(String(decoding: rest.prefix(2), as: UTF8.self), radix: 16) else {
+                return nil
+            }
+            key.append(code)
+            rest = rest.dropFirst(2)
+        }
+        return key
+    }
+
+    /// The length of the UTF-8 character at `index`, or 0 if the byte must be escaped.
+    private static func characterLength(in key: Bytes, at index: Int) -> Int {
+        let byte = key[index]
+        guard byte >= 0x80 else { return byte == 0 || byte == UInt8(ascii: "%") ? 0 : 1 }
+        let length = (~byte).leadingZeroBitCount
+        guard (2...4).contains(length), index + length <= key.count else { return 0 }
+        return isUTF8(Array(key[index..<index + length])) ? length : 0
+    }
+}

@@ -1,0 +1,209 @@
+package import KVProtocols
+
+/// Redis keys and their entries, on top of a group commit's records. Database numbers must be below
+/// `CommandLimits.databases`.
+package final class Keyspace {
+    package let records: RecordSet
+    package let layout: KeyLayout
+    /// The source of IDs, stamps and random replies.
+    package var random: SeededRandom
+    /// Marks the pages that this group commit writes.
+    package let stamp: UInt64
+    /// For a full disk, which accepts only deletes: a deleted collection's pages are deleted with it.
+    package var reclaimsImmediately = false
+    /// Whether a reclaim task was written that is due now.
+    package private(set) var hasGarbage = false
+    private var cachedRoot: (root: Root, prefixes: [Bytes?])?
+
+    package init(records: RecordSet, layout: KeyLayout, seed: UInt64) {
+        (self.records, self.layout, random) = (records, layout, SeededRandom(seed: seed))
+        stamp = random.next()
+    }
+
+    /// An ID for a tree, space or script generation. It is random, because a restore would turn a counter back.
+    package func newID() -> UInt64 { random.next() | 1 << 63 }
+
+    // MARK: Entries
+
+    /// - Throws: `CommandError` if the stored value is corrupt.
+    package func get(_ key: Bytes, in database: Int) throws -> Entry? {
+        guard let stored = try records.get(storedKey(key, in: database)) else { return nil }
+        do { return try Entry(stored: stored) } catch { throw CommandError.corrupt(key) }
+    }
+
+    /// Also works for a corrupt value.
+    package func contains(_ key: Bytes, in database: Int) throws -> Bool {
+        try records.get(storedKey(key, in: database)) != nil
+    }
+
+    /// Replaces the key's entry. The pages of a replaced collection are reclaimed, unless the new entry has the same
+    /// tree. An expired entry, or an empty collection other than a stream, deletes the key.
+    package func put(_ key: Bytes, _ entry: Entry, in database: Int) throws {
+        let (name, isCut) = try name(of: key, in: database)
+        if entry.type == .string { try checkLength(entry.payload.count) }
+        let old = try head(at: name)
+        let isEmpty = entry.count == 0 && entry.type != .string && entry.type != .stream
+        let isKept = !isEmpty && (entry.expiresAt == 0 || entry.expiresAt > records.now)
+        try moveExpiryTask(of: name, from: old, to: isKept ? entry : nil)
+        if let old, old.tree != entry.tree { try reclaim(old, at: name) }
+        if !isKept { try reclaim(entry, at: name) }
+        try records.put(name, isKept ? entry.stored(cutKey: isCut ? key : nil) : nil)
+    }
+
+    /// Returns whether the key existed. O(1): pages are reclaimed in the background.
+    @discardableResult
+    package func delete(_ key: Bytes, in database: Int) throws -> Bool { try delete(storedKey(key, in: database)) }
+
+    /// Removes the key but not its pages. The caller must `put` the entry under another key.
+    package func take(_ key: Bytes, in database: Int) throws -> Entry? {
+        guard let entry = try get(key, in: database) else { return nil }
+        let name = try storedKey(key, in: database)
+        try moveExpiryTask(of: name, from: entry, to: nil)
+        try records.put(name, nil)
+        return entry
+    }
+
+    package func prefetch(_ keys: some Sequence<Bytes>, in database: Int) throws {
+        try records.prefetch(try keys.map { try storedKey($0, in: database) })
+    }
+
+    /// Call this before building a string or element, so that a huge length allocates nothing.
+    package func checkLength(_ length: Int) throws {
+        guard length > records.limits.valueBytes else { return }
+        throw CommandError(
+            "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_value_bytes)")
+    }
+
+    package func storedKey(_ key: Bytes, in database: Int) throws -> Key { try name(of: key, in: database).key }
+
+    /// The next keys of a database in stored order, from at most about `limit` records.
+    /// - Parameter prefix: skips most keys that do not start with it. The caller must still filter.
+    /// - Returns: `reach` continues the scan, and is `nil` at the end. It stays valid across FLUSHDB and SWAPDB.
+    package func scan(_ database: Int, prefix: Bytes = [], after: Bytes?, limit: Int) throws -> (
+        keys: [Bytes], reach: Bytes?
+    ) {
+        let space = try space(of: database)
+        // Plain ASCII is stored unchanged, even at the start of a cut key.
+        let plain = prefix.prefix(256).prefix { $0 &- 1 < 0x7F && $0 != UInt8(ascii: "%") }
+        let start = after.flatMap { try? Key(validating: space + $0) }
+        let page = try records.scan(prefix: space + plain, after: start, limit: limit)
+        let keys = try page.keys.compactMap { name -> Bytes? in
+            let key = try KeyLayout.unescaped(name.bytes[space.count...]) ?? cutKey(at: name)
+            // A record written over HTTP may have a name that no Redis key maps to.
+            return key.flatMap { KeyLayout.stored($0, in: space).key == name ? $0 : nil }
+        }
+        return (keys, page.reach.map { Array($0.bytes.dropFirst(space.count)) })
+    }
+
+    private func cutKey(at name: Key) throws -> Bytes? {
+        try records.get(name).flatMap { try? Entry.key(in: $0.bytes) }
+    }
+
+    private func name(of key: Bytes, in database: Int) throws -> (key: Key, isCut: Bool) {
+        guard key.count <= CommandLimits.keyBytes else {
+            throw CommandError("the key has \(key.count) bytes; the limit is \(CommandLimits.keyBytes)")
+        }
+        return KeyLayout.stored(key, in: try space(of: database))
+    }
+
+    // MARK: Reclaiming
+
+    /// The entry at a stored key, if it is a readable collection.
+    func head(at name: Key) throws -> Entry? {
+        guard let stored = try records.get(name), Envelope.isPresent(in: stored.bytes) else { return nil }
+        return try? Entry(stored: stored)
+    }
+
+    @discardableResult
+    func delete(_ name: Key) throws -> Bool {
+        guard try records.get(name) != nil else { return false }
+        if let old = try head(at: name) {
+            try moveExpiryTask(of: name, from: old, to: nil)
+            try reclaim(old, at: name)
+        }
+        try records.put(name, nil)
+        return true
+    }
+
+    private func reclaim(_ entry: Entry, at name: Key) throws {
+        guard entry.pageCount > 0 else { return }
+        guard reclaimsImmediately else { return try schedule(ReclaimTask(.tree, id: entry.tree, owner: name.bytes)) }
+        var after: Key?
+        repeat {
+            let page = try records.scan(prefix: layout.pages(of: entry.tree), after: after, limit: 1_000)
+            for key in page.keys { try records.put(key, nil) }
+            after = page.reach
+        } while after != nil
+    }
+
+    /// The store deletes an expired head without running a command, so a task has to wait for that moment.
+    private func moveExpiryTask(of name: Key, from old: Entry?, to new: Entry?) throws {
+        let task: (Entry?) -> ReclaimTask? = { entry in
+            guard let entry, entry.pageCount > 0, entry.expiresAt != 0 else { return nil }
+            return ReclaimTask(.tree, id: entry.tree, due: entry.expiresAt, owner: name.bytes)
+        }
+        let (before, after) = (task(old), task(new))
+        guard before != after else { return }
+        if let before { try records.put(before.key(in: layout), nil) }
+        if let after { try schedule(after) }
+    }
+
+    func schedule(_ task: ReclaimTask) throws {
+        try records.put(task.key(in: layout), task.stored)
+        if task.due <= records.now { hasGarbage = true }
+    }
+
+    // MARK: The root
+
+    /// Empties a database in O(1).
+    package func flush(_ database: Int) throws {
+        var root = try root()
+        try schedule(ReclaimTask(.space, id: root.spaces[database]))
+        root.spaces[database] = newID()
+        try save(root)
+    }
+
+    package func swap(_ first: Int, _ second: Int) throws {
+        var root = try root()
+        root.spaces.swapAt(first, second)
+        try save(root)
+    }
+
+    /// The record of a script.
+    /// - Parameter digest: 40 lower-case hexadecimal digits.
+    package func scriptKey(_ digest: Bytes) throws -> Key {
+        Key(unchecked: layout.scripts(generation: try root().scriptGeneration) + digest)
+    }
+
+    package func flushScripts() throws {
+        var root = try root()
+        try schedule(ReclaimTask(.scripts, id: root.scriptGeneration))
+        root.scriptGeneration = newID()
+        try save(root)
+    }
+
+    /// Must follow a rollback, which may have undone a change to the root.
+    package func forgetRoot() { cachedRoot = nil }
+
+    func root() throws -> Root {
+        if let cachedRoot { return cachedRoot.root }
+        let stored = try records.get(layout.root)
+        guard let root = try? Root(stored: stored?.bytes) else {
+            throw CommandAbort(CommandError("the record \(layout.root) is corrupt; restore it from a backup"))
+        }
+        cachedRoot = (root, Array(repeating: nil, count: root.spaces.count))
+        return root
+    }
+
+    private func space(of database: Int) throws -> Bytes {
+        if let prefix = cachedRoot?.prefixes[database] { return prefix }
+        let prefix = layout.space(try root().spaces[database])
+        cachedRoot?.prefixes[database] = prefix
+        return prefix
+    }
+
+    private func save(_ root: Root) throws {
+        forgetRoot()
+        try records.put(layout.root, RecordSet.Value(root.stored))
+    }
+}

@@ -1,0 +1,20 @@
+/// The limits of one command, transaction or script. Exceeding one changes nothing. Sizes are in bytes.
+package struct CommandLimits: Hashable, Sendable {
+    package static let databases = 16
+    package static let keyBytes = 64 << 10
+    /// Below the limit of a message between nodes.
+    package static let replyBytes = 64 << 20
+
+    /// The longest string or collection element: the node's `max_value_bytes`, but at most half of `writtenBytes`.
+    package var valueBytes = 1 << 20
+    /// The size at which a collection's head or page is split. Not part of the stored format.
+    package var pageBytes = 2 << 10
+    /// These two are the limits of a transaction record.
+    package var writtenRecords = 5_000
+    package var writtenBytes = 16 << 20
+    /// Keys that are read. The pages of a collection count only towards `readBytes`.
+    package var readRecords = 25_000
+    package var readBytes = 128 << 20
+
+    package init() {}
+}

@@ -1,0 +1,52 @@
+import KVProtocols
+
+/// A stored note that the records under a prefix are garbage, now or when their collection expires. It is written in
+/// the transaction that makes them so: garbage is never inferred from a missing record, which a restore may not have
+/// reached yet.
+struct ReclaimTask: Hashable {
+    enum Kind: UInt8 {
+        case tree = 0
+        case space = 1
+        case scripts = 2
+    }
+
+    var kind: Kind
+    var id: UInt64
+    /// Milliseconds since 1970.
+    var due: UInt64 = 0
+    /// The stored key of a tree's head.
+    var owner: Bytes = []
+
+    init(_ kind: Kind, id: UInt64, due: UInt64 = 0, owner: Bytes = []) {
+        (self.kind, self.id, self.due, self.owner) = (kind, id, due, owner)
+    }
+
+    init(stored: Bytes) throws {
+        var reader = try Envelope.open(stored, as: .reclaim)
+        guard let kind = Kind(rawValue: try reader.byte()) else { throw MalformedBytes() }
+        self.init(kind, id: try reader.varint(), due: try reader.varint(), owner: try reader.sized())
+    }
+
+    var stored: RecordSet.Value {
+        var bytes = Envelope.header(.reclaim) + [kind.rawValue]
+        bytes.appendVarint(id)
+        bytes.appendVarint(due)
+        bytes.appendSized(owner)
+        return RecordSet.Value(bytes)
+    }
+
+    func key(in layout: KeyLayout) -> Key {
+        let time = String(due, radix: 16)
+        let name = "\(String(repeating: "0", count: 16 - time.count))\(time)-\(kind.rawValue)-\(String(id, radix: 16))"
+        return Key(unchecked: layout.reclaimQueue + name.utf8)
+    }
+
+    /// The prefix of the records to delete.
+    func prefix(in layout: KeyLayout) -> Bytes {
+        switch kind {
+        case .tree: layout.pages(of: id)
+        case .space: layout.space(id)
+        case .scripts: layout.scripts(generation: id)
+        }
+    }
+}

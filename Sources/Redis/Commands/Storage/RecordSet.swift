@@ -1,0 +1,229 @@
+package import KVProtocols
+
+/// The leader's copy of the partition. It may be stale, so nothing read from it is trusted until a transaction has
+/// compared it. Errors pass through the interpreter unchanged.
+package protocol RecordSource: AnyObject {
+    /// One result for each key. Tombstones and expired records may be included.
+    func read(_ keys: [Key]) throws -> [Record?]
+    /// The next live keys with a prefix, ascending, at most `limit`. `reach` is the last key examined, or `nil` at the
+    /// end. A page may be empty although more keys follow.
+    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)
+}
+
+/// The records that a group commit has read and written. Reads see earlier writes, and time stands still.
+package final class RecordSet {
+    package struct Value: Hashable, Sendable {
+        package var bytes: Bytes
+        /// Milliseconds since 1970; 0 means never.
+        package var expiresAt: UInt64
+
+        package init(_ bytes: Bytes, expiresAt: UInt64 = 0) { (self.bytes, self.expiresAt) = (bytes, expiresAt) }
+    }
+
+    private struct Slot {
+        var value: Value?
+        /// The version of the live record that was read.
+        var version: Version?
+        var isCompared = false
+        var isWritten = false
+    }
+
+    private struct Usage {
+        var compared = 0
+        var readBytes = 0
+        var written = 0
+        var writtenBytes = 0
+    }
+
+    /// Milliseconds since 1970.
+    package let now: UInt64
+    package let limits: CommandLimits
+    private let source: any RecordSource
+    private var indices: [Key: Int] = [:]
+    /// In order of first use, so that seeded runs repeat.
+    private var keys: [Key] = []
+    private var slots: [Slot] = []
+    private var undo: [(index: Int, value: Value?, wasWritten: Bool)] = []
+    /// The position in `undo` at which the current command started.
+    private var command = 0
+    private var replacedBytes = 0
+    private var usage = Usage()
+    private var baseline = Usage()
+    /// Keys that were written without being read, and so have no version.
+    private var unread: Set<Int> = []
+
+    package init(source: any RecordSource, now: UInt64, limits: CommandLimits) {
+        (self.source, self.now, self.limits) = (source, now, limits)
+    }
+
+    // MARK: Reading
+
+    /// Reads a record, and adds it to the transaction's comparisons.
+    package func get(_ key: Key) throws -> Value? {
+        let index = try load(key)
+        try compare(index)
+        return slots[index].value
+    }
+
+    /// Reads a record that another record vouches for, such as a page whose stamp is in its parent. It is compared only
+    /// if `isExpected` rejects it; the result is then `nil`.
+    package func get(_ key: Key, isExpected: (Bytes) -> Bool) throws -> Bytes? {
+        let index = try load(key)
+        if let bytes = slots[index].value?.bytes, isExpected(bytes) { return bytes }
+        try compare(index)
+        return nil
+    }
+
+    /// The version of the record before this group commit; `nil` if it was absent.
+    package func version(of key: Key) throws -> Version? {
+        let index = try load(key)
+        try compare(index)
+        return slots[index].version
+    }
+
+    /// Loads records in one request to the source, which is faster than one request each.
+    package func prefetch(_ wanted: [Key]) throws {
+        let missing = wanted.filter { indices[$0] == nil }
+        for start in stride(from: 0, to: missing.count, by: 256) {
+            let chunk = Array(missing[start..<min(start + 256, missing.count)])
+            for (key, record) in zip(chunk, try source.read(chunk)) where indices[key] == nil { try add(key, record) }
+        }
+    }
+
+    /// Like `RecordSource.scan`, with this group commit's writes applied. The page may exceed `limit` by those.
+    package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+        let page = try source.scan(prefix: prefix, after: after, limit: limit)
+        guard usage.written > 0 else { return page }
+        var found = page.keys.filter { key in indices[key].map { !slots[$0].isWritten } ?? true }
+        for (key, slot) in zip(keys, slots) where slot.isWritten && slot.value != nil && key.hasPrefix(prefix) {
+            if after.map({ $0 < key }) ?? true, page.reach.map({ key <= $0 }) ?? true { found.append(key) }
+        }
+        return (found.sorted(), page.reach)
+    }
+
+    private func load(_ key: Key) throws -> Int {
+        guard let index = indices[key] else { return try add(key, try source.read([key]).first ?? nil) }
+        if !slots[index].isWritten, !unread.isEmpty, unread.contains(index) {
+            slots[index] = try slot(for: try source.read([key]).first ?? nil)
+            unread.remove(index)
+        }
+        return index
+    }
+
+    private func slot(for record: Record?) throws -> Slot {
+        guard let record, let bytes = record.value, record.expiresAt == 0 || record.expiresAt > now else {
+            return Slot()
+        }
+        usage.readBytes += bytes.count
+        guard usage.readBytes - baseline.readBytes <= limits.readBytes else {
+            throw CommandAbort.overLimit("reads more than \(limits.readBytes) bytes")
+        }
+        return Slot(value: Value(bytes, expiresAt: record.expiresAt), version: record.version)
+    }
+
+    @discardableResult
+    private func add(_ key: Key, _ record: Record?) throws -> Int {
+        slots.append(try slot(for: record))
+        keys.append(key)
+        indices[key] = slots.count - 1
+        return slots.count - 1
+    }
+
+    private func compare(_ index: Int) throws {
+        guard !slots[index].isCompared, !slots[index].isWritten else { return }
+        guard usage.compared - baseline.compared < limits.readRecords else {
+            throw CommandAbort.overLimit("reads more than \(limits.readRecords) keys")
+        }
+        slots[index].isCompared = true
+        usage.compared += 1
+    }
+
+    // MARK: Writing
+
+    /// Writes a record, or deletes it with `nil`. The record is compared only if it was read first.
+    package func put(_ key: Key, _ value: Value?) throws {
+        let index: Int
+        if let known = indices[key] {
+            index = known
+        } else {
+            index = try add(key, nil)
+            unread.insert(index)
+        }
+        undo.append((index, slots[index].value, slots[index].isWritten))
+        set(index, value, isWritten: true)
+        guard usage.written - baseline.written <= limits.writtenRecords else {
+            throw CommandAbort.overLimit("writes more than \(limits.writtenRecords) records")
+        }
+        guard usage.writtenBytes - baseline.writtenBytes <= limits.writtenBytes else {
+            throw CommandAbort.overLimit("writes more than \(limits.writtenBytes) bytes")
+        }
+        replacedBytes += undo[undo.count - 1].value?.bytes.count ?? 0
+        if replacedBytes > limits.readBytes { compactUndo() }
+    }
+
+    private func set(_ index: Int, _ value: Value?, isWritten: Bool) {
+        if slots[index].isWritten {
+            usage.written -= 1
+            usage.writtenBytes -= slots[index].value?.bytes.count ?? 0
+        }
+        if isWritten {
+            usage.written += 1
+            usage.writtenBytes += value?.bytes.count ?? 0
+        }
+        slots[index].value = value
+        slots[index].isWritten = isWritten
+    }
+
+    // MARK: Limits and rollback
+
+    /// Starts a command, transaction or script: the limits apply from here, and earlier writes become final.
+    package func beginUnit() {
+        undo.removeAll(keepingCapacity: true)
+        (baseline, replacedBytes, command) = (usage, 0, 0)
+    }
+
+    /// Starts a single command. It replaces the previous command's savepoint.
+    package func beginCommand() { command = undo.count }
+
+    /// Discards the writes since `beginCommand`. Reads remain, because the reply depends on them.
+    package func rollBackCommand() { rollBack(to: command) }
+
+    /// Discards the writes since `beginUnit`.
+    package func rollBackUnit() { rollBack(to: 0) }
+
+    /// Whether anything was written since `beginUnit`.
+    package var hasUnitWritten: Bool { !undo.isEmpty }
+
+    private func rollBack(to position: Int) {
+        while undo.count > position, let last = undo.popLast() {
+            set(last.index, last.value, isWritten: last.wasWritten)
+        }
+        command = min(command, position)
+    }
+
+    /// A loop that rewrites one record would otherwise keep every intermediate value.
+    private func compactUndo() {
+        var seen: Set<Int> = []
+        let earlier = undo[..<command].filter { seen.insert($0.index).inserted }
+        seen = []
+        undo = earlier + undo[command...].filter { seen.insert($0.index).inserted }
+        (command, replacedBytes) = (earlier.count, 0)
+    }
+
+    // MARK: Results
+
+    /// The number of records that the transaction names, at most.
+    package var namedRecords: Int { usage.compared + usage.written }
+    package var writtenBytes: Int { usage.writtenBytes }
+    package var readBytes: Int { usage.readBytes }
+
+    /// The versions on which the replies and writes depend; `nil` for an absent record.
+    package var comparisons: [(key: Key, version: Version?)] {
+        zip(keys, slots).compactMap { $1.isCompared ? ($0, $1.version) : nil }
+    }
+
+    /// The final value of each written record; `nil` for a delete.
+    package var writes: [(key: Key, value: Value?)] {
+        zip(keys, slots).compactMap { $1.isWritten ? ($0, $1.value) : nil }
+    }
+}

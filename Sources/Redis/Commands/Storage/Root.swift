@@ -1,0 +1,23 @@
+/// The record that maps the numbered databases to spaces, so that FLUSHDB and SWAPDB are one write.
+struct Root: Hashable {
+    var spaces = (0..<UInt64(CommandLimits.databases)).map { $0 }
+    /// Changed by SCRIPT FLUSH.
+    var scriptGeneration: UInt64 = 0
+
+    /// - Parameter stored: `nil` until the first change.
+    init(stored: Bytes?) throws {
+        guard let stored else { return }
+        var reader = try Envelope.open(stored, as: .root)
+        spaces = try reader.list { try $0.varint() }
+        scriptGeneration = try reader.varint()
+        guard spaces.count == CommandLimits.databases else { throw MalformedBytes() }
+    }
+
+    var stored: Bytes {
+        var bytes = Envelope.header(.root)
+        bytes.appendCount(spaces.count)
+        for space in spaces { bytes.appendVarint(space) }
+        bytes.appendVarint(scriptGeneration)
+        return bytes
+    }
+}

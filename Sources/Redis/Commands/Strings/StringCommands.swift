@@ -1,0 +1,3 @@
+enum StringCommands {
+    static let all: [Command] = []
+}
