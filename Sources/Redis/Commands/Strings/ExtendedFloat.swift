@@ -1,0 +1,134 @@
+/// x86's 80-bit `long double` in software, because arm64 has no `Float80` and a counter must not depend on which node
+/// is the leader. Subnormal numbers keep all their bits, which 17 decimals cannot show.
+struct ExtendedFloat {
+    private static let maximumTextLength = 5_119
+    private static let maximumExponent = 16_384 - 64
+    /// Anything smaller rounds to zero.
+    private static let minimumExponent = -16_445 - 64
+    private static let decimals = 17
+
+    static let zero = ExtendedFloat(significand: 0, exponent: 2 * minimumExponent)
+    private static let infinity = ExtendedFloat(significand: 1 << 63, exponent: maximumExponent + 1)
+
+    private var isNegative = false
+    /// The magnitude is `significand` × 2^`exponent`. The top bit is set, except in zero.
+    private var significand: UInt64
+    private var exponent: Int
+
+    var isFinite: Bool { exponent <= Self.maximumExponent }
+
+    /// Both numbers must be finite.
+    static func + (left: ExtendedFloat, right: ExtendedFloat) -> ExtendedFloat {
+        let isOrdered = (left.exponent, left.significand) >= (right.exponent, right.significand)
+        let (large, small) = isOrdered ? (left, right) : (right, left)
+        // Such a number is below a quarter of the last place of the other.
+        guard large.exponent - small.exponent <= 66 else { return large }
+        var sum = BigNatural(large.significand)
+        sum.shiftLeft(large.exponent - small.exponent)
+        if large.isNegative == small.isNegative {
+            sum.multiply(by: 1, adding: small.significand)
+        } else {
+            sum.subtract(small.significand)
+        }
+        return ExtendedFloat(rounding: sum, exponent: small.exponent, isNegative: large.isNegative)
+    }
+
+    /// Like `%.17Lf` without trailing zeros or a negative zero. The number must be finite.
+    var decimalText: Bytes {
+        var scaled = BigNatural(significand)
+        scaled.multiply(byPowerOfTen: Self.decimals)
+        if exponent >= 0 { scaled.shiftLeft(exponent) } else { scaled.shiftRightRounding(-exponent) }
+        var text = scaled.decimalDigits(atLeast: Self.decimals + 1)
+        text.insert(UInt8(ascii: "."), at: text.count - Self.decimals)
+        while text.last == UInt8(ascii: "0") { text.removeLast() }
+        if text.last == UInt8(ascii: ".") { text.removeLast() }
+        if isNegative, !scaled.isZero { text.insert(UInt8(ascii: "-"), at: 0) }
+        return text
+    }
+}
+
+extension ExtendedFloat {
+    /// Accepts the decimal, hexadecimal and infinite forms of C's `strtold`. Rejects spaces, NaN, overflow and
+    /// underflow.
+    init?(parsing text: Bytes) {
+        guard text.count <= Self.maximumTextLength else { return nil }
+        var rest = text[...]
+        let isNegative = Self.takeSign(&rest)
+        if ["inf", "infinity"].contains(Array(rest.prefix(9)).keyword) {
+            self = .infinity
+            return
+        }
+        let isHexadecimal = Array(rest.prefix(2)).keyword == "0x"
+        if isHexadecimal { rest.removeFirst(2) }
+        guard var (digits, fractionLength) = Self.takeDigits(&rest, radix: isHexadecimal ? 16 : 10),
+            let power = Self.power(rest, marker: UInt8(ascii: isHexadecimal ? "p" : "e"))
+        else { return nil }
+        if digits.isZero {
+            self = .zero
+            return
+        }
+        if isHexadecimal {
+            self.init(rounding: digits, exponent: power - 4 * fractionLength, isNegative: isNegative)
+        } else {
+            fractionLength -= power
+            // Beyond this no digits bring the number back into range, so the work stays bounded.
+            guard abs(fractionLength) < 2 * Self.maximumTextLength else { return nil }
+            let shift = fractionLength > 0 ? 4 * fractionLength + 66 : 0
+            digits.shiftLeft(shift)
+            if fractionLength > 0 {
+                digits.divideMarkingRemainder(byPowerOfTen: fractionLength)
+            } else {
+                digits.multiply(byPowerOfTen: -fractionLength)
+            }
+            self.init(rounding: digits, exponent: -shift, isNegative: isNegative)
+        }
+        guard isFinite, exponent >= Self.minimumExponent else { return nil }
+    }
+
+    /// The nearest number to `magnitude` × 2^`exponent`; ties go to even.
+    private init(rounding magnitude: BigNatural, exponent: Int, isNegative: Bool) {
+        self = .zero
+        guard !magnitude.isZero else { return }
+        var (magnitude, exponent) = (magnitude, exponent)
+        // A second pass is needed if rounding up carries into a new bit.
+        while case let excess = magnitude.bitWidth - 64, excess != 0 {
+            if excess > 0 { magnitude.shiftRightRounding(excess) } else { magnitude.shiftLeft(-excess) }
+            exponent += excess
+        }
+        self.init(isNegative: isNegative, significand: magnitude.lowWord, exponent: exponent)
+    }
+
+    /// Returns whether the sign is a minus.
+    private static func takeSign(_ rest: inout ArraySlice<UInt8>) -> Bool {
+        guard rest.first == UInt8(ascii: "-") || rest.first == UInt8(ascii: "+") else { return false }
+        return rest.removeFirst() == UInt8(ascii: "-")
+    }
+
+    /// The digits as one integer, and how many of them follow the point.
+    private static func takeDigits(_ rest: inout ArraySlice<UInt8>, radix: Int) -> (BigNatural, Int)? {
+        var (number, count) = (BigNatural(0), 0)
+        var point: Int?
+        while let byte = rest.first {
+            if byte == UInt8(ascii: "."), point == nil {
+                point = count
+            } else if let digit = Character(Unicode.Scalar(byte)).hexDigitValue, digit < radix {
+                number.multiply(by: UInt64(radix), adding: UInt64(digit))
+                count += 1
+            } else {
+                break
+            }
+            rest.removeFirst()
+        }
+        return count == 0 ? nil : (number, count - (point ?? count))
+    }
+
+    /// Parses the optional exponent, which must end the text. A huge exponent saturates.
+    private static func power(_ text: ArraySlice<UInt8>, marker: UInt8) -> Int? {
+        var rest = text
+        guard let first = rest.popFirst() else { return 0 }
+        let isNegative = takeSign(&rest)
+        guard first | 0x20 == marker, !rest.isEmpty, rest.allSatisfy({ $0 &- 0x30 < 10 }) else { return nil }
+        let magnitude = rest.reduce(0) { min($0 * 10 + Int($1 - 0x30), 1_000_000) }
+        return isNegative ? -magnitude : magnitude
+    }
+}
