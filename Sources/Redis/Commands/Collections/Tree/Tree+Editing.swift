@@ -1,0 +1,175 @@
+/// Changes to leaves, and the splits and merges that follow. A long separator's record belongs to its cell, and moves
+/// with it between levels.
+extension Tree {
+    private static let emptyField: Bytes = [0]
+
+    /// Where an overfull node is divided. Items added at an end of the tree leave full pages behind them.
+    private enum Cut {
+        case afterFirst
+        case middle
+        case beforeLast
+    }
+
+    func insert(_ key: Bytes, _ value: Bytes, at path: TreePath) throws {
+        let cut: Cut = path.isAtEnd ? .beforeLast : path.isAtStart ? .afterFirst : .middle
+        var cell = Bytes()
+        cell.reserveCapacity(min(key.count + value.count, store.capacity) + 8)
+        try store.append(key, isKey: true, to: &cell)
+        try store.append(value, isKey: false, to: &cell)
+        path.leaf.insert(cell, at: path.index)
+        try settle(path, cut: cut, hasShrunk: false)
+    }
+
+    func replaceValue(at path: TreePath, with value: Bytes) throws {
+        let size = path.leaf.size
+        var field = Bytes()
+        try store.append(value, isKey: false, to: &field, replacing: path.leaf.value(at: path.index))
+        path.leaf.replaceTail(at: path.index, with: field)
+        try settle(path, cut: .middle, hasShrunk: path.leaf.size < size)
+    }
+
+    func removeInPlace(_ range: Range<Int>) throws {
+        guard !range.isEmpty else { return }
+        try remove(range, from: root)
+        try collapseRoot()
+    }
+
+    /// Restores the counts and page sizes after a change to the path's leaf.
+    private func settle(_ path: TreePath, cut: Cut, hasShrunk: Bool) throws {
+        var child = path.leaf
+        for (parent, index) in path.branches.reversed() {
+            parent.childChanged(at: index)
+            if isOverfull(child) {
+                try split(child, at: index, of: parent, cut)
+            } else if hasShrunk {
+                try mergeIfUnderfull(index, of: parent)
+            }
+            child = parent
+        }
+        guard isOverfull(root) else { return try collapseRoot() }
+        let lower = store.newNode(height: root.height + 1)
+        root.swapContents(with: lower)
+        root.insert(Self.emptyField + store.link(to: lower), at: 0, child: lower)
+        try split(lower, at: 0, of: root, cut)
+    }
+
+    // MARK: Splitting
+
+    /// A branch keeps three children even if they exceed a tiny page, so that the height stays logarithmic.
+    private func isOverfull(_ node: TreeNode) -> Bool {
+        node.size > store.capacity && node.cellCount > (node.isLeaf ? 1 : 3)
+    }
+
+    private func split(_ left: TreeNode, at index: Int, of parent: TreeNode, _ cut: Cut) throws {
+        let right = store.newNode(height: left.height)
+        left.moveCells(from: position(of: cut, in: left), to: right)
+        let separator =
+            left.isLeaf ? try separator(between: left, right) : right.exchangeKey(at: 0, for: Self.emptyField)
+        parent.childChanged(at: index)
+        parent.insert(separator + store.link(to: right), at: index + 1, child: right)
+    }
+
+    private func position(of cut: Cut, in node: TreeNode) -> Int {
+        switch cut {
+        case .afterFirst: return 1
+        case .beforeLast: return node.cellCount - 1
+        case .middle:
+            let (margin, middle) = (node.isLeaf ? 1 : 2, node.offsets[0] + node.size / 2)
+            let candidates = margin...node.cellCount - margin
+            return candidates.min { abs(node.offsets[$0] - middle) < abs(node.offsets[$1] - middle) } ?? margin
+        }
+    }
+
+    /// The shortest prefix of the right leaf's first key that sorts after the left leaf's keys, as an encoded field.
+    private func separator(between left: TreeNode, _ right: TreeNode) throws -> Bytes {
+        let low = try store.bytes(of: left.key(at: left.cellCount - 1), in: left)
+        let high = try store.bytes(of: right.key(at: 0), in: right)
+        var common = 0
+        while common < min(low.count, high.count), low[common] == high[common] { common += 1 }
+        var field = Bytes()
+        try store.append(Array(high.prefix(common + 1)), isKey: true, to: &field)
+        return field
+    }
+
+    // MARK: Removing and merging
+
+    /// - Parameter range: ranks within the node; not empty.
+    private func remove(_ range: Range<Int>, from node: TreeNode) throws {
+        guard !node.isLeaf else {
+            for index in range {
+                try store.free(node.key(at: index))
+                try store.free(node.value(at: index))
+            }
+            return node.removeCells(range)
+        }
+        let (first, last) = (node.child(holding: range.lowerBound), node.child(holding: range.upperBound - 1))
+        try store.prefetchChildren(first.index..<last.index + 1, of: node)
+        for index in (first.index...last.index).reversed() {
+            let child = try store.child(index, of: node)
+            let (start, end) = (
+                index == first.index ? first.rank : 0, index == last.index ? last.rank + 1 : child.total
+            )
+            try remove(start..<end, from: child)
+            node.childChanged(at: index)
+            if child.total == 0 { try drop(child, at: index, of: node) }
+        }
+        // Only the children at the two ends of the range remain, and they are now adjacent.
+        if first.index != last.index { try mergeIfUnderfull(first.index + 1, of: node) }
+        try mergeIfUnderfull(first.index, of: node)
+    }
+
+    private func drop(_ child: TreeNode, at index: Int, of parent: TreeNode) throws {
+        try store.free(child)
+        try store.free(parent.key(at: index))
+        parent.removeCells(index..<index + 1)
+        guard index == 0, parent.cellCount > 0 else { return }
+        try store.free(parent.key(at: 0))
+        parent.exchangeKey(at: 0, for: Self.emptyField)
+    }
+
+    /// An underfull node stays if both neighbours are nearly full, because the average is then good enough. Nodes
+    /// that are not loaded have not changed, and are skipped.
+    private func mergeIfUnderfull(_ index: Int, of parent: TreeNode) throws {
+        guard index < parent.cellCount, let node = parent.children[index].node,
+            node.size < store.capacity / 3 || (!node.isLeaf && node.cellCount == 1)
+        else { return }
+        if index > 0, try merge(index - 1, of: parent) { return try mergeIfUnderfull(index - 1, of: parent) }
+        if index + 1 < parent.cellCount, try merge(index, of: parent) { try mergeIfUnderfull(index, of: parent) }
+    }
+
+    /// Merges a child with the next one, unless the result would soon be split again.
+    private func merge(_ index: Int, of parent: TreeNode) throws -> Bool {
+        let (left, right) = (try store.child(index, of: parent), try store.child(index + 1, of: parent))
+        let seam = left.cellCount
+        guard left.size + right.size <= store.capacity * 3 / 4 || (!left.isLeaf && seam + right.cellCount <= 3) else {
+            return false
+        }
+        if left.isLeaf {
+            try store.free(parent.key(at: index + 1))
+        } else {
+            right.exchangeKey(at: 0, for: parent.exchangeKey(at: index + 1, for: Self.emptyField))
+        }
+        right.moveCells(from: 0, to: left)
+        try store.free(right)
+        parent.removeCells(index + 1..<index + 2)
+        parent.childChanged(at: index)
+        if !left.isLeaf {
+            // The children on both sides of the seam had no chance to merge while their parents differed.
+            try mergeIfUnderfull(seam, of: left)
+            try mergeIfUnderfull(seam - 1, of: left)
+        }
+        return true
+    }
+
+    private func collapseRoot() throws {
+        let root = root
+        while !root.isLeaf, root.cellCount <= 1 {
+            guard root.cellCount == 1 else { return root.swapContents(with: TreeNode(height: 0)) }
+            let child = try store.child(0, of: root)
+            root.swapContents(with: child)
+            // The child now holds the old root's link to itself, which would be a reference cycle.
+            child.removeCells(0..<1)
+            try store.free(child)
+        }
+    }
+}

@@ -1,0 +1,73 @@
+/// The parts of the scan and random-element commands that hashes, sets and sorted sets share.
+extension Tree {
+    /// Up to this size, a scan returns the whole collection in one call, as Redis does for its compact encodings.
+    private static let smallCount = 128
+    /// A call returns early once it has examined this many bytes.
+    private static let scanBytes = 1 << 20
+
+    /// One call of HSCAN, SSCAN or ZSCAN over a keyed tree.
+    /// - Returns: the items whose keys match the pattern, and the position for `ScanOptions.reply`.
+    func scan(_ options: ScanOptions) throws -> (items: [TreeItem], next: Bytes?) {
+        var rank = try options.position.map { try search($0).rank } ?? 0
+        var (items, bytes) = ([TreeItem](), 0)
+        try forEach(in: rank..<rank + (count <= Self.smallCount ? count : options.count)) { item in
+            if options.matches(item.key) { items.append(item) }
+            rank += 1
+            bytes += item.key.count + item.value.count
+            return bytes < Self.scanBytes
+        }
+        return (items, rank < count ? try item(at: rank, .keys).key : nil)
+    }
+
+    /// The items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. A positive count returns at most that many distinct
+    /// items, and a negative count returns exactly that many, with repeats.
+    /// - Throws: `CommandError` if the reply would exceed `CommandLimits.replyBytes`.
+    func randomItems(_ wanted: Int64, _ parts: Parts = .both) throws -> [TreeItem] {
+        guard count > 0 else { return [] }
+        let number = wanted < 0 ? Int(clamping: wanted.magnitude) : min(Int(clamping: wanted), count)
+        var budget = ReplyBudget()
+        try budget.addElements(number)
+        var cache: [Int: TreeItem] = [:]
+        let keyspace = store.keyspace
+        let chosen =
+            wanted < 0
+            ? (0..<number).map { _ in Int.random(in: ranks, using: &keyspace.random) } : distinctRandomRanks(number)
+        return try chosen.map { rank in
+            let item = try cache[rank] ?? item(at: rank, parts)
+            if wanted < 0 { cache[rank] = item }
+            try budget.addBytes(item.key.count + item.value.count)
+            return item
+        }
+    }
+
+    /// At most `number` distinct ranks in random order: a partial Fisher-Yates shuffle that stores only moved ranks.
+    func distinctRandomRanks(_ number: Int) -> [Int] {
+        var moved: [Int: Int] = [:]
+        let keyspace = store.keyspace
+        return (0..<min(max(number, 0), count)).map { position in
+            let other = Int.random(in: position..<count, using: &keyspace.random)
+            let rank = moved[other] ?? other
+            moved[other] = moved[position] ?? position
+            return rank
+        }
+    }
+}
+
+/// Rejects a reply that repeats stored elements beyond `CommandLimits.replyBytes`, before it is built.
+struct ReplyBudget {
+    /// An element's framing, and a share of the memory that it occupies until the reply is encoded.
+    private static let elementBytes = 32
+
+    private var remaining = CommandLimits.replyBytes
+
+    mutating func addElements(_ count: Int) throws {
+        try addBytes(min(count, CommandLimits.replyBytes) * Self.elementBytes)
+    }
+
+    mutating func addBytes(_ count: Int) throws {
+        remaining -= count
+        guard remaining >= 0 else {
+            throw CommandError("value is out of range: the reply would exceed \(CommandLimits.replyBytes) bytes")
+        }
+    }
+}

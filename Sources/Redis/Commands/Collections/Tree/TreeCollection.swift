@@ -1,0 +1,97 @@
+/// An open list, hash, set, sorted set or stream: the trees whose roots are in one key's entry.
+///
+/// Open it, use `tree()`, and call `save()` once after the last change. Pages are decoded once and encoded once,
+/// however many elements change. Within a command, open a key at most once if it is to be changed.
+///
+/// The entry's payload is the last page number used (varint), the metadata (sized), the number of roots (varint) and
+/// each root node (sized).
+final class TreeCollection {
+    /// A few bytes that the type keeps in the head, such as a stream's last ID.
+    var metadata: Bytes = []
+    private(set) var store: TreeStore
+    private(set) var roots: [TreeNode] = []
+    private var entry: Entry
+    private let database: Int
+    /// Tree IDs that `removeAll` gave up, and whose records the stored entry does not account for.
+    private var abandoned: [UInt64] = []
+
+    /// `nil` if the key does not exist.
+    /// - Throws: `CommandError.wrongType` if the key has another type.
+    static func open(_ key: Bytes, as type: ValueType, _ context: CommandContext) throws -> TreeCollection? {
+        try context.get(key, as: type).map { try TreeCollection(key, entry: $0, context) }
+    }
+
+    /// The existing collection, or an empty one.
+    static func openOrCreate(_ key: Bytes, as type: ValueType, _ context: CommandContext) throws -> TreeCollection {
+        try open(key, as: type, context) ?? TreeCollection(replacing: key, as: type, context)
+    }
+
+    /// An empty collection without an expiry. Saving it replaces the key's value, whatever its type.
+    init(replacing key: Bytes, as type: ValueType, _ context: CommandContext) {
+        (entry, database) = (Entry(type: type, payload: []), context.database)
+        store = TreeStore(owner: key, keyspace: context.keyspace)
+    }
+
+    /// Opens an entry that was already read.
+    convenience init(_ key: Bytes, entry: Entry, _ context: CommandContext) throws {
+        try self.init(key, entry: entry, in: context.database, of: context.keyspace)
+    }
+
+    init(_ key: Bytes, entry: Entry, in database: Int, of keyspace: Keyspace) throws {
+        (self.entry, self.database) = (entry, database)
+        var reader = ByteReader(entry.payload)
+        do {
+            store = TreeStore(owner: key, keyspace: keyspace, entry: entry, lastPage: try reader.count())
+            metadata = try reader.sized()
+            roots = try reader.list { try TreeNode(decoding: try $0.sized(), from: 0) }
+        } catch {
+            throw CommandError.corrupt(key)
+        }
+        guard reader.remaining == 0, count == entry.count else { throw CommandError.corrupt(key) }
+    }
+
+    /// The number of items in tree 0, which is stored as `Entry.count`.
+    var count: Int { roots.first?.total ?? 0 }
+
+    /// A tree that was never used is empty. A sorted set uses trees 0 and 1.
+    func tree(_ index: Int = 0) -> Tree {
+        while roots.count <= index { roots.append(TreeNode(height: 0)) }
+        return Tree(collection: self, index: index)
+    }
+
+    /// Writes the changed pages and the head. An empty collection other than a stream deletes the key. The head is
+    /// always written, which aborts transactions that watch the key, so skip this call if nothing changed.
+    func save() throws {
+        for root in roots { try store.flushChildren(of: root) }
+        var payload = Bytes()
+        payload.reserveCapacity(roots.reduce(metadata.count + 16) { $0 + $1.size + 4 })
+        payload.appendCount(store.lastPage)
+        payload.appendSized(metadata)
+        payload.appendCount(roots.count)
+        for root in roots {
+            payload.appendCount(root.size + 1)
+            root.encode(to: &payload)
+        }
+        (entry.payload, entry.count, entry.tree, entry.pageCount) = (payload, count, store.id, store.pageCount)
+        try store.keyspace.put(store.owner, entry, in: database)
+        while let id = abandoned.popLast() { try store.keyspace.schedule(ReclaimTask(.tree, id: id)) }
+    }
+
+    /// Empties every tree in O(1), and keeps the metadata and the expiry. New pages get a new tree ID, and the old
+    /// pages are reclaimed in the background.
+    func removeAll() {
+        if store.pageCount > 0, store.id != entry.tree || entry.pageCount == 0 { abandoned.append(store.id) }
+        store = TreeStore(owner: store.owner, keyspace: store.keyspace)
+        roots = roots.map { _ in TreeNode(height: 0) }
+    }
+
+    /// Whether to remove that many elements by reading the others, calling `removeAll()` and adding them again,
+    /// because deleting their pages could exceed the limit on written records. `Tree.remove(ranks:)` does this
+    /// automatically in a collection with one tree.
+    func prefersRebuild(removing removed: Int) -> Bool {
+        guard removed < count else { return store.pageCount > 16 }
+        // An element has at most two records of its own and a share of the pages.
+        let freed = min(store.pageCount, 3 * removed)
+        return count - removed < removed && freed > store.keyspace.records.limits.writtenRecords * 3 / 4
+    }
+}

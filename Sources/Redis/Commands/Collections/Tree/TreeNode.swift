@@ -1,0 +1,195 @@
+/// A key or value in a node. It is stored as a varint, `length << 1 | isLong`. A short field's bytes follow. A long
+/// field has a record of its own, and is followed by a prefix of its bytes (sized), the record's page number (varint)
+/// and the record's stamp.
+struct TreeField {
+    var length: Int
+    /// The offsets of the bytes that are in the node: all of a short field, or the prefix of a long one.
+    var inlineStart: Int
+    var inlineCount: Int
+    /// 0 for a short field.
+    var page = 0
+    var stamp: UInt64 = 0
+    /// The offset after the field.
+    var end: Int
+}
+
+/// A leaf or branch, kept in its stored form: the height (one byte, 0 for a leaf) and then the cells.
+///
+/// A leaf's cell is a key field and a value field. A branch's cell is a key field, and the child's item count (varint),
+/// page number (varint) and stamp. That key sorts after all keys of the previous child and not after any key of this
+/// child; the first cell's key is empty.
+final class TreeNode {
+    /// Far more than any real tree has. It bounds the recursion over corrupt pages.
+    private static let maximumHeight = 48
+    private static let maximumCount = 1 << 48
+
+    struct Child {
+        /// Current, whereas the cell's count and stamp are updated only when the child is written.
+        var count: Int
+        /// Set once the child is loaded.
+        var node: TreeNode?
+    }
+
+    private(set) var height: Int
+    /// May start with the header of the record, which saves copying a page that is only read.
+    private(set) var bytes: Bytes = []
+    /// The start of each cell, and the end of the last.
+    private(set) var offsets: [Int] = [0]
+    /// Empty in a leaf.
+    private(set) var children: [Child] = []
+    /// The number of items in the subtree.
+    private(set) var total = 0
+    /// 0 for a root.
+    var page = 0
+    var isDirty = true
+    var isStored = false
+
+    init(height: Int) { self.height = height }
+
+    /// Validates every cell, so that the accessors cannot fail.
+    /// - Throws: `MalformedBytes`.
+    init(decoding bytes: Bytes, from start: Int) throws {
+        guard start < bytes.count, bytes[start] <= Self.maximumHeight else { throw MalformedBytes() }
+        let height = Int(bytes[start])
+        var (offsets, children, total) = ([start + 1], [Child](), 0)
+        offsets.reserveCapacity(min(bytes.count / 8, 256) + 2)
+        try bytes.withUnsafeBufferPointer { buffer in
+            var reader = CellReader(buffer, at: start + 1)
+            while reader.offset < buffer.count {
+                reader.skipField()
+                if height == 0 {
+                    reader.skipField()
+                    total += 1
+                } else {
+                    let link = reader.link()
+                    guard link.count > 0, link.page > 0 else { throw MalformedBytes() }
+                    children.append(Child(count: link.count))
+                    total += link.count
+                }
+                guard reader.isValid, total < Self.maximumCount else { throw MalformedBytes() }
+                offsets.append(reader.offset)
+            }
+        }
+        guard height == 0 || total > 0 else { throw MalformedBytes() }
+        (self.height, self.bytes, self.offsets, self.children, self.total) = (height, bytes, offsets, children, total)
+        isDirty = false
+    }
+
+    func encode(to output: inout Bytes) {
+        output.append(UInt8(height))
+        output.append(contentsOf: bytes[offsets[0]...])
+    }
+
+    // MARK: Reading
+
+    var isLeaf: Bool { height == 0 }
+    var cellCount: Int { offsets.count - 1 }
+    /// The bytes of all cells.
+    var size: Int { bytes.count - offsets[0] }
+
+    func key(at index: Int) -> TreeField { field(at: offsets[index]) }
+    func value(at index: Int) -> TreeField { field(at: key(at: index).end) }
+
+    func link(at index: Int) -> (count: Int, page: Int, stamp: UInt64) {
+        bytes.withUnsafeBufferPointer { buffer in
+            var reader = CellReader(buffer, at: offsets[index])
+            reader.skipField()
+            return reader.link()
+        }
+    }
+
+    /// The child that holds a rank, and the rank within that child. `total` maps to the end of the last child.
+    func child(holding rank: Int) -> (index: Int, rank: Int) {
+        var (index, start) = (0, 0)
+        if rank < total / 2 {
+            while rank >= start + children[index].count { (index, start) = (index + 1, start + children[index].count) }
+        } else {
+            (index, start) = (children.count, total)
+            repeat { (index, start) = (index - 1, start - children[index - 1].count) } while rank < start
+        }
+        return (index, rank - start)
+    }
+
+    private func field(at offset: Int) -> TreeField {
+        bytes.withUnsafeBufferPointer { buffer in
+            var reader = CellReader(buffer, at: offset)
+            return reader.field()
+        }
+    }
+
+    // MARK: Changing
+
+    /// - Parameter child: for a branch's cell.
+    func insert(_ cell: Bytes, at index: Int, child: TreeNode? = nil) {
+        offsets.insert(offsets[index], at: index)
+        splice(offsets[index]..<offsets[index], with: cell, inCell: index)
+        if let child { children.insert(Child(count: child.total, node: child), at: index) }
+        total += child?.total ?? 1
+    }
+
+    func removeCells(_ range: Range<Int>) {
+        let removed = offsets[range.lowerBound]..<offsets[range.upperBound]
+        offsets.removeSubrange(range.lowerBound + 1..<range.upperBound + 1)
+        splice(removed, with: [], inCell: range.lowerBound)
+        total -= isLeaf ? range.count : children[range].reduce(0) { $0 + $1.count }
+        if !isLeaf { children.removeSubrange(range) }
+    }
+
+    /// Replaces a cell's key with an encoded field, and returns the old encoded field.
+    @discardableResult
+    func exchangeKey(at index: Int, for field: Bytes) -> Bytes {
+        let range = offsets[index]..<key(at: index).end
+        defer { splice(range, with: field, inCell: index) }
+        return Array(bytes[range])
+    }
+
+    /// Replaces the part of a cell after the key: a leaf's value or a branch's link.
+    func replaceTail(at index: Int, with tail: Bytes) {
+        splice(key(at: index).end..<offsets[index + 1], with: tail, inCell: index)
+    }
+
+    func attach(_ child: TreeNode, at index: Int) { children[index].node = child }
+
+    /// Must follow every change to a child.
+    func childChanged(at index: Int) {
+        let count = children[index].node?.total ?? children[index].count
+        total += count - children[index].count
+        children[index].count = count
+        isDirty = true
+    }
+
+    /// Moves the cells from `index` on to the end of a node of the same height.
+    func moveCells(from index: Int, to other: TreeNode) {
+        let (shift, before) = (other.bytes.count - offsets[index], total)
+        other.bytes += bytes[offsets[index]...]
+        other.offsets += offsets[(index + 1)...].lazy.map { $0 + shift }
+        if !isLeaf { other.children += children[index...] }
+        removeCells(index..<cellCount)
+        other.total += before - total
+        other.isDirty = true
+    }
+
+    /// Exchanges everything but the nodes' places, so that a root can gain or lose a level.
+    func swapContents(with other: TreeNode) {
+        swap(&height, &other.height)
+        swap(&bytes, &other.bytes)
+        swap(&offsets, &other.offsets)
+        swap(&children, &other.children)
+        swap(&total, &other.total)
+        (isDirty, other.isDirty) = (true, true)
+    }
+
+    private func splice(_ range: Range<Int>, with new: Bytes, inCell index: Int) {
+        bytes.replaceSubrange(range, with: new)
+        isDirty = true
+        let shift = new.count - range.count
+        guard shift != 0 else { return }
+        offsets.withUnsafeMutableBufferPointer { offsets in
+            var later = index + 1
+            while later < offsets.count {
+                offsets[later] += shift
+                later += 1
+            }
+        }
+    }
+}

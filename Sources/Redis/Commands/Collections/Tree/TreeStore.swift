@@ -1,0 +1,216 @@
+import KVProtocols
+
+/// Reads, writes and counts the records under one tree ID. Each is `Envelope.header(.page)`, a stamp, and then either
+/// a `TreeNode`, or the byte 0xFF and a long field's bytes. Page numbers start at 1 and are never used again once freed.
+final class TreeStore {
+    private static let header = Envelope.header(.page)
+    /// The offset of a node's height.
+    private static let bodyOffset = header.count + 8
+    private static let longMarker: UInt8 = 0xFF
+    /// The bytes that a caller may add to an element of the maximum length, such as a score.
+    private static let lengthAllowance = 64
+
+    /// The Redis key.
+    let owner: Bytes
+    let keyspace: Keyspace
+    /// The size of a node's cells beyond which it is split.
+    let capacity: Int
+    private(set) var id: UInt64
+    private(set) var pageCount: Int
+    private(set) var lastPage: Int
+    /// A page with two parents is corrupt, and could make a walk take exponential time.
+    private var loaded: Set<Int> = []
+    private var copiedBytes = 0
+    private lazy var prefix = keyspace.layout.pages(of: id)
+
+    init(owner: Bytes, keyspace: Keyspace, entry: Entry? = nil, lastPage: Int = 0) {
+        (self.owner, self.keyspace, self.lastPage) = (owner, keyspace, lastPage)
+        (id, pageCount) = (entry?.tree ?? 0, entry?.pageCount ?? 0)
+        // A head holds up to two roots, and should not exceed the node's limit on values.
+        capacity = min(keyspace.records.limits.pageBytes, max(keyspace.records.limits.valueBytes / 2, 128))
+    }
+
+    var corrupt: CommandError { .corrupt(owner) }
+
+    /// Equal to `KeyLayout.page`, without formatting the tree ID for every page.
+    func key(of page: Int) -> Key {
+        var name = Bytes()
+        name.reserveCapacity(prefix.count + 16)
+        name += prefix
+        for shift in stride(from: (63 - (page | 1).leadingZeroBitCount) & ~3, through: 0, by: -4) {
+            let digit = UInt8(page >> shift & 15)
+            name.append(digit + (digit < 10 ? 0x30 : 0x57))
+        }
+        return Key(unchecked: name)
+    }
+
+    // MARK: Records
+
+    /// The whole record.
+    func read(_ page: Int, stamp: UInt64) throws -> Bytes {
+        let record = try keyspace.records.get(key(of: page)) { bytes in
+            var reader = ByteReader(bytes, offset: Self.header.count)
+            return bytes.starts(with: Self.header) && (try? reader.fixed()) == stamp
+        }
+        guard let record else { throw corrupt }
+        return record
+    }
+
+    func prefetch(_ pages: [Int]) throws {
+        if pages.count > 1 { try keyspace.records.prefetch(pages.map(key)) }
+    }
+
+    private func write(_ page: Int, size: Int, _ body: (inout Bytes) -> Void) throws {
+        var record = Bytes()
+        record.reserveCapacity(Self.bodyOffset + 1 + size)
+        record += Self.header
+        record.appendFixed(keyspace.stamp)
+        body(&record)
+        try keyspace.records.put(key(of: page), RecordSet.Value(record))
+    }
+
+    private func allocate() -> Int {
+        if id == 0 {
+            id = keyspace.newID()
+            prefix = keyspace.layout.pages(of: id)
+        }
+        lastPage += 1
+        pageCount += 1
+        return lastPage
+    }
+
+    // MARK: Nodes
+
+    func child(_ index: Int, of parent: TreeNode) throws -> TreeNode {
+        if let node = parent.children[index].node { return node }
+        let link = parent.link(at: index)
+        let record = try read(link.page, stamp: link.stamp)
+        guard let node = try? TreeNode(decoding: record, from: Self.bodyOffset), node.height == parent.height - 1,
+            node.total == link.count, loaded.insert(link.page).inserted
+        else { throw corrupt }
+        (node.page, node.isStored) = (link.page, true)
+        parent.attach(node, at: index)
+        return node
+    }
+
+    func prefetchChildren(_ indices: Range<Int>, of parent: TreeNode) throws {
+        guard indices.count > 1 else { return }
+        try prefetch(indices.filter { parent.children[$0].node == nil }.map { parent.link(at: $0).page })
+    }
+
+    func newNode(height: Int) -> TreeNode {
+        let node = TreeNode(height: height)
+        node.page = allocate()
+        return node
+    }
+
+    /// Deletes the node's page, but not the records that its cells refer to.
+    func free(_ node: TreeNode) throws {
+        pageCount -= 1
+        if node.isStored { try keyspace.records.put(key(of: node.page), nil) }
+    }
+
+    /// The part of a branch's cell after the key, for a child that this group commit writes.
+    func link(to child: TreeNode) -> Bytes {
+        var link = Bytes()
+        link.reserveCapacity(24)
+        link.appendCount(child.total)
+        link.appendCount(child.page)
+        link.appendFixed(keyspace.stamp)
+        return link
+    }
+
+    /// Writes the changed pages below a node, and updates the links to them.
+    func flushChildren(of parent: TreeNode) throws {
+        for (index, child) in parent.children.enumerated() {
+            guard let node = child.node, node.isDirty else { continue }
+            try flushChildren(of: node)
+            try write(node.page, size: node.size, node.encode)
+            (node.isDirty, node.isStored) = (false, true)
+            parent.replaceTail(at: index, with: link(to: node))
+        }
+    }
+
+    // MARK: Fields
+
+    /// Encodes a field, and writes its record if it is long.
+    /// - Parameter old: the field that it replaces, whose record is overwritten or deleted.
+    func append(_ bytes: Bytes, isKey: Bool, to cell: inout Bytes, replacing old: TreeField? = nil) throws {
+        let inlineLimit = max(capacity / 4, 16)
+        guard bytes.count > inlineLimit else {
+            cell.appendCount(bytes.count << 1)
+            cell += bytes
+            if let old { try free(old) }
+            return
+        }
+        try keyspace.checkLength(bytes.count - Self.lengthAllowance)
+        let page = old.flatMap { $0.page == 0 ? nil : $0.page } ?? allocate()
+        try write(page, size: bytes.count) { record in
+            record.append(Self.longMarker)
+            record += bytes
+        }
+        cell.appendCount(bytes.count << 1 | 1)
+        // The prefix decides most comparisons without the record.
+        cell.appendSized(isKey ? Array(bytes.prefix(min(inlineLimit / 2, 32))) : [])
+        cell.appendCount(page)
+        cell.appendFixed(keyspace.stamp)
+    }
+
+    func free(_ field: TreeField) throws {
+        guard field.page != 0 else { return }
+        pageCount -= 1
+        try keyspace.records.put(key(of: field.page), nil)
+    }
+
+    func bytes(of field: TreeField, in node: TreeNode) throws -> Bytes {
+        guard field.length > 0 else { return [] }
+        // `RecordSet` counts a record once, however often it is copied.
+        copiedBytes += field.page == 0 ? 0 : field.length
+        let limit = keyspace.records.limits.readBytes
+        let bytes = try withBytes(of: field, in: node) { Array($0) }
+        guard copiedBytes <= limit else { throw CommandAbort.overLimit("reads more than \(limit) bytes") }
+        return bytes
+    }
+
+    /// Negative, zero or positive, as `bytes` sorts before, with or after the field.
+    func compare(_ bytes: Bytes, with field: TreeField, in node: TreeNode) throws -> Int {
+        try bytes.withUnsafeBytes { bytes in
+            if field.page != 0 {
+                let start = UnsafeRawBufferPointer(rebasing: bytes.prefix(field.inlineCount))
+                let order = withInlineBytes(of: field, in: node) { Self.compare(start, $0) }
+                if order != 0 { return order }
+            }
+            return try withBytes(of: field, in: node) { Self.compare(bytes, $0) }
+        }
+    }
+
+    private func withBytes<Result>(of field: TreeField, in node: TreeNode, _ body: (UnsafeRawBufferPointer) -> Result)
+        throws -> Result
+    {
+        guard field.page != 0 else { return withInlineBytes(of: field, in: node, body) }
+        let (record, start) = (try read(field.page, stamp: field.stamp), Self.bodyOffset + 1)
+        guard record.count == start + field.length, record[start - 1] == Self.longMarker else { throw corrupt }
+        return record.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[start...])) }
+    }
+
+    private func withInlineBytes<Result>(
+        of field: TreeField, in node: TreeNode, _ body: (UnsafeRawBufferPointer) -> Result
+    ) -> Result {
+        let range = field.inlineStart..<field.inlineStart + field.inlineCount
+        return node.bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+    }
+
+    /// `memcmp`, which this module cannot import.
+    private static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
+        let common = min(left.count, right.count)
+        var offset = 0
+        while offset + 8 <= common,
+            left.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+                == right.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
+        {
+            offset += 8
+        }
+        while offset < common, left[offset] == right[offset] { offset += 1 }
+        return offset < common ? Int(left[offset]) - Int(right[offset]) : left.count - right.count
+    }
+}

@@ -1,0 +1,90 @@
+/// Visits a range of ranks in either direction. It prefetches about as much as it has already visited, so a long walk
+/// reads in large batches and a short one reads little more than it needs.
+struct TreeWalk {
+    private static let maximumBatch = 128
+    private static let maximumBatchBytes = 4 << 20
+
+    private let store: TreeStore
+    private let isReversed: Bool
+    /// The parts whose long fields the visitor reads.
+    private let parts: Tree.Parts?
+    private var visitedLeaves = 0
+    private var visitedItems = 0
+
+    init(store: TreeStore, reversed: Bool, prefetching parts: Tree.Parts?) {
+        (self.store, isReversed, self.parts) = (store, reversed, parts)
+    }
+
+    /// Calls `body` with a leaf, the index of a cell in it and the cell's rank, until `body` returns false.
+    /// - Parameters:
+    ///   - range: ranks within the node.
+    ///   - base: the rank of the node's first item in the tree.
+    /// - Returns: whether the walk reached the end of the range.
+    @discardableResult
+    mutating func visit(
+        _ node: TreeNode, _ range: Range<Int>, base: Int = 0, _ body: (TreeNode, Int, Int) throws -> Bool
+    ) throws -> Bool {
+        guard !range.isEmpty else { return true }
+        guard !node.isLeaf else { return try visitLeaf(node, range, base: base, body) }
+        let (first, last) = (node.child(holding: range.lowerBound), node.child(holding: range.upperBound - 1))
+        var pending = first.index..<last.index + 1
+        // The rank, within the node, of the boundary between visited and pending children.
+        var edge =
+            isReversed
+            ? range.upperBound - 1 - last.rank + node.children[last.index].count : range.lowerBound - first.rank
+        while !pending.isEmpty {
+            let batch = take(node.height == 1 ? visitedLeaves : 1, from: &pending)
+            try store.prefetchChildren(batch, of: node)
+            for step in 0..<batch.count {
+                let child = try store.child(index(step, in: batch), of: node)
+                let start = isReversed ? edge - child.total : edge
+                edge = isReversed ? start : start + child.total
+                let part = (range.lowerBound - start..<range.upperBound - start).clamped(to: 0..<child.total)
+                guard try visit(child, part, base: base + start, body) else { return false }
+            }
+        }
+        return true
+    }
+
+    private mutating func visitLeaf(
+        _ leaf: TreeNode, _ range: Range<Int>, base: Int, _ body: (TreeNode, Int, Int) throws -> Bool
+    ) throws -> Bool {
+        visitedLeaves += 1
+        var pending = range
+        while !pending.isEmpty {
+            let batch = take(visitedItems, from: &pending)
+            visitedItems += batch.count
+            try prefetchFields(batch, of: leaf)
+            for step in 0..<batch.count {
+                let index = index(step, in: batch)
+                guard try body(leaf, index, base + index) else { return false }
+            }
+        }
+        return true
+    }
+
+    private func prefetchFields(_ cells: Range<Int>, of leaf: TreeNode) throws {
+        guard let parts, cells.count > 1, store.pageCount > 0 else { return }
+        var (pages, bytes) = ([Int](), 0)
+        func add(_ field: TreeField) {
+            guard field.page != 0, bytes < Self.maximumBatchBytes else { return }
+            pages.append(field.page)
+            bytes += field.length
+        }
+        for index in cells {
+            if parts != .values { add(leaf.key(at: index)) }
+            if parts != .keys { add(leaf.value(at: index)) }
+        }
+        try store.prefetch(pages)
+    }
+
+    private func take(_ wanted: Int, from pending: inout Range<Int>) -> Range<Int> {
+        let count = min(max(wanted, 1), Self.maximumBatch)
+        defer { pending = isReversed ? pending.dropLast(count) : pending.dropFirst(count) }
+        return isReversed ? pending.suffix(count) : pending.prefix(count)
+    }
+
+    private func index(_ step: Int, in batch: Range<Int>) -> Int {
+        isReversed ? batch.upperBound - 1 - step : batch.lowerBound + step
+    }
+}
