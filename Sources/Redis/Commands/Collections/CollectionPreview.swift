@@ -1,0 +1,85 @@
+package import KVProtocols
+
+/// The first elements of a collection, for tools that read its records one at a time over HTTP.
+///
+///     var preview = CollectionPreview(key: key, head: entry, layout: layout, limit: 10)
+///     while case .needs(let page) = try preview.next() { preview.supply(fetch(page), for: page) }
+package struct CollectionPreview {
+    package enum Step: Hashable, Sendable {
+        /// Fetch this record, pass it to `supply`, and call `next` again.
+        case needs(Key)
+        /// One row for each element. A list or set has `[element]`, a hash `[field, value]`, a sorted set
+        /// `[member, score]`, and a stream `[ID, field, value, ...]`. Scores and IDs are text.
+        case elements([[Bytes]])
+    }
+
+    private final class FetchedRecords: RecordSource {
+        struct Missing: Error {
+            let key: Key
+        }
+
+        let records: [Key: Record]
+
+        init(_ records: [Key: Record]) { self.records = records }
+
+        func read(_ keys: [Key]) throws -> [Record?] {
+            try keys.map { key in
+                guard let record = records[key] else { throw Missing(key: key) }
+                return record
+            }
+        }
+
+        /// Trees use point reads only.
+        func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], reach: Key?) { ([], nil) }
+    }
+
+    private let key: Bytes
+    private let head: Entry
+    private let layout: KeyLayout
+    private let limit: Int
+    private var records: [Key: Record] = [:]
+
+    /// - Parameters:
+    ///   - key: the Redis key, for error messages.
+    ///   - limit: the most elements to return. Each step starts from the head, so keep it small.
+    package init(key: Bytes, head: Entry, layout: KeyLayout, limit: Int) {
+        (self.key, self.head, self.layout, self.limit) = (key, head, layout, max(limit, 0))
+    }
+
+    /// - Parameter value: `nil` if the record does not exist.
+    package mutating func supply(_ value: Bytes?, for page: Key) {
+        records[page] = Record(key: page, version: Version(ballot: .zero, sequence: 0), value: value)
+    }
+
+    /// - Throws: `CommandError` if the head is a string or a record is invalid. A collection that changed after its
+    ///   head was read looks corrupt too, so read the head again before reporting that. `CommandAbort` if the elements
+    ///   exceed `CommandLimits.readBytes`.
+    package func next() throws -> Step {
+        guard head.type != .string else { throw CommandError.wrongType }
+        let set = RecordSet(source: FetchedRecords(records), now: 0, limits: CommandLimits())
+        let keyspace = Keyspace(records: set, layout: layout, seed: 0)
+        let tree = try TreeCollection(key, entry: head, in: 0, of: keyspace).tree(head.type == .zset ? 1 : 0)
+        do {
+            return .elements(try tree.items(in: 0..<limit).map(row))
+        } catch let missing as FetchedRecords.Missing {
+            return .needs(missing.key)
+        } catch is MalformedBytes {
+            throw CommandError.corrupt(key)
+        }
+    }
+
+    private func row(_ item: TreeItem) throws -> [Bytes] {
+        var (name, value) = (ByteReader(item.key), ByteReader(item.value))
+        switch head.type {
+        case .string, .list: return [item.value]
+        case .set: return [item.key]
+        case .hash: return [item.key, item.value]
+        case .zset:
+            let code = try name.fixed()
+            let score = Double(bitPattern: code >> 63 == 0 ? ~code : code ^ 1 << 63)
+            return [try name.take(name.remaining), Bytes(double: score)]
+        case .stream:
+            return [Array("\(try name.fixed())-\(try name.fixed())".utf8)] + (try value.list { try $0.sized() })
+        }
+    }
+}
