@@ -1,3 +1,135 @@
 enum HashCommands {
-    static let all: [Command] = []
+    static let all: [Command] = [
+        Command("hset", -4, .write, keys: .one) { .count(try set($0, $1)) },
+        Command("hmset", -4, .write, keys: .one) { arguments, context in
+            _ = try set(arguments, context)
+            return .ok
+        },
+        Command("hsetnx", 4, .write, keys: .one, setIfAbsent),
+        Command("hdel", -3, .write, keys: .one, delete),
+        Command("hincrby", 4, .write, keys: .one, increment),
+        Command("hincrbyfloat", 4, .write, keys: .one, incrementFloat),
+        Command("hget", 3, keys: .one) { .optional(try fields($0, $1)?.get($0[2])) },
+        Command("hmget", -3, keys: .one, getMany),
+        Command("hexists", 3, keys: .one) { .count(try fields($0, $1)?.contains($0[2]) == true ? 1 : 0) },
+        Command("hstrlen", 3, keys: .one) { .count(try fields($0, $1)?.valueLength(of: $0[2]) ?? 0) },
+        Command("hlen", 2, keys: .one) { .count(try $1.get($0[1], as: .hash)?.count ?? 0) },
+        Command("hkeys", 2, keys: .one) { .array(try contents($0, .keys, $1)) },
+        Command("hvals", 2, keys: .one) { .array(try contents($0, .values, $1)) },
+        Command("hgetall", 2, keys: .one) { .map(try contents($0, .both, $1)) },
+        Command("hrandfield", -2, .long, keys: .one, randomFields),
+        Command("hscan", -3, .long, keys: .one, scan),
+    ]
+
+    // MARK: Writing
+
+    /// Returns the number of new fields.
+    private static func set(_ arguments: [Bytes], _ context: CommandContext) throws -> Int {
+        guard arguments.count.isMultiple(of: 2) else { throw CommandError.arity(arguments[0].keyword) }
+        let hash = try TreeCollection.openOrCreate(arguments[1], as: .hash, context)
+        let before = hash.count
+        for index in stride(from: 2, to: arguments.count, by: 2) {
+            try set(arguments[index], to: arguments[index + 1], in: hash, context)
+        }
+        try hash.save()
+        return hash.count - before
+    }
+
+    private static func set(_ field: Bytes, to value: Bytes, in hash: TreeCollection, _ context: CommandContext) throws
+    {
+        try context.keyspace.checkLength(max(field.count, value.count))
+        try hash.tree().upsert(field, value)
+    }
+
+    private static func setIfAbsent(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let hash = try TreeCollection.openOrCreate(arguments[1], as: .hash, context)
+        guard try !hash.tree().contains(arguments[2]) else { return .count(0) }
+        try set(arguments[2], to: arguments[3], in: hash, context)
+        try hash.save()
+        return .count(1)
+    }
+
+    private static func delete(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        guard let hash = try TreeCollection.open(arguments[1], as: .hash, context) else { return .count(0) }
+        let removed = try arguments[2...].count { try hash.tree().remove($0) }
+        if removed > 0 { try hash.save() }
+        return .count(removed)
+    }
+
+    private static func increment(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let step = try arguments[3].integer()
+        let hash = try TreeCollection.openOrCreate(arguments[1], as: .hash, context)
+        let current = try hash.tree().get(arguments[2])?.integer(or: CommandError("hash value is not an integer")) ?? 0
+        let (sum, overflow) = current.addingReportingOverflow(step)
+        guard !overflow else { throw CommandError("increment or decrement would overflow") }
+        try set(arguments[2], to: Bytes(integer: sum), in: hash, context)
+        try hash.save()
+        return .integer(sum)
+    }
+
+    private static func incrementFloat(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        try FloatIncrement.checkFinite(arguments[3])
+        let hash = try TreeCollection.openOrCreate(arguments[1], as: .hash, context)
+        let sum = try FloatIncrement.add(
+            arguments[3], to: try hash.tree().get(arguments[2]),
+            invalidCurrent: CommandError("hash value is not a float"))
+        try set(arguments[2], to: sum, in: hash, context)
+        try hash.save()
+        return .bulk(sum)
+    }
+
+    // MARK: Reading
+
+    private static func fields(_ arguments: [Bytes], _ context: CommandContext) throws -> Tree? {
+        try TreeCollection.open(arguments[1], as: .hash, context)?.tree()
+    }
+
+    private static func replies(_ items: [TreeItem], _ parts: Tree.Parts) -> [Reply] {
+        var replies: [Reply] = []
+        replies.reserveCapacity(items.count * (parts == .both ? 2 : 1))
+        for item in items {
+            if parts != .values { replies.append(.bulk(item.key)) }
+            if parts != .keys { replies.append(.bulk(item.value)) }
+        }
+        return replies
+    }
+
+    private static func contents(_ arguments: [Bytes], _ parts: Tree.Parts, _ context: CommandContext) throws -> [Reply]
+    {
+        guard let tree = try fields(arguments, context) else { return [] }
+        return replies(try tree.items(in: tree.ranks, parts), parts)
+    }
+
+    private static func getMany(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let tree = try fields(arguments, context)
+        var budget = ReplyBudget()
+        return .array(
+            try arguments[2...].map { field in
+                let value = try tree?.get(field)
+                try budget.addBytes(value?.count ?? 0)
+                return .optional(value)
+            })
+    }
+
+    private static func randomFields(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        guard arguments.count > 2 else {
+            return .optional(try fields(arguments, context)?.randomItems(1, .keys).first?.key)
+        }
+        let count = try arguments[2].negatableInteger()
+        guard arguments.count > 3 else {
+            return .array(replies(try fields(arguments, context)?.randomItems(count, .keys) ?? [], .keys))
+        }
+        guard arguments.count == 4, arguments[3].keyword == "withvalues" else { throw CommandError.syntax }
+        guard abs(count) <= Int64.max / 2 else { throw CommandError("value is out of range") }
+        return .pairs(replies(try fields(arguments, context)?.randomItems(count) ?? [], .both))
+    }
+
+    private static func scan(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        // Redis checks the cursor, then the key, and the options only if the key exists.
+        let cursor = try ScanOptions(arguments[2...2], key: arguments[1], context)
+        guard let tree = try fields(arguments, context) else { return cursor.reply([], next: nil, context) }
+        let options = try ScanOptions(arguments[2...], key: arguments[1], context)
+        let (items, next) = try tree.scan(options)
+        return options.reply(replies(items, .both), next: next, context)
+    }
 }
