@@ -64,12 +64,22 @@ extension NodeConfiguration {
                 ("control_url", .string(control.publicURL)),
             ]
         }
+        if !redis.isEmpty { members.append(("redis", .list(redis.map(\.value)))) }
         if !zone.isEmpty { members.append(("zone", .string(zone))) }
         members += [
             ("weight", .integer(Int64(weight))), ("backend", backend.value), ("limits", limits.value),
             ("log", log.value),
         ]
         return .members(members)
+    }
+}
+
+extension RedisConfiguration {
+    fileprivate var value: JSONNode.Value {
+        .members([
+            ("listen", .string(listen.description)), ("advertise", .string(advertise.description)),
+            ("database", .string(database)), ("timeout_ms", .milliseconds(timeout)),
+        ])
     }
 }
 

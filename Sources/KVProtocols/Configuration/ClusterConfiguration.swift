@@ -79,6 +79,17 @@ public struct ControlPortConfiguration: Hashable, Sendable {
     public let publicURL: String
 }
 
+/// A port on which a node serves one database to Redis clients.
+public struct RedisConfiguration: Hashable, Sendable {
+    public let listen: NetworkAddress
+    /// Where clients reach it; Sentinel replies contain this address. `listen` unless configured.
+    public let advertise: NetworkAddress
+    /// 1 to 32 characters of `a-z0-9_-`. Listeners with the same name serve the same data. `redis` unless configured.
+    public let database: String
+    /// How long a command waits for its outcome. 1.5 s unless configured.
+    public let timeout: Duration
+}
+
 /// One node's part.
 public struct NodeConfiguration: Hashable, Sendable {
     /// 1 to 63 characters of `a-z0-9-`.
@@ -95,6 +106,8 @@ public struct NodeConfiguration: Hashable, Sendable {
     public let publicURL: String
     /// `nil` for a node that cannot host the controller.
     public let control: ControlPortConfiguration?
+    /// At most 16 Redis listeners; none unless configured.
+    public let redis: [RedisConfiguration]
     /// Replicas are kept in different zones where there are enough. Empty: a zone of its own.
     public let zone: String
     /// The node's share of replicas and leaders compared with other nodes, 1 to 10,000. 100 unless configured.

@@ -119,7 +119,10 @@ extension ClusterDraft {
 
     private var advertised: [Located<NetworkAddress>] {
         [controller?.advertise].compactMap { $0 }
-            + nodes.flatMap { [$0.server.advertise, $0.peerAdvertise, $0.control.advertise].compactMap { $0 } }
+            + nodes.flatMap { node in
+                [node.server.advertise, node.peerAdvertise, node.control.advertise].compactMap { $0 }
+                    + node.redis.compactMap(\.advertise)
+            }
     }
 
     private var listeners: [Listener] {
@@ -133,6 +136,13 @@ extension ClusterDraft {
                     listener(node.control.listen, node.control.advertise),
                 ]
                 .compactMap { $0 }
+                    // A Redis listener often advertises a proxy, so the HTTP address identifies its machine.
+                    + node.redis.compactMap { redis in
+                        redis.listen.map {
+                            Listener(
+                                address: $0, advertised: redis.advertise, machine: node.server.advertise?.value.machine)
+                        }
+                    }
             }
     }
 }

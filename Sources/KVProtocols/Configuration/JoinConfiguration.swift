@@ -82,6 +82,10 @@ package struct JoinConfiguration {
         if let value { node.set(path[...], to: Self.json(.integer(Int64(value)))) }
     }
 
+    package mutating func set(redisAdvertise address: NetworkAddress) {
+        node.setInFirstRedisListener("advertise", to: Self.json(.string(address.description)))
+    }
+
     /// Replaces the backend's options, including the library of a plugin.
     package mutating func set(backendOptions options: [String: OptionValue]) {
         var backend = Self.json(.object([]))

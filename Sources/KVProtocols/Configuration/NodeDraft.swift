@@ -7,12 +7,14 @@ struct NodeDraft {
     private(set) var peerListen: Located<NetworkAddress>?
     private(set) var peerAdvertise: Located<NetworkAddress>?
     let control: ControlPortDraft
+    let redis: [RedisDraft]
     private(set) var zone: Located<String>?
     private(set) var weight: Located<Int>?
     private(set) var limits: LimitsConfiguration?
 
     static let keys =
         ["name", "peer_listen", "peer_advertise", "zone", "weight", "limits"] + ServerDraft.keys + ControlPortDraft.keys
+        + ["redis"]
 
     init(_ fields: Fields, scheme: String, factories: [BackendFactory], _ problems: inout ProblemLog) {
         name = ClusterDraft.name(fields, &problems)
@@ -21,9 +23,10 @@ struct NodeDraft {
         peerListen = ServerDraft.listenAddress("peer_listen", fields, &problems)
         peerAdvertise = ServerDraft.advertisedAddress(
             "peer_advertise", for: peerListen, "peer_listen", fields, &problems)
+        redis = RedisDraft.all(in: fields, &problems)
         zone = NodeDraft.zone(fields, &problems)
         weight = fields.integer("weight", in: 1...10_000, default: 100, &problems)
-        limits = NodeDraft.limits(fields, &problems)
+        limits = NodeDraft.limits(fields, servesRedis: !redis.isEmpty, &problems)
     }
 
     var value: NodeConfiguration? {
@@ -33,7 +36,8 @@ struct NodeDraft {
         else { return nil }
         return NodeConfiguration(
             name: name.value, listen: listen.value, peerListen: peerListen.value, advertise: advertise.value,
-            peerAdvertise: peerAdvertise.value, publicURL: publicURL.value, control: control.value, zone: zone.value,
+            peerAdvertise: peerAdvertise.value, publicURL: publicURL.value, control: control.value,
+            redis: redis.compactMap(\.value), zone: zone.value,
             weight: weight.value, backend: backend, limits: limits, log: log)
     }
 
@@ -62,7 +66,9 @@ extension NodeDraft {
     private static let mebibyte = 1 << 20
 
     /// Sizes that are not given follow from `max_value_bytes`, so that raising that one alone is enough.
-    private static func limits(_ fields: Fields, _ problems: inout ProblemLog) -> LimitsConfiguration? {
+    private static func limits(_ fields: Fields, servesRedis: Bool, _ problems: inout ProblemLog)
+        -> LimitsConfiguration?
+    {
         guard let fields = fields.object("limits", known: limitKeys, &problems) else { return nil }
         let value = fields.integer("max_value_bytes", in: 1...64 * mebibyte, default: mebibyte, &problems)
         let longest = value?.value ?? mebibyte
@@ -91,6 +97,7 @@ extension NodeDraft {
             atLeast(longest + longest / 3 + 1024, body, "a value of max_value_bytes \(longest) in base64", &problems),
             atLeast(2 * longest, overlay, "two values of max_value_bytes \(longest)", &problems),
             atLeast(longest + 65536, segment, "one value of max_value_bytes \(longest) and its frame", &problems),
+            !servesRedis || atLeast(RedisDraft.minimumValueBytes, value, "a Redis listener", &problems),
         ]
         guard isBigEnough.allSatisfy({ $0 }) else { return nil }
         return LimitsConfiguration(

@@ -16,6 +16,9 @@ public struct Overrides: Hashable, Sendable {
         case nodePeerAdvertise = "KV_NODE_PEER_ADVERTISE"
         case nodeControlListen = "KV_NODE_CONTROL_LISTEN"
         case nodeControlAdvertise = "KV_NODE_CONTROL_ADVERTISE"
+        case nodeRedisListen = "KV_NODE_REDIS_LISTEN"
+        case nodeRedisAdvertise = "KV_NODE_REDIS_ADVERTISE"
+        case nodeRedisDatabase = "KV_NODE_REDIS_DATABASE"
         case nodePublicURL = "KV_NODE_PUBLIC_URL"
         case nodeZone = "KV_NODE_ZONE"
         case nodeBackendType = "KV_NODE_BACKEND_TYPE"
@@ -92,6 +95,8 @@ extension Overrides {
                 root.set(path[...], to: node)
             case .node(let path):
                 if let index { root.changeNodes(only: index) { $0.set(path[...], to: node) } }
+            case .redis(let name):
+                if let index { root.changeNodes(only: index) { $0.setInFirstRedisListener(name, to: node) } }
             case .processes(let path):
                 if root.hasSeparateController { root.set((["controller"] + path)[...], to: node) }
                 root.changeNodes { $0.set(path[...], to: node) }
@@ -115,7 +120,7 @@ extension Overrides {
         }
         if nodes.count == 1 { return 0 }
         for setting in Setting.allCases {
-            guard case .node = setting.place, let origin = values[setting]?.origin else { continue }
+            guard setting.place.isInOneNode, let origin = values[setting]?.origin else { continue }
             problems.report("", "applies to a single node; select the node with --name or KV_NODE_NAME", at: origin)
         }
         return nil
@@ -127,6 +132,16 @@ extension JSONNode {
         guard let controller = member("controller") else { return false }
         if case .boolean(true) = controller.member("embedded")?.value { return false }
         return true
+    }
+
+    /// Creates the listener if the node has none. A `redis` that is not an array is left for validation to report.
+    mutating func setInFirstRedisListener(_ name: String, to node: JSONNode) {
+        var list = member("redis") ?? JSONNode(value: .array([]), origin: node.origin)
+        guard case .array(var listeners) = list.value else { return }
+        if listeners.isEmpty { listeners = [JSONNode(value: .object([]), origin: node.origin)] }
+        listeners[0].set([name], to: node)
+        list.value = .array(listeners)
+        set(["redis"], to: list)
     }
 
     /// Changes the elements of `nodes`, or one of them.
@@ -145,6 +160,15 @@ extension Overrides.Setting {
         case node([String])
         /// In the controller and in every node.
         case processes([String])
+        /// In the first Redis listener of the node that `Overrides.node` names.
+        case redis(String)
+
+        var isInOneNode: Bool {
+            switch self {
+            case .node, .redis: true
+            case .root, .processes: false
+            }
+        }
     }
 
     fileprivate var place: Place {
@@ -160,6 +184,9 @@ extension Overrides.Setting {
         case .nodePeerAdvertise: .node(["peer_advertise"])
         case .nodeControlListen: .node(["control_listen"])
         case .nodeControlAdvertise: .node(["control_advertise"])
+        case .nodeRedisListen: .redis("listen")
+        case .nodeRedisAdvertise: .redis("advertise")
+        case .nodeRedisDatabase: .redis("database")
         case .nodePublicURL: .node(["public_url"])
         case .nodeZone: .node(["zone"])
         case .nodeBackendType: .node(["backend", "type"])

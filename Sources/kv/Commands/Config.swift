@@ -40,6 +40,9 @@ struct Config: AsyncParsableCommand {
                 \(counted(configuration.policy.replicas, "replica"))
                 """)
             if let remark = configuration.policy.remark(nodes: configuration.nodes.count) { Output.note(remark) }
+            for (database, listeners) in RedisHints.databases(of: configuration) {
+                Output.note("Redis database '\(database)': \(counted(listeners.count, "listener"))")
+            }
         }
     }
 

@@ -40,6 +40,12 @@ struct RunNode: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The address to listen on for the console and the admin API.", valueName: "host:port"))
     var controlListen: String?
 
+    @Option(help: ArgumentHelp("The address to listen on for Redis clients.", valueName: "host:port"))
+    var redisListen: String?
+
+    @Option(help: ArgumentHelp("The database that Redis clients use. Defaults to redis.", valueName: "name"))
+    var redisDatabase: String?
+
     @Option(help: "The node's zone, such as rack2 or rack2/m7.") var zone: String?
 
     @Option(help: ArgumentHelp("With --join, the storage backend. Defaults to sqlite.", valueName: "type"))
@@ -86,6 +92,8 @@ struct RunNode: AsyncParsableCommand {
         if let peerListen { overrides.set(.nodePeerListen, to: peerListen, flag: "--peer-listen") }
         if let data { overrides.set(.nodeData, to: data, flag: "--data") }
         if let controlListen { overrides.set(.nodeControlListen, to: controlListen, flag: "--control-listen") }
+        if let redisListen { overrides.set(.nodeRedisListen, to: redisListen, flag: "--redis-listen") }
+        if let redisDatabase { overrides.set(.nodeRedisDatabase, to: redisDatabase, flag: "--redis-database") }
         if let zone { overrides.set(.nodeZone, to: zone, flag: "--zone") }
         if let backend { overrides.set(.nodeBackendType, to: backend, flag: "--backend") }
         let cluster = try await load(overrides)

@@ -148,7 +148,8 @@ extension ClusterConfiguration {
         let separate = controller.map { [member("controller", [$0.advertise], [$0.publicURL])] } ?? []
         return separate
             + nodes.map {
-                member($0.name, [$0.advertise, $0.control?.advertise], [$0.publicURL, $0.control?.publicURL])
+                let addresses = [$0.advertise, $0.control?.advertise] + $0.redis.map(\.advertise)
+                return member($0.name, addresses, [$0.publicURL, $0.control?.publicURL])
             }
     }
 }

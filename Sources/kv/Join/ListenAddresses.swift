@@ -40,6 +40,7 @@ struct ListenAddresses {
     func check(_ node: NodeConfiguration) async throws {
         var pairs = [(node.listen, node.advertise), (node.peerListen, node.peerAdvertise)]
         if let control = node.control { pairs.append((control.listen, control.advertise)) }
+        pairs += node.redis.map { ($0.listen, $0.advertise) }
         for (listen, advertise) in pairs {
             guard let problem = await problem(listen: listen, advertise: advertise) else { continue }
             throw CommandFailure(.error, "cannot join: \(problem); choose another address")

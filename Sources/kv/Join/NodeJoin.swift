@@ -123,6 +123,12 @@ struct NodeJoin {
             configuration.set(
                 node: prefix + "advertise", to: ListenAddresses.address(host: host, port: address.port)?.description)
         }
+        if let redis = overrides[.nodeRedisListen].flatMap({ NetworkAddress($0) }),
+            redis.isWildcard || invitation.host != nil && redis.host != host,
+            let advertised = ListenAddresses.address(host: host, port: redis.port)
+        {
+            configuration.set(redisAdvertise: advertised)
+        }
         configuration.set(node: "backend", "type", to: "sqlite")
         configuration = directory.located(configuration)
         let cluster = try applyFlags(to: &configuration)

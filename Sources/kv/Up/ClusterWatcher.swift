@@ -76,6 +76,7 @@ final class ClusterWatcher: Sendable {
         guard !healthy.exchange(true, ordering: .relaxed) else { return }
         Output.note("open \(cluster.consoleURLs[0]) in a browser; Ctrl-C stops the cluster")
         for node in cluster.nodes { Output.note("  \(node.name): \(node.publicURL)") }
+        for line in RedisHints.lines(of: cluster) { Output.note(line) }
     }
 
     private func say(_ event: ClusterEvent) {

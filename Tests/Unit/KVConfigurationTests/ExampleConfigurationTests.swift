@@ -29,7 +29,7 @@ import Testing
         ("file.json", ["file", "file", "file", "file"]), ("sqlite.json", ["sqlite", "sqlite", "sqlite", "sqlite"]),
         ("lmdb.json", ["lmdb", "lmdb", "lmdb", "lmdb"]), ("mixed.json", ["file", "sqlite", "lmdb", "lmdb"]),
         ("secure.json", ["lmdb", "lmdb", "lmdb", "lmdb"]), ("memory.json", ["memory", "memory", "memory", "memory"]),
-        ("plugin.json", ["plugin", "plugin", "plugin", "plugin"]),
+        ("plugin.json", ["plugin", "plugin", "plugin", "plugin"]), ("redis.json", ["lmdb", "lmdb", "lmdb", "lmdb"]),
     ])
     func `examples for one machine use the usual ports`(name: String, backends: [String]) throws {
         let cluster = try load(name)
@@ -79,6 +79,7 @@ import Testing
         #expect(try keys("properties", "controller") == ClusterDraft.controllerKeys.sorted())
         #expect(try keys("properties", "nodes", "items") == NodeDraft.keys.sorted())
         #expect(try keys("properties", "nodes", "items", "properties", "limits") == NodeDraft.limitKeys.sorted())
+        #expect(try keys("properties", "nodes", "items", "properties", "redis", "items") == RedisDraft.keys.sorted())
         #expect(try keys("$defs", "log") == ["format", "level"])
         #expect(try keys("$defs", "backend") == BackendDraft.keys.sorted())
     }

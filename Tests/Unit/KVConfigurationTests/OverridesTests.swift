@@ -29,6 +29,7 @@ import Testing
             .nodePeerAdvertise: "127.0.0.1:6", .nodePublicURL: "http://n.example", .nodeZone: "z",
             .nodeBackendType: "file", .nodeData: "n", .logLevel: "trace", .logFormat: "json",
             .allowInsecureNetwork: "yes", .nodeControlListen: "127.0.0.1:7", .nodeControlAdvertise: "127.0.0.1:8",
+            .nodeRedisListen: "127.0.0.1:9", .nodeRedisAdvertise: "127.0.0.1:10", .nodeRedisDatabase: "jobs",
         ]
         #expect(values.count == Overrides.Setting.allCases.count)
         var environment = ["KV_NODE_NAME": "worker1", "KV_CONFIG": "other.json"]
@@ -43,6 +44,7 @@ import Testing
         #expect([controller.backend.type, controller.backend.path] == ["sqlite", "c"])
         #expect([node.listen, node.peerListen, node.advertise, node.peerAdvertise].map(\.port) == [3, 4, 5, 6])
         #expect([node.control?.listen.port, node.control?.advertise.port] == [7, 8])
+        #expect(node.redis.map { "\($0.listen.port) \($0.advertise.port) \($0.database)" } == ["9 10 jobs"])
         #expect(node.publicURL == "http://n.example")
         #expect([node.zone, node.backend.type, node.backend.path] == ["z", "file", "n"])
         #expect(node.log == LogConfiguration(level: .trace, format: .json))

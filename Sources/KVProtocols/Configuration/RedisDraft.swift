@@ -1,0 +1,54 @@
+/// One of a node's Redis listeners during validation. Parts that are `nil` were reported.
+struct RedisDraft {
+    let listen: Located<NetworkAddress>?
+    let advertise: Located<NetworkAddress>?
+    private let database: Located<String>?
+    private let timeout: Located<Int>?
+
+    static let keys = ["listen", "advertise", "database", "timeout_ms"]
+    static let maximumListeners = 16
+    /// The pages of collections are stored as values, so they must fit `max_value_bytes`.
+    static let minimumValueBytes = 65_536
+
+    /// The node's valid list entries. Anything else is reported.
+    static func all(in fields: Fields, _ problems: inout ProblemLog) -> [RedisDraft] {
+        guard let node = fields.node("redis") else { return [] }
+        let path = fields.path(of: "redis")
+        guard case .array(let list) = node.value else {
+            problems.report(
+                path, #"expected an array such as [{"listen": "127.0.0.1:6379"}], found \#(node.kind)"#, at: node.origin
+            )
+            return []
+        }
+        guard list.count <= maximumListeners else {
+            problems.report(
+                path, "expected at most \(maximumListeners) listeners, found \(list.count)", at: node.origin)
+            return []
+        }
+        return list.enumerated().compactMap { index, element in
+            Fields(element, path: "\(path)[\(index)]", known: keys, log: &problems).map { RedisDraft($0, &problems) }
+        }
+    }
+
+    private init(_ fields: Fields, _ problems: inout ProblemLog) {
+        listen = ServerDraft.listenAddress("listen", fields, &problems)
+        advertise = ServerDraft.advertisedAddress("advertise", for: listen, "listen", fields, &problems)
+        database = Self.database(fields, &problems)
+        timeout = fields.integer("timeout_ms", in: 100...60_000, default: 1_500, &problems)
+    }
+
+    var value: RedisConfiguration? {
+        guard let listen, let advertise, let database, let timeout else { return nil }
+        return RedisConfiguration(
+            listen: listen.value, advertise: advertise.value, database: database.value,
+            timeout: .milliseconds(timeout.value))
+    }
+
+    private static func database(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {
+        guard fields.node("database") != nil else { return fields.filled("database", "redis") }
+        return fields.parsed("database", expected: "1 to 32 characters of a-z 0-9 _ -", &problems) { text in
+            let isPlain = text.utf8.allSatisfy { "abcdefghijklmnopqrstuvwxyz0123456789_-".utf8.contains($0) }
+            return isPlain && 1...32 ~= text.utf8.count ? text : nil
+        }
+    }
+}

@@ -1,0 +1,34 @@
+import KVConfiguration
+
+/// Tells the user how to reach the Redis databases of a configuration.
+enum RedisHints {
+    /// The listeners of each database, in the order of the file.
+    static func databases(of cluster: ClusterConfiguration) -> [(name: String, listeners: [RedisConfiguration])] {
+        let listeners = cluster.nodes.flatMap(\.redis)
+        var unlisted = Dictionary(grouping: listeners, by: \.database)
+        return listeners.compactMap { first in unlisted.removeValue(forKey: first.database).map { (first.database, $0) }
+        }
+    }
+
+    /// A `redis-cli` command for each database.
+    static func lines(of cluster: ClusterConfiguration) -> [String] {
+        databases(of: cluster).flatMap { name, listeners in
+            let addresses = listeners.map(\.advertise)
+            var command = "redis-cli -h \(addresses[0].host) -p \(addresses[0].port)"
+            if let directory = cluster.securityFolder {
+                // Other users of the machine can see arguments, so the token goes into the environment.
+                let (token, authority) = (shellWord(directory + "/admin.token"), shellWord(directory + "/ca.crt"))
+                command = "REDISCLI_AUTH=$(cat \(token)) \(command) --tls --cacert \(authority)"
+            }
+            return [
+                "Redis database '\(name)' is at \(addresses.map(\.description).joined(separator: ", "))",
+                "  " + command,
+            ]
+        }
+    }
+
+    private static func shellWord(_ text: String) -> String {
+        let isPlain = text.allSatisfy { $0.isLetter || $0.isNumber || "/._-".contains($0) }
+        return isPlain ? text : "'" + text.replacing("'", with: #"'\''"#) + "'"
+    }
+}
