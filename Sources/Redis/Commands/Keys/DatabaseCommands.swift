@@ -1,3 +1,34 @@
+/// Commands on whole numbered databases.
 enum DatabaseCommands {
-    static let all: [Command] = []
+    static let all = [
+        Command("dbsize", 1, [.long, .incremental]) { _, context in
+            var count = 0
+            try KeyWalk.visitAll(context) { count += $0.count }
+            return .count(count)
+        },
+        Command("flushdb", -1, .write) { try flush([$1.database], $0, $1) },
+        Command("flushall", -1, .write) { try flush(0..<CommandLimits.databases, $0, $1) },
+        Command("swapdb", 3, .write, swap),
+    ]
+
+    /// ASYNC and SYNC are the same: the keys disappear immediately, and their space is reclaimed in the background.
+    private static func flush(_ databases: some Sequence<Int>, _ arguments: [Bytes], _ context: CommandContext) throws
+        -> Reply
+    {
+        guard arguments.count == 1 || arguments.count == 2 && ["async", "sync"].contains(arguments[1].keyword) else {
+            throw CommandError.syntax
+        }
+        for database in databases { try context.keyspace.flush(database) }
+        return .ok
+    }
+
+    private static func swap(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        for (argument, name) in zip(arguments[1...], ["first", "second"])
+        where argument.asInteger.flatMap(Int32.init(exactly:)) == nil {
+            throw CommandError("invalid \(name) DB index")
+        }
+        let (first, second) = (try arguments[1].databaseNumber(), try arguments[2].databaseNumber())
+        if first != second { try context.keyspace.swap(first, second) }
+        return .ok
+    }
 }

@@ -1,3 +1,77 @@
+/// Commands on whole keys of any type. Only COPY touches the pages of a collection.
 enum KeyCommands {
-    static let all: [Command] = []
+    static let all = [
+        Command("del", -2, .write, keys: .all, delete),
+        Command("unlink", -2, .write, keys: .all, delete),
+        Command("exists", -2, keys: .all, countExisting),
+        Command("touch", -2, keys: .all, countExisting),
+        Command("type", 2, keys: .one) { arguments, context in
+            .simple(try context.get(arguments[1])?.type.name ?? "none")
+        },
+        Command("rename", 3, .write, keys: .two) { arguments, context in
+            _ = try rename(arguments[1], to: arguments[2], replacing: true, context)
+            return .ok
+        },
+        Command("renamenx", 3, .write, keys: .two) { arguments, context in
+            .integer(try rename(arguments[1], to: arguments[2], replacing: false, context) ? 1 : 0)
+        },
+        Command("move", 3, .write, keys: .one, move),
+        Command("copy", -3, .write, keys: .two, copy),
+    ]
+
+    private static let sameObject = CommandError("source and destination objects are the same")
+
+    private static func delete(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        .count(try arguments.dropFirst().count(where: context.delete))
+    }
+
+    private static func countExisting(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        .count(try arguments.dropFirst().count(where: context.contains))
+    }
+
+    /// Returns whether the key moved.
+    private static func rename(_ key: Bytes, to target: Bytes, replacing: Bool, _ context: CommandContext) throws
+        -> Bool
+    {
+        guard try context.contains(key) else { throw CommandError.noSuchKey }
+        guard key != target, try replacing || !context.contains(target),
+            let entry = try context.keyspace.take(key, in: context.database)
+        else { return false }
+        try context.put(target, entry)
+        return true
+    }
+
+    private static func move(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let (key, database) = (arguments[1], try arguments[2].databaseNumber())
+        guard database != context.database else { throw sameObject }
+        guard try !context.keyspace.contains(key, in: database),
+            let entry = try context.keyspace.take(key, in: context.database)
+        else { return .integer(0) }
+        try context.keyspace.put(key, entry, in: database)
+        return .integer(1)
+    }
+
+    private static func copy(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let (key, target) = (arguments[1], arguments[2])
+        var (database, replacing, rest) = (context.database, false, arguments[3...])
+        while let option = rest.popFirst()?.keyword {
+            switch option {
+            case "replace": replacing = true
+            case "db" where !rest.isEmpty: database = try rest.removeFirst().databaseNumber()
+            default: throw CommandError.syntax
+            }
+        }
+        guard key != target || database != context.database else { throw sameObject }
+        guard let entry = try context.get(key), try replacing || !context.keyspace.contains(target, in: database) else {
+            return .integer(0)
+        }
+
+        try context.keyspace.put(target, TreePages.copy(entry, of: key, context), in: database)
+        return .integer(1)
+    }
+}
+
+extension CommandContext {
+    /// Also works for a corrupt value.
+    func contains(_ key: Bytes) throws -> Bool { try keyspace.contains(key, in: database) }
 }

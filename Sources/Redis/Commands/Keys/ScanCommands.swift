@@ -1,3 +1,75 @@
+import KVProtocols
+
+/// Commands that list keys.
 enum ScanCommands {
-    static let all: [Command] = []
+    static let all = [
+        Command("keys", 2, [.long, .incremental], list),
+        Command("scan", -2, .long, scan),
+        Command("randomkey", 1, .long) { _, context in .optional(try RandomKey.choose(context)) },
+    ]
+
+    private static func list(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let pattern = Glob(arguments[1])
+        var (found, size) = ([Reply](), 0)
+        try KeyWalk.visitAll(prefix: pattern.literalPrefix, context) { keys in
+            for key in keys where pattern.matches(key) {
+                found.append(.bulk(key))
+                size += key.count
+            }
+            try CommandAbort.checkReply(size: size)
+        }
+        return .array(found)
+    }
+
+    private static func scan(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let options = try ScanOptions(arguments[1...], key: nil, context)
+        let allowance = KeyWalk.ReadAllowance(context)
+        var (keys, next) = try nextKeys(options, allowance, context)
+        keys.removeAll { !options.matches($0) }
+        guard let type = options.type else { return options.reply(keys.map(Reply.bulk), next: next, context) }
+        // The type is in the value, so this part ends early if the values are large.
+        let batchSize = max(context.limits.readBytes / 4 / max(context.limits.valueBytes, 1), 1)
+        var (found, rest) = ([Reply](), keys[...])
+        while case let batch = rest.prefix(batchSize), let last = batch.last {
+            try context.keyspace.prefetch(batch, in: context.database)
+            found += try batch.filter { try typeName(of: $0, context) == type }.map(Reply.bulk)
+            rest = rest.dropFirst(batch.count)
+            if allowance.isSpent, !rest.isEmpty {
+                next = try position(of: last, context)
+                break
+            }
+        }
+        return options.reply(found, next: next, context)
+    }
+
+    /// Up to COUNT keys. It reads further pages to get past tombstones, so that a small database takes one call.
+    private static func nextKeys(_ options: ScanOptions, _ allowance: KeyWalk.ReadAllowance, _ context: CommandContext)
+        throws -> (keys: [Bytes], next: Bytes?)
+    {
+        var (keys, next) = ([Bytes](), options.position)
+        for number in 0..<KeyWalk.pagesPerStep {
+            let page = try context.keyspace.scan(
+                context.database, prefix: options.pattern?.literalPrefix ?? [], after: next,
+                limit: number == 0 ? options.count + 1 : KeyWalk.pageSize)
+            keys += page.keys
+            next = page.reach
+            if keys.count > options.count {
+                return (Array(keys.prefix(options.count)), try position(of: keys[options.count - 1], context))
+            }
+            if next == nil || allowance.isSpent { break }
+        }
+        return (keys, next)
+    }
+
+    /// The position from which `Keyspace.scan` continues after the key.
+    private static func position(of key: Bytes, _ context: CommandContext) throws -> Bytes {
+        let space = try context.keyspace.storedKey([], in: context.database).bytes
+        return Array(try context.keyspace.storedKey(key, in: context.database).bytes.dropFirst(space.count))
+    }
+
+    /// A corrupt value has no type. An error would keep the iteration from ever getting past it.
+    private static func typeName(of key: Bytes, _ context: CommandContext) throws -> String? {
+        let stored = try context.keyspace.records.get(context.keyspace.storedKey(key, in: context.database))
+        return stored.flatMap { try? Entry(stored: $0) }?.type.name
+    }
 }

@@ -43,9 +43,13 @@ extension Bytes {
         return Int64(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
     }
 
-    /// Accepts `inf`, but not NaN or a number that overflows.
+    /// Accepts `inf`, but not NaN or a number that overflows or underflows to zero.
     package var asDouble: Double? {
         guard count <= 5_120, !contains(0), let number = Double(text), !number.isNaN else { return nil }
+        if number == 0 {
+            let marker = UInt8(ascii: contains { $0 | 0x20 == UInt8(ascii: "x") } ? "p" : "e")
+            if prefix(while: { $0 | 0x20 != marker }).contains(where: { !"+-.0xX".utf8.contains($0) }) { return nil }
+        }
         return number.isInfinite && !contains(where: { $0 | 0x20 == UInt8(ascii: "i") }) ? nil : number
     }
 

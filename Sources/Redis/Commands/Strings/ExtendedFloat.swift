@@ -3,7 +3,7 @@
 struct ExtendedFloat {
     private static let maximumTextLength = 5_119
     private static let maximumExponent = 16_384 - 64
-    /// Anything smaller rounds to zero.
+    /// The smallest number with this exponent rounds to zero.
     private static let minimumExponent = -16_445 - 64
     private static let decimals = 17
 
@@ -82,7 +82,7 @@ extension ExtendedFloat {
             }
             self.init(rounding: digits, exponent: -shift, isNegative: isNegative)
         }
-        guard isFinite, exponent >= Self.minimumExponent else { return nil }
+        guard isFinite, (exponent, significand) > (Self.minimumExponent, 1 << 63) else { return nil }
     }
 
     /// The nearest number to `magnitude` × 2^`exponent`; ties go to even.

@@ -1,0 +1,47 @@
+/// The four ways in which a command states when a key expires.
+enum ExpiryForm {
+    case seconds
+    case milliseconds
+    case unixSeconds
+    case unixMilliseconds
+
+    /// - Parameter option: of SET or GETEX, in lower case.
+    init?(option: String) {
+        switch option {
+        case "ex": self = .seconds
+        case "px": self = .milliseconds
+        case "exat": self = .unixSeconds
+        case "pxat": self = .unixMilliseconds
+        default: return nil
+        }
+    }
+
+    private var scale: Int64 { self == .seconds || self == .unixSeconds ? 1_000 : 1 }
+    private var isRelative: Bool { self == .seconds || self == .milliseconds }
+
+    /// Milliseconds since 1970. A time before then becomes 1, because 0 would mean never.
+    /// - Parameter arguments: the command, which the error names.
+    func deadline(_ time: Int64, of arguments: [Bytes], now: UInt64) throws -> UInt64 {
+        let scaled = time.multipliedReportingOverflow(by: scale)
+        let sum = scaled.partialValue.addingReportingOverflow(isRelative ? Int64(clamping: now) : 0)
+        guard !scaled.overflow, !sum.overflow else { throw Self.invalidTime(in: arguments) }
+        return UInt64(max(sum.partialValue, 1))
+    }
+
+    /// For the string commands, which reject a time that is not positive.
+    func deadline(positive argument: Bytes, of arguments: [Bytes], now: UInt64) throws -> UInt64 {
+        let time = try argument.integer()
+        guard time > 0 else { throw Self.invalidTime(in: arguments) }
+        return try deadline(time, of: arguments, now: now)
+    }
+
+    /// The inverse of `deadline`, rounded to the nearest unit.
+    func time(until deadline: UInt64, now: UInt64) -> Int64 {
+        let milliseconds = Int64(clamping: isRelative ? deadline - min(now, deadline) : deadline)
+        return milliseconds / scale + (2 * (milliseconds % scale) >= scale ? 1 : 0)
+    }
+
+    private static func invalidTime(in arguments: [Bytes]) -> CommandError {
+        CommandError("invalid expire time in '\(arguments[0].keyword)' command")
+    }
+}

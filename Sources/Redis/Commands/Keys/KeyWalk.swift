@@ -1,0 +1,43 @@
+/// Walks over the keys of the selected database, in bounded steps. Work is counted in pages, not keys, because a page
+/// of tombstones costs as much as a full one.
+enum KeyWalk {
+    static let pageSize = 1_000
+    /// For one step of a command that can continue later, and for one call of SCAN.
+    static let pagesPerStep = 10
+    /// For a command that must finish in one group commit.
+    static let maximumPages = 200
+
+    /// Visits the keys page by page. A standalone command visits one step's keys and continues later.
+    /// - Parameter prefix: skips most keys that do not start with it.
+    static func visitAll(prefix: Bytes = [], _ context: CommandContext, _ visit: ([Bytes]) throws -> Void) throws {
+        var position = context.resumePosition
+        let allowance = ReadAllowance(context)
+        for _ in 0..<(context.isStandalone ? pagesPerStep : maximumPages) {
+            let page = try context.keyspace.scan(context.database, prefix: prefix, after: position, limit: pageSize)
+            try visit(page.keys)
+            guard let reach = page.reach else { return }
+            position = reach
+            if context.isStandalone, allowance.isSpent { break }
+        }
+        guard context.isStandalone, let position else {
+            throw CommandAbort(
+                CommandError(
+                    "the command examines more than \(maximumPages * pageSize) keys inside a transaction or script; "
+                        + "nothing was changed. Send it on its own, or use SCAN"))
+        }
+        context.continueLater(at: position)
+    }
+
+    /// Ends a step that reads values before it can reach the limit on reads.
+    struct ReadAllowance {
+        private let records: RecordSet
+        private let end: Int
+
+        init(_ context: CommandContext) {
+            records = context.keyspace.records
+            end = records.readBytes + records.limits.readBytes / 4
+        }
+
+        var isSpent: Bool { records.readBytes > end }
+    }
+}

@@ -1,0 +1,89 @@
+import KVProtocols
+
+/// RANDOMKEY on a store that can only scan forwards. It treats the stored keys as a trie and follows random branches
+/// until the remaining keys fit in one page. Branches are equally likely whatever their size, so the choice is uniform
+/// only in a database of one page.
+struct RandomKey {
+    private static let pageSize = 128
+    private static let maximumScans = 1_024
+
+    private let records: RecordSet
+    private let space: Bytes
+    private var remainingScans = maximumScans
+
+    static func choose(_ context: CommandContext) throws -> Bytes? {
+        let keyspace = context.keyspace
+        var search = RandomKey(records: keyspace.records, space: try keyspace.storedKey([], in: context.database).bytes)
+        let names = try search.candidates(using: &keyspace.random)
+        for name in names.shuffled(using: &keyspace.random) {
+            let key =
+                try KeyLayout.unescaped(name.bytes[search.space.count...])
+                ?? keyspace.records.get(name).flatMap { try? Entry.key(in: $0.bytes) }
+            if let key, KeyLayout.stored(key, in: search.space).key == name { return key }
+        }
+        return nil
+    }
+
+    /// Neighbouring stored keys; none if the database is empty. When the scans run out, the descent stops early.
+    private mutating func candidates(using random: inout SeededRandom) throws -> [Key] {
+        guard var first = try next(after: nil, prefix: space) else {
+            if remainingScans > 0 { return [] }
+            throw CommandError("too many deleted keys are waiting to be purged; try again later")
+        }
+        var depth = space.count
+        while true {
+            let prefix = Array(first.bytes.prefix(depth))
+            let page = try scan(after: first, limit: Self.pageSize - 1)
+            let group = [first] + page.keys.prefix { $0.hasPrefix(prefix) }
+            guard remainingScans > 0, page.reach?.hasPrefix(prefix) == true else { return group }
+            var branches = [first]
+            while branches.count == 1, remainingScans > 0, depth <= first.bytes.count {
+                branches = try self.branches(from: first, depth: depth)
+                depth += 1
+            }
+            guard remainingScans > 0, let branch = branches.randomElement(using: &random) else { return group }
+            // A key that ends at the fork is a branch of its own.
+            guard branch.bytes.count >= depth else { return [branch] }
+            first = branch
+        }
+    }
+
+    /// Among the keys that share `depth` bytes with `first`, the lowest for each value of the next byte.
+    private mutating func branches(from first: Key, depth: Int) throws -> [Key] {
+        let prefix = Array(first.bytes.prefix(depth))
+        var (branches, last) = ([first], first)
+        while let key = try next(after: Self.end(ofBranch: last, depth: depth), prefix: prefix) {
+            if last.bytes.count == depth || key.bytes[depth] != last.bytes[depth] { branches.append(key) }
+            last = key
+        }
+        return branches
+    }
+
+    /// A valid key, not below `key`, that skips almost all keys that share `depth + 1` bytes with it.
+    private static func end(ofBranch key: Key, depth: Int) -> Key {
+        guard key.bytes.count > depth else { return key }
+        var bytes = Array(key.bytes[...depth])
+        // Completes a split character with the highest bytes that UTF-8 allows.
+        for _ in key.bytes[(depth + 1)...].prefix(while: { $0 & 0xC0 == 0x80 }) {
+            bytes.append(bytes.last == 0xED ? 0x9F : bytes.last == 0xF4 ? 0x8F : 0xBF)
+        }
+        return max(key, (try? Key(validating: bytes + "\u{10FFFF}".utf8)) ?? key)
+    }
+
+    /// The next live key, if it has the prefix and scans remain.
+    private mutating func next(after start: Key?, prefix: Bytes) throws -> Key? {
+        var (position, limit) = (start, 1)
+        while remainingScans > 0 {
+            let page = try scan(after: position, limit: limit)
+            if let key = page.keys.first { return key.hasPrefix(prefix) ? key : nil }
+            guard let reach = page.reach, reach.hasPrefix(prefix) else { return nil }
+            (position, limit) = (reach, 2 * Self.pageSize)
+        }
+        return nil
+    }
+
+    private mutating func scan(after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+        remainingScans -= 1
+        return try records.scan(prefix: space, after: after, limit: limit)
+    }
+}

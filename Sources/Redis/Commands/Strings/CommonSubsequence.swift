@@ -1,0 +1,90 @@
+/// LCS: the longest common subsequence of two strings, in O(product of their lengths) time and memory.
+enum CommonSubsequence {
+    static let command = Command("lcs", -3, .long, keys: .two, run)
+
+    /// The shorter string then has at most 4,096 bytes, so a length fits in 16 bits.
+    private static let maximumCells = 1 << 24
+
+    /// Adjacent bytes of the subsequence, by their offsets in both strings.
+    private struct Match {
+        var first: Int
+        var second: Int
+        var length: Int
+    }
+
+    private struct Options {
+        var wantsLength = false
+        var wantsIndices = false
+        var wantsMatchLengths = false
+        var minimumMatchLength: Int64 = 0
+
+        init(_ arguments: ArraySlice<Bytes>) throws {
+            var rest = arguments
+            while let option = rest.popFirst()?.keyword {
+                switch option {
+                case "len": wantsLength = true
+                case "idx": wantsIndices = true
+                case "withmatchlen": wantsMatchLengths = true
+                case "minmatchlen" where !rest.isEmpty: minimumMatchLength = try rest.removeFirst().integer()
+                default: throw CommandError.syntax
+                }
+            }
+            if wantsLength, wantsIndices {
+                throw CommandError("If you want both the length and indexes, please just use IDX.")
+            }
+        }
+    }
+
+    private static func run(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let (first, second) = (try string(arguments[1], context), try string(arguments[2], context))
+        let options = try Options(arguments[3...])
+        guard first.count * second.count <= maximumCells else {
+            throw CommandError("the strings are too long for LCS; the product of their lengths exceeds \(maximumCells)")
+        }
+        let matches = matches(first, second)
+        let length = Reply.count(matches.reduce(0) { $0 + $1.length })
+        if options.wantsLength { return length }
+        guard options.wantsIndices else {
+            return .bulk(matches.reversed().flatMap { first[$0.first...].prefix($0.length) })
+        }
+        let listed = matches.filter { $0.length >= options.minimumMatchLength }.map { match in
+            let ranges = [match.first, match.second].map { Reply.array([.count($0), .count($0 + match.length - 1)]) }
+            return Reply.array(options.wantsMatchLengths ? ranges + [.count(match.length)] : ranges)
+        }
+        return .map([.text("matches"), .array(listed), .text("len"), length])
+    }
+
+    private static func string(_ key: Bytes, _ context: CommandContext) throws -> Bytes {
+        guard let entry = try context.get(key) else { return [] }
+        guard entry.type == .string else { throw CommandError("The specified keys must contain string values") }
+        return entry.payload
+    }
+
+    /// From the end of the strings to their start. Among equally long subsequences, it picks the one that Redis does.
+    private static func matches(_ first: Bytes, _ second: Bytes) -> [Match] {
+        let width = second.count + 1
+        // The cell `row * width + column` holds the result's length for prefixes of those lengths.
+        var lengths = [UInt16](repeating: 0, count: (first.count + 1) * width)
+        for row in first.indices {
+            for column in second.indices {
+                let diagonal = row * width + column
+                lengths[diagonal + width + 1] =
+                    first[row] == second[column]
+                    ? lengths[diagonal] + 1 : max(lengths[diagonal + 1], lengths[diagonal + width])
+            }
+        }
+        var (matches, row, column) = ([Match](), first.count, second.count)
+        while row > 0, column > 0 {
+            let end = row
+            while row > 0, column > 0, first[row - 1] == second[column - 1] { (row, column) = (row - 1, column - 1) }
+            if row < end {
+                matches.append(Match(first: row, second: column, length: end - row))
+            } else if lengths[(row - 1) * width + column] > lengths[row * width + column - 1] {
+                row -= 1
+            } else {
+                column -= 1
+            }
+        }
+        return matches
+    }
+}
