@@ -1,3 +1,74 @@
 enum SetCommands {
-    static let all: [Command] = []
+    static let all =
+        [
+            Command("sadd", -3, .write, keys: .one, add),
+            Command("scard", 2, keys: .one) { arguments, context in .count(try MemberSet(arguments[1], context).count)
+            },
+            Command("sismember", 3, keys: .one) { arguments, context in
+                .count(try MemberSet(arguments[1], context).contains(arguments[2]) ? 1 : 0)
+            },
+            Command("smembers", 2, keys: .one) { arguments, context in
+                .set(try MemberSet(arguments[1], context).members().map(Reply.bulk))
+            },
+            Command("smismember", -3, keys: .one) { arguments, context in
+                let set = try MemberSet(arguments[1], context)
+                return .array(try arguments[2...].map { .count(try set.contains($0) ? 1 : 0) })
+            },
+            Command("smove", 4, .write, keys: .two, move),
+            Command("spop", -2, .write, keys: .one, pop),
+            Command("srandmember", -2, .long, keys: .one, randomMembers),
+            Command("srem", -3, .write, keys: .one, remove),
+            Command("sscan", -3, .long, keys: .one, scan),
+        ] + SetAlgebra.commands
+
+    private static func add(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let set = try MemberSet(arguments[1], context)
+        let added = try arguments[2...].count(where: set.insert)
+        try set.save()
+        return .count(added)
+    }
+
+    private static func remove(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let set = try MemberSet(arguments[1], context)
+        let removed = try arguments[2...].count(where: set.remove)
+        try set.save()
+        return .count(removed)
+    }
+
+    private static func move(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let (source, member) = (try MemberSet(arguments[1], context), arguments[3])
+        guard source.count > 0 else { return .count(0) }
+        guard arguments[1] != arguments[2] else { return .count(try source.contains(member) ? 1 : 0) }
+        let destination = try MemberSet(arguments[2], context)
+        guard try source.remove(member) else { return .count(0) }
+        try destination.insert(member)
+        try source.save()
+        try destination.save()
+        return .count(1)
+    }
+
+    private static func pop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        guard arguments.count <= 3 else { throw CommandError.syntax }
+        let count = arguments.count == 3 ? try arguments[2].count(atLeast: 0, or: .notPositive) : nil
+        let set = try MemberSet(arguments[1], context)
+        let members = try set.pop(count ?? 1)
+        try set.save()
+        return count == nil ? .optional(members.first) : .set(members.map(Reply.bulk))
+    }
+
+    private static func randomMembers(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        guard arguments.count <= 3 else { throw CommandError.syntax }
+        let count = arguments.count == 3 ? try arguments[2].negatableInteger() : nil
+        let members = try MemberSet(arguments[1], context).randomMembers(count ?? 1)
+        return count == nil ? .optional(members.first) : .array(members.map(Reply.bulk))
+    }
+
+    private static func scan(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let cursor = try ScanOptions(arguments[2...2], key: arguments[1], context)
+        let set = try MemberSet(arguments[1], context)
+        // Redis ignores the options if the key is missing.
+        guard set.count > 0 else { return cursor.reply([], next: nil, context) }
+        let (members, next) = try set.scan(ScanOptions(arguments[2...], key: arguments[1], context))
+        return cursor.reply(members.map(Reply.bulk), next: next, context)
+    }
 }

@@ -1,3 +1,107 @@
+/// SORT and SORT_RO.
 enum SortCommands {
-    static let all: [Command] = []
+    static let all = [
+        Command("sort", -2, [.write, .long], keys: .sort) { try Query($0, mayStore: true).run($1) },
+        Command("sort_ro", -2, .long, keys: .one) { try Query($0, mayStore: false).run($1) },
+    ]
+
+    private struct Query {
+        private let key: Bytes
+        private var weights = SortPattern.element
+        private var outputs: [SortPattern] = []
+        private var isSorted = true
+        private var isAlphabetical = false
+        private var isDescending = false
+        private var offset = 0
+        private var limit = Int.max
+        private var destination: Bytes?
+
+        init(_ arguments: [Bytes], mayStore: Bool) throws {
+            key = arguments[1]
+            var rest = arguments[2...]
+            while let option = rest.popFirst() {
+                switch option.keyword {
+                case "asc": isDescending = false
+                case "desc": isDescending = true
+                case "alpha": isAlphabetical = true
+                case "limit" where rest.count >= 2:
+                    offset = Int(max(try rest.removeFirst().integer(), 0))
+                    let count = try rest.removeFirst().integer()
+                    limit = count < 0 ? .max : Int(count)
+                case "store" where mayStore && !rest.isEmpty: destination = rest.removeFirst()
+                case "by" where !rest.isEmpty:
+                    weights = SortPattern(rest.removeFirst())
+                    if !weights.readsKeys { isSorted = false }
+                case "get" where !rest.isEmpty: outputs.append(SortPattern(rest.removeFirst()))
+                default: throw CommandError.syntax
+                }
+            }
+            if outputs.isEmpty { outputs = [.element] }
+        }
+
+        func run(_ context: CommandContext) throws -> Reply {
+            let selected = isSorted ? try sorted(context) : try unsorted(context)
+            var (budget, lookup) = (ReplyBudget(), SortLookup(context))
+            try budget.addElements(selected.count * outputs.count)
+            var values: [Bytes?] = []
+            for element in selected {
+                for pattern in outputs {
+                    let value = try lookup.value(of: pattern, for: element)
+                    try budget.addBytes(value?.count ?? 0)
+                    values.append(value)
+                }
+            }
+            guard let destination else { return .array(values.map(Reply.optional)) }
+            let list = TreeCollection(replacing: destination, as: .list, context)
+            for value in values { try list.tree().append([], value ?? []) }
+            if try !values.isEmpty || context.keyspace.contains(destination, in: context.database) { try list.save() }
+            return .count(values.count)
+        }
+
+        /// Reads some of the elements, in the collection's own order.
+        private func elements(_ context: CommandContext, at ranks: (_ count: Int) -> Range<Int>) throws -> [Bytes] {
+            guard let entry = try context.get(key) else { return [] }
+            switch entry.type {
+            case .list:
+                return try TreeCollection(key, entry: entry, context).tree().items(in: ranks(entry.count)).map(\.value)
+            case .set: return try MemberSet(key, context).members(in: ranks(entry.count))
+            case .zset: return try SortedSet(key, context).elements(in: ranks(entry.count), by: .score).map(\.member)
+            default: throw CommandError.wrongType
+            }
+        }
+
+        private func unsorted(_ context: CommandContext) throws -> [Bytes] {
+            // A set has no order to reverse.
+            guard isDescending, try context.get(key)?.type != .set else {
+                return try elements(context) { (0..<$0).dropFirst(offset).prefix(limit) }
+            }
+            return try elements(context) { (0..<$0).dropLast(offset).suffix(limit) }.reversed()
+        }
+
+        private func sorted(_ context: CommandContext) throws -> [Bytes] {
+            let elements = try elements(context) { 0..<$0 }
+            var lookup = SortLookup(context)
+            let weights = try elements.map { try lookup.value(of: self.weights, for: $0) }
+            let precedes: (Int, Int) -> Bool
+            if isAlphabetical {
+                precedes = { left, right in
+                    weights[right].map { weights[left]?.lexicographicallyPrecedes($0) ?? true } ?? false
+                }
+            } else {
+                let scored = try zip(elements, weights).map { ScoredMember(member: $0, score: try Self.number($1)) }
+                precedes = { scored[$0] < scored[$1] }
+            }
+            let order = elements.indices.sorted(by: isDescending ? { precedes($1, $0) } : precedes)
+            return order.dropFirst(offset).prefix(limit).map { elements[$0] }
+        }
+
+        private static func number(_ weight: Bytes?) throws -> Double {
+            guard let weight else { return 0 }
+            // Only an infinity that is spelled out is valid, not an overflow.
+            guard let number = weight.asLenientDouble, number.isFinite || weight.asDouble != nil else {
+                throw CommandError("One or more scores can't be converted into double")
+            }
+            return number
+        }
+    }
 }

@@ -1,3 +1,98 @@
+/// Streams without consumer groups.
 enum StreamCommands {
-    static let all: [Command] = []
+    static let all = [
+        Command("xadd", -5, .write, keys: .one, add),
+        Command("xdel", -3, .write, keys: .one, delete),
+        Command("xlen", 2, keys: .one) { arguments, context in .count(try EntryStream(arguments[1], context).count) },
+        Command("xrange", -4, keys: .one) { try range($0, $1, isReversed: false) },
+        StreamRead.command,
+        Command("xrevrange", -4, keys: .one) { try range($0, $1, isReversed: true) },
+        Command("xtrim", -4, .write, keys: .one, trim),
+    ]
+
+    /// The ID argument of XADD.
+    private enum NewID: Equatable {
+        case automatic
+        case automaticSequence(milliseconds: UInt64)
+        case exact(StreamID)
+
+        init(_ argument: Bytes) throws {
+            if argument == Array("*".utf8) {
+                self = .automatic
+            } else if argument.suffix(2).elementsEqual("-*".utf8) {
+                self = .automaticSequence(milliseconds: try StreamID(argument.dropLast() + "0".utf8).milliseconds)
+            } else {
+                self = .exact(try StreamID(argument))
+            }
+        }
+
+        func resolved(after last: StreamID, now: UInt64) throws -> StreamID {
+            guard let next = last.next else {
+                throw CommandError("The stream has exhausted the last possible ID, unable to add more items")
+            }
+            switch self {
+            case .automatic: return max(next, StreamID(milliseconds: now, sequence: 0))
+            case .automaticSequence(let milliseconds) where milliseconds >= next.milliseconds:
+                return max(next, StreamID(milliseconds: milliseconds, sequence: 0))
+            case .exact(let id) where id >= next: return id
+            default: throw CommandError("The ID specified in XADD is equal or smaller than the target stream top item")
+            }
+        }
+    }
+
+    private static func add(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        var (rest, trim, mayCreate) = (arguments[2...], StreamTrim(), true)
+        var requested: NewID?
+        while requested == nil, let argument = rest.first {
+            if try trim.parse(&rest) { continue }
+            if argument.keyword == "nomkstream" { mayCreate = false } else { requested = try NewID(argument) }
+            rest.removeFirst()
+        }
+        try trim.validate(isRequired: false)
+        guard let requested, !rest.isEmpty, rest.count.isMultiple(of: 2) else { throw CommandError.arity("xadd") }
+        guard requested != .exact(.min) else { throw CommandError("The ID specified in XADD must be greater than 0-0") }
+        let stream = try EntryStream(arguments[1], context)
+        guard stream.exists || mayCreate else { return .null }
+        let id = try requested.resolved(after: stream.lastID, now: context.now)
+        try stream.append(id, fields: rest)
+        try trim.apply(to: stream)
+        try stream.save()
+        return .bulk(id.text)
+    }
+
+    private static func trim(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        var (rest, trim) = (arguments[2...], StreamTrim())
+        while !rest.isEmpty {
+            guard try trim.parse(&rest) else { throw CommandError.syntax }
+        }
+        try trim.validate(isRequired: true)
+        let stream = try EntryStream(arguments[1], context)
+        let removed = try trim.apply(to: stream)
+        try stream.save()
+        return .count(removed)
+    }
+
+    private static func delete(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let stream = try EntryStream(arguments[1], context)
+        guard stream.exists else { return .count(0) }
+        let removed = try arguments[2...].map { try StreamID($0) }.count(where: stream.remove)
+        try stream.save()
+        return .count(removed)
+    }
+
+    private static func range(_ arguments: [Bytes], _ context: CommandContext, isReversed: Bool) throws -> Reply {
+        let lower = try StreamID(bound: arguments[isReversed ? 3 : 2], isUpper: false)
+        let upper = try StreamID(bound: arguments[isReversed ? 2 : 3], isUpper: true)
+        var (rest, limit) = (arguments[4...], Int.max)
+        while let option = rest.popFirst() {
+            guard option.keyword == "count", let value = rest.popFirst() else { throw CommandError.syntax }
+            limit = Int(max(try value.integer(), 0))
+        }
+        let stream = try EntryStream(arguments[1], context)
+        guard limit > 0 || !stream.exists else { return .nullArray }
+        let ranks = try stream.ranks(from: lower, through: upper)
+        var budget = ReplyBudget()
+        let entries = try stream.replies(in: isReversed ? ranks.suffix(limit) : ranks.prefix(limit), &budget)
+        return .array(isReversed ? entries.reversed() : entries)
+    }
 }

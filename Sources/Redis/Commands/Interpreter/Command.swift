@@ -30,6 +30,10 @@ package struct Command: Sendable {
         /// The argument at this position is the number of keys that follow it. With `hasDestination`, argument 1 is a
         /// key too.
         case counted(at: Int, hasDestination: Bool = false)
+        /// XREAD: the first half of the arguments after `STREAMS`.
+        case streams
+        /// SORT: argument 1, and the argument of the last `STORE`.
+        case sort
 
         package static let one = Keys.range(first: 1, last: 1)
         package static let two = Keys.range(first: 1, last: 2)
@@ -64,6 +68,16 @@ package struct Command: Sendable {
                 count < arguments.count - position
             else { return [] }
             return (hasDestination ? [arguments[1]] : []) + arguments[(position + 1)...].prefix(Int(count))
+        case .streams:
+            let rest = arguments.dropFirst().drop { $0.keyword != "streams" }.dropFirst()
+            return rest.count.isMultiple(of: 2) ? Array(rest.prefix(rest.count / 2)) : []
+        case .sort:
+            var (keys, rest) = (Array(arguments.dropFirst().prefix(1)), arguments.dropFirst(2))
+            while let option = rest.popFirst()?.keyword {
+                if option == "store" { keys = Array(keys.prefix(1) + rest.prefix(1)) }
+                if ["by", "get", "store"].contains(option) { rest = rest.dropFirst() }
+            }
+            return keys
         }
     }
 }

@@ -1,0 +1,8 @@
+extension Bytes {
+    /// Parses a count.
+    /// - Throws: `error` if it is not an integer or is too small.
+    func count(atLeast minimum: Int, or error: @autoclosure () -> CommandError) throws -> Int {
+        guard let number = asInteger, number >= minimum else { throw error() }
+        return Int(number)
+    }
+}

@@ -1,0 +1,74 @@
+/// An open set: one tree whose keys are the members and whose values are empty. A missing key is an empty set.
+final class MemberSet {
+    private let collection: TreeCollection
+    private let keyspace: Keyspace
+    private var isChanged = false
+
+    /// - Throws: `CommandError.wrongType` if the key has another type.
+    init(_ key: Bytes, _ context: CommandContext) throws {
+        (collection, keyspace) = (try .openOrCreate(key, as: .set, context), context.keyspace)
+    }
+
+    /// Replaces the key's value and expiry, whatever its type.
+    /// - Parameter members: distinct and in byte order.
+    static func store(_ members: [Bytes], at key: Bytes, _ context: CommandContext) throws {
+        guard try !members.isEmpty || context.keyspace.contains(key, in: context.database) else { return }
+        let collection = TreeCollection(replacing: key, as: .set, context)
+        for member in members { try collection.tree().append(member) }
+        try collection.save()
+    }
+
+    private var tree: Tree { collection.tree() }
+
+    var count: Int { collection.count }
+
+    func contains(_ member: Bytes) throws -> Bool { try tree.contains(member) }
+
+    /// In byte order.
+    func members(in ranks: Range<Int>? = nil) throws -> [Bytes] { try tree.items(in: ranks ?? tree.ranks).map(\.key) }
+
+    /// See `Tree.randomItems`.
+    func randomMembers(_ wanted: Int64) throws -> [Bytes] { try tree.randomItems(wanted).map(\.key) }
+
+    func scan(_ options: ScanOptions) throws -> (members: [Bytes], next: Bytes?) {
+        let (items, next) = try tree.scan(options)
+        return (items.map(\.key), next)
+    }
+
+    /// Returns whether the member is new.
+    @discardableResult
+    func insert(_ member: Bytes) throws -> Bool {
+        try keyspace.checkLength(member.count)
+        guard try tree.add(member) else { return false }
+        isChanged = true
+        return true
+    }
+
+    /// Returns whether the member existed.
+    func remove(_ member: Bytes) throws -> Bool {
+        guard try tree.remove(member) else { return false }
+        isChanged = true
+        return true
+    }
+
+    /// Removes and returns at most `number` random members.
+    func pop(_ number: Int) throws -> [Bytes] {
+        let ranks = tree.distinctRandomRanks(number)
+        guard !ranks.isEmpty else { return [] }
+        isChanged = true
+        guard collection.prefersRebuild(removing: ranks.count) else {
+            let popped = try ranks.map { try tree.item(at: $0).key }
+            for rank in ranks.sorted(by: >) { try tree.remove(at: rank) }
+            return popped
+        }
+        let (all, chosen) = (try members(), Set(ranks))
+        collection.removeAll()
+        for rank in all.indices where !chosen.contains(rank) { try tree.append(all[rank]) }
+        return ranks.map { all[$0] }
+    }
+
+    /// Writes nothing if nothing changed, so that transactions that watch the key are not aborted.
+    func save() throws {
+        if isChanged { try collection.save() }
+    }
+}

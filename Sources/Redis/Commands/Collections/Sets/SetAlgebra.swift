@@ -1,0 +1,81 @@
+/// Unions, intersections and differences of sets. Results are in byte order.
+enum SetAlgebra {
+    private typealias Operation = @Sendable (_ keys: ArraySlice<Bytes>, CommandContext) throws -> [Bytes]
+
+    static let commands =
+        forms(of: "sdiff", difference) + forms(of: "sunion", union)
+        + forms(of: "sinter") { try intersection($0, $1, limit: .max) }
+        + [Command("sintercard", -3, .long, keys: .counted(at: 1), intersectionCount)]
+
+    /// The command that returns the result, and the one that stores it.
+    private static func forms(of name: String, _ operation: @escaping Operation) -> [Command] {
+        [
+            Command(name, -2, .long, keys: .all) { arguments, context in
+                .set(try operation(arguments[1...], context).map(Reply.bulk))
+            },
+            Command(name + "store", -3, [.write, .long], keys: .all) { arguments, context in
+                let members = try operation(arguments[2...], context)
+                try MemberSet.store(members, at: arguments[1], context)
+                return .count(members.count)
+            },
+        ]
+    }
+
+    /// Opens each key once, so that repeating a key does not repeat the work.
+    private static func open(_ keys: ArraySlice<Bytes>, _ context: CommandContext) throws -> [MemberSet] {
+        var seen: Set<Bytes> = []
+        return try keys.filter { seen.insert($0).inserted }.map { try MemberSet($0, context) }
+    }
+
+    private static func union(_ keys: ArraySlice<Bytes>, _ context: CommandContext) throws -> [Bytes] {
+        var members: Set<Bytes> = []
+        for set in try open(keys, context) { members.formUnion(try set.members()) }
+        return members.sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
+    private static func difference(_ keys: ArraySlice<Bytes>, _ context: CommandContext) throws -> [Bytes] {
+        let sets = try open(keys, context)
+        guard let first = sets.first, !keys.dropFirst().contains(keys[keys.startIndex]) else { return [] }
+        let members = try first.members()
+        // Walking the smaller side of each pair keeps the work within the sum of the sizes.
+        var excluded: Set<Bytes> = []
+        for set in sets.dropFirst() {
+            excluded.formUnion(set.count <= members.count ? try set.members() : try members.filter(set.contains))
+        }
+        return members.filter { !excluded.contains($0) }
+    }
+
+    private static func intersection(_ keys: ArraySlice<Bytes>, _ context: CommandContext, limit: Int) throws -> [Bytes]
+    {
+        let sets = try open(keys, context).sorted { $0.count < $1.count }
+        guard let smallest = sets.first else { return [] }
+        var common: [Bytes] = []
+        for ranks in (0..<smallest.count).batches {
+            for member in try smallest.members(in: ranks) where try sets[1...].allSatisfy({ try $0.contains(member) }) {
+                common.append(member)
+                if common.count == limit { return common }
+            }
+        }
+        return common
+    }
+
+    private static func intersectionCount(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let keyCount = try arguments[1].count(atLeast: 1, or: CommandError("numkeys should be greater than 0"))
+        guard keyCount <= arguments.count - 2 else {
+            throw CommandError("Number of keys can't be greater than number of args")
+        }
+        var (rest, limit) = (arguments[(2 + keyCount)...], 0)
+        while let option = rest.popFirst() {
+            guard option.keyword == "limit", let value = rest.popFirst() else { throw CommandError.syntax }
+            limit = try value.count(atLeast: 0, or: CommandError("LIMIT can't be negative"))
+        }
+        return .count(try intersection(arguments[2..<2 + keyCount], context, limit: limit == 0 ? .max : limit).count)
+    }
+}
+
+extension Range<Int> {
+    /// Consecutive parts of a range of ranks, for a walk that may stop early.
+    var batches: some Sequence<Range<Int>> {
+        stride(from: lowerBound, to: upperBound, by: 256).lazy.map { $0..<Swift.min($0 + 256, upperBound) }
+    }
+}

@@ -1,0 +1,59 @@
+/// The argument of BY or GET, which maps an element to a string key or a hash field.
+enum SortPattern {
+    /// `#`.
+    case element
+    /// A pattern without `*`, which matches nothing.
+    case constant
+    /// The element replaces the first `*`, and `->` after that names a field.
+    case key(prefix: Bytes, suffix: Bytes, field: Bytes?)
+
+    init(_ pattern: Bytes) {
+        guard let star = pattern.firstIndex(of: UInt8(ascii: "*")) else {
+            self = pattern == [UInt8(ascii: "#")] ? .element : .constant
+            return
+        }
+        let rest = pattern[(star + 1)...]
+        // An arrow at the very end is part of the key.
+        let arrow = rest.indices.dropLast(2).first { rest[$0...].starts(with: "->".utf8) }
+        self = .key(
+            prefix: Array(pattern[..<star]), suffix: Array(rest[..<(arrow ?? rest.endIndex)]),
+            field: arrow.map { Array(rest[($0 + 2)...]) })
+    }
+
+    var readsKeys: Bool { if case .key = self { true } else { false } }
+}
+
+/// Resolves the patterns of one SORT. A list may repeat an element, so the limit on bytes read does not bound this
+/// work, and it is counted here.
+struct SortLookup {
+    private let context: CommandContext
+    private var bytes = 0
+
+    init(_ context: CommandContext) { self.context = context }
+
+    /// `nil` if the key or field is missing, or the key has another type.
+    mutating func value(of pattern: SortPattern, for element: Bytes) throws -> Bytes? {
+        switch pattern {
+        case .element: return element
+        case .constant: return nil
+        case .key(let prefix, let suffix, let field):
+            let keyLength = prefix.count + element.count + suffix.count
+            guard keyLength <= CommandLimits.keyBytes else { return nil }
+            let key = prefix + element + suffix
+            let entry = try context.get(key)
+            try spend(keyLength + (field?.count ?? 0) + (entry?.payload.count ?? 0))
+            guard let entry, entry.type == (field == nil ? .string : .hash) else { return nil }
+            guard let field else { return entry.payload }
+            let value = try TreeCollection(key, entry: entry, context).tree().get(field)
+            try spend(value?.count ?? 0)
+            return value
+        }
+    }
+
+    private mutating func spend(_ count: Int) throws {
+        bytes += count
+        guard bytes <= context.limits.readBytes else {
+            throw CommandAbort.overLimit("looks up more than \(context.limits.readBytes) bytes")
+        }
+    }
+}

@@ -1,0 +1,42 @@
+/// An element of a sorted set. Elements sort by score, and then by member.
+struct ScoredMember: Comparable {
+    var member: Bytes
+    var score: Double
+
+    var replies: [Reply] { [.bulk(member), .double(score)] }
+
+    static func < (left: ScoredMember, right: ScoredMember) -> Bool {
+        left.score == right.score ? left.member.lexicographicallyPrecedes(right.member) : left.score < right.score
+    }
+}
+
+extension [ScoredMember] {
+    func reply(withScores: Bool) -> Reply { withScores ? .pairs(flatMap(\.replies)) : .array(map { .bulk($0.member) }) }
+}
+
+/// The stored form of a score: eight bytes whose byte order is the numeric order. This format is permanent.
+enum ScoreCoding {
+    static let length = 8
+    private static let signBit: UInt64 = 1 << 63
+
+    /// Negative zero is stored as zero, because the two are equal scores.
+    static func code(of score: Double) -> UInt64 {
+        score < 0 ? ~score.bitPattern : score.bitPattern | signBit
+    }
+
+    static func bytes(_ code: UInt64, followedBy member: Bytes = []) -> Bytes {
+        var bytes = Bytes()
+        bytes.reserveCapacity(length + member.count)
+        bytes.appendFixed(code)
+        bytes += member
+        return bytes
+    }
+
+    /// The score at the start of the bytes; `nil` if there is none.
+    static func score(in bytes: Bytes) -> Double? {
+        var reader = ByteReader(bytes)
+        guard let code = try? reader.fixed() else { return nil }
+        let score = Double(bitPattern: code & signBit == 0 ? ~code : code ^ signBit)
+        return score.isNaN ? nil : score
+    }
+}

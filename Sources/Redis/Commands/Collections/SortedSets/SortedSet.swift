@@ -1,0 +1,148 @@
+/// An open sorted set. A missing key is an empty set.
+///
+/// Tree 0 maps each member to its score. The keys of tree 1 are the score followed by the member, and its values are
+/// empty. `ScoreCoding` defines the bytes of a score. This format is permanent.
+final class SortedSet {
+    /// The raw value is the tree's index.
+    enum Order: Int {
+        case member = 0
+        case score = 1
+    }
+
+    private let key: Bytes
+    private let collection: TreeCollection
+    private let keyspace: Keyspace
+    private var isChanged = false
+
+    /// - Throws: `CommandError.wrongType` if the key has another type.
+    convenience init(_ key: Bytes, _ context: CommandContext) throws {
+        self.init(key, try .openOrCreate(key, as: .zset, context), context)
+        guard tree(.score).count == count else { throw CommandError.corrupt(key) }
+    }
+
+    private init(_ key: Bytes, _ collection: TreeCollection, _ context: CommandContext) {
+        (self.key, self.collection, keyspace) = (key, collection, context.keyspace)
+    }
+
+    /// Replaces the key's value and expiry, whatever its type.
+    /// - Parameter elements: with distinct members, in any order.
+    static func store(_ elements: [ScoredMember], at key: Bytes, _ context: CommandContext) throws {
+        guard try !elements.isEmpty || context.keyspace.contains(key, in: context.database) else { return }
+        let set = SortedSet(key, TreeCollection(replacing: key, as: .zset, context), context)
+        try set.fill(with: elements)
+        try set.collection.save()
+    }
+
+    // MARK: Reading
+
+    var count: Int { collection.count }
+
+    func score(of member: Bytes) throws -> Double? { try tree(.member).get(member).map(score(in:)) }
+
+    /// - Parameter element: one that the set contains.
+    func rank(of element: ScoredMember) throws -> Int {
+        guard let rank = try tree(.score).rank(of: element.scoreKey) else { throw CommandError.corrupt(key) }
+        return rank
+    }
+
+    /// The number of elements with a lower score, and optionally with the same.
+    func count(below score: Double, orEqual: Bool) throws -> Int {
+        try tree(.score).search(ScoreCoding.bytes(ScoreCoding.code(of: score) + (orEqual ? 1 : 0))).rank
+    }
+
+    /// The number of members that sort before this one, optionally including itself.
+    func count(before member: Bytes, orEqual: Bool) throws -> Int {
+        let (rank, isFound) = try tree(.member).search(member)
+        return rank + (isFound && orEqual ? 1 : 0)
+    }
+
+    func elements(in ranks: Range<Int>, by order: Order) throws -> [ScoredMember] {
+        try tree(order).items(in: ranks).map { try element($0, of: order) }
+    }
+
+    /// See `Tree.randomItems`.
+    func randomElements(_ wanted: Int64) throws -> [ScoredMember] {
+        try tree(.member).randomItems(wanted).map { try element($0, of: .member) }
+    }
+
+    /// Iterates by member, because a member whose score changes must not be missed.
+    func scan(_ options: ScanOptions) throws -> (elements: [ScoredMember], next: Bytes?) {
+        let (items, next) = try tree(.member).scan(options)
+        return (try items.map { try element($0, of: .member) }, next)
+    }
+
+    // MARK: Writing
+
+    /// - Parameter old: the member's current score, or `nil` if it is new.
+    func put(_ element: ScoredMember, replacing old: Double?) throws {
+        try keyspace.checkLength(element.member.count)
+        if let old { try removeExisting(ScoredMember(member: element.member, score: old), from: .score) }
+        try tree(.member).upsert(element.member, element.scoreBytes)
+        guard try tree(.score).add(element.scoreKey) else { throw CommandError.corrupt(key) }
+        isChanged = true
+    }
+
+    /// Returns whether the member existed.
+    func remove(_ member: Bytes) throws -> Bool {
+        guard let score = try score(of: member) else { return false }
+        try removeExisting(ScoredMember(member: member, score: score), from: .member)
+        try removeExisting(ScoredMember(member: member, score: score), from: .score)
+        isChanged = true
+        return true
+    }
+
+    /// - Parameter ranks: within `0..<count`.
+    func remove(_ ranks: Range<Int>, by order: Order) throws {
+        guard !ranks.isEmpty else { return }
+        isChanged = true
+        guard !collection.prefersRebuild(removing: ranks.count) else {
+            let kept =
+                try elements(in: 0..<ranks.lowerBound, by: order) + elements(in: ranks.upperBound..<count, by: order)
+            collection.removeAll()
+            return try fill(with: kept)
+        }
+        for element in try elements(in: ranks, by: order) {
+            try removeExisting(element, from: order == .score ? .member : .score)
+        }
+        try tree(order).remove(ranks: ranks)
+    }
+
+    /// Writes nothing if nothing changed, so that transactions that watch the key are not aborted.
+    func save() throws {
+        if isChanged { try collection.save() }
+    }
+
+    // MARK: The trees
+
+    private func tree(_ order: Order) -> Tree { collection.tree(order.rawValue) }
+
+    private func fill(with elements: [ScoredMember]) throws {
+        for element in elements.sorted(by: { $0.member.lexicographicallyPrecedes($1.member) }) {
+            try tree(.member).append(element.member, element.scoreBytes)
+        }
+        for element in elements.sorted() { try tree(.score).append(element.scoreKey) }
+    }
+
+    private func removeExisting(_ element: ScoredMember, from order: Order) throws {
+        guard try tree(order).remove(order == .member ? element.member : element.scoreKey) else {
+            throw CommandError.corrupt(key)
+        }
+    }
+
+    private func element(_ item: TreeItem, of order: Order) throws -> ScoredMember {
+        switch order {
+        case .member: ScoredMember(member: item.key, score: try score(in: item.value))
+        case .score: ScoredMember(member: Array(item.key.dropFirst(ScoreCoding.length)), score: try score(in: item.key))
+        }
+    }
+
+    private func score(in bytes: Bytes) throws -> Double {
+        guard let score = ScoreCoding.score(in: bytes) else { throw CommandError.corrupt(key) }
+        return score
+    }
+}
+
+extension ScoredMember {
+    fileprivate var scoreBytes: Bytes { ScoreCoding.bytes(ScoreCoding.code(of: score)) }
+    fileprivate var scoreKey: Bytes { ScoreCoding.bytes(ScoreCoding.code(of: score), followedBy: member) }
+}

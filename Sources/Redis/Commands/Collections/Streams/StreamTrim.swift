@@ -1,0 +1,85 @@
+/// The trimming options of XADD and XTRIM.
+struct StreamTrim {
+    private enum Threshold {
+        case maximumLength(Int)
+        case minimumID(StreamID)
+    }
+
+    /// Approximate trimming removes whole blocks of the size of Redis's nodes, so that it retains about as much.
+    private static let block = (entries: 100, bytes: 4_096)
+    /// These keep approximate trimming within the limits of a command, however large the backlog is.
+    private static let approximateLimit = (entries: 10_000, bytes: 2 << 20)
+
+    private var threshold: Threshold?
+    private var isApproximate = false
+    private var limit: Int?
+
+    /// Consumes the next option and returns true, if it is about trimming.
+    mutating func parse(_ rest: inout ArraySlice<Bytes>) throws -> Bool {
+        guard rest.count >= 2, let option = rest.first?.keyword, ["maxlen", "minid", "limit"].contains(option) else {
+            return false
+        }
+        rest.removeFirst()
+        guard option != "limit" else {
+            limit = try Self.count(rest.removeFirst(), of: "LIMIT")
+            return true
+        }
+        guard threshold == nil else {
+            throw CommandError("syntax error, MAXLEN and MINID options at the same time are not compatible")
+        }
+        if rest.count >= 2, rest.first == [UInt8(ascii: "~")] || rest.first == [UInt8(ascii: "=")] {
+            isApproximate = rest.removeFirst() == [UInt8(ascii: "~")]
+        }
+        let value = rest.removeFirst()
+        threshold =
+            try option == "maxlen" ? .maximumLength(Self.count(value, of: "MAXLEN")) : .minimumID(StreamID(value))
+        return true
+    }
+
+    /// Checks the combination of the options.
+    func validate(isRequired: Bool) throws {
+        if threshold == nil, limit ?? 0 > 0 {
+            throw CommandError("syntax error, LIMIT cannot be used without specifying a trimming strategy")
+        }
+        if threshold == nil, isRequired {
+            throw CommandError("syntax error, XTRIM must be called with a trimming strategy")
+        }
+        if limit != nil, !isApproximate {
+            throw CommandError("syntax error, LIMIT cannot be used without the special ~ option")
+        }
+    }
+
+    /// Returns the number of entries removed.
+    @discardableResult
+    func apply(to stream: EntryStream) throws -> Int {
+        let excess =
+            switch threshold {
+            case .maximumLength(let length): max(stream.count - length, 0)
+            case .minimumID(let id): try stream.count(below: id)
+            case nil: 0
+            }
+        let removed = isApproximate ? try wholeBlocks(within: excess, of: stream) : excess
+        try stream.removeOldest(removed)
+        return removed
+    }
+
+    /// The number of entries in the complete blocks at the start of the stream.
+    private func wholeBlocks(within excess: Int, of stream: EntryStream) throws -> Int {
+        let limit = limit == 0 ? .max : limit ?? Self.approximateLimit.entries
+        var (complete, seen) = ((entries: 0, bytes: 0), (entries: 0, bytes: 0))
+        try stream.forEachSize(in: 0..<min(excess, limit)) { size in
+            seen = (seen.entries + 1, seen.bytes + size)
+            let isFull =
+                seen.entries - complete.entries == Self.block.entries || seen.bytes - complete.bytes >= Self.block.bytes
+            if isFull || seen.entries == stream.count { complete = seen }
+            return complete.bytes < Self.approximateLimit.bytes
+        }
+        return complete.entries
+    }
+
+    private static func count(_ argument: Bytes, of option: String) throws -> Int {
+        let number = try argument.integer()
+        guard number >= 0 else { throw CommandError("The \(option) argument must be >= 0.") }
+        return Int(number)
+    }
+}
