@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// Reads, writes and counts the records under one tree ID. Each is `Envelope.header(.page)`, a stamp, and then either
-/// a `TreeNode`, or the byte 0xFF and a long field's bytes. Page numbers start at 1 and are never used again once freed.
+/// a `TreeNode`, or the byte 0xFF and a long field's bytes. Page numbers start at 1, and freed ones are not reused.
 final class TreeStore {
     private static let header = Envelope.header(.page)
     /// The offset of a node's height.
@@ -164,10 +164,10 @@ final class TreeStore {
 
     func bytes(of field: TreeField, in node: TreeNode) throws -> Bytes {
         guard field.length > 0 else { return [] }
+        let bytes = try withBytes(of: field, in: node) { Array($0) }
         // `RecordSet` counts a record once, however often it is copied.
         copiedBytes += field.page == 0 ? 0 : field.length
         let limit = keyspace.records.limits.readBytes
-        let bytes = try withBytes(of: field, in: node) { Array($0) }
         guard copiedBytes <= limit else { throw CommandAbort.overLimit("reads more than \(limit) bytes") }
         return bytes
     }
