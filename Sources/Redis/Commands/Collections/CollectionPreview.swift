@@ -69,17 +69,16 @@ package struct CollectionPreview {
     }
 
     private func row(_ item: TreeItem) throws -> [Bytes] {
-        var (name, value) = (ByteReader(item.key), ByteReader(item.value))
         switch head.type {
         case .string, .list: return [item.value]
         case .set: return [item.key]
         case .hash: return [item.key, item.value]
         case .zset:
-            let code = try name.fixed()
-            let score = Double(bitPattern: code >> 63 == 0 ? ~code : code ^ 1 << 63)
-            return [try name.take(name.remaining), Bytes(double: score)]
+            guard let score = ScoreCoding.score(in: item.key) else { throw MalformedBytes() }
+            return [Array(item.key.dropFirst(ScoreCoding.length)), Bytes(double: score)]
         case .stream:
-            return [Array("\(try name.fixed())-\(try name.fixed())".utf8)] + (try value.list { try $0.sized() })
+            var fields = ByteReader(item.value)
+            return try [StreamID(stored: item.key).text] + fields.list { try $0.sized() }
         }
     }
 }

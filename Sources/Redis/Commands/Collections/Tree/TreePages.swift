@@ -2,7 +2,7 @@
 enum TreePages {
     /// Copies a collection's pages under a new tree ID, and returns the entry to store for the copy.
     /// - Parameter key: the source, for the error about a corrupt page.
-    static func copy(_ entry: Entry, of key: Bytes = [], _ context: CommandContext) throws -> Entry {
+    static func copy(_ entry: Entry, of key: Bytes, _ context: CommandContext) throws -> Entry {
         var copy = entry
         guard entry.pageCount > 0 else {
             copy.tree = 0
