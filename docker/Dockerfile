@@ -5,7 +5,7 @@
 FROM swift:6.3-bookworm AS builder
 RUN apt-get update -qq \
     && DEBIAN_FRONTEND=noninteractive apt-get install -qq --yes --no-install-recommends \
-        libsqlite3-dev liblmdb-dev pkg-config \
+        libsqlite3-dev liblmdb-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev pkg-config \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 # Downloads the dependencies in a layer that changes only with the manifest; they stay in SwiftPM's own cache. The
@@ -33,6 +33,10 @@ RUN apt-get update -qq \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /data --shell /usr/sbin/nologin kv \
     && install -d -o kv -g kv -m 0700 /data /security
 COPY --from=builder /result/kv /usr/local/bin/kv
+# Lua and its libraries are linked statically, so their licences must accompany the binary.
+COPY --from=builder /usr/share/doc/liblua5.1-0-dev/copyright /usr/share/doc/kvstore/lua.copyright
+COPY --from=builder /usr/share/doc/lua-cjson-dev/copyright /usr/share/doc/kvstore/lua-cjson.copyright
+COPY --from=builder /usr/share/doc/lua-bitop-dev/copyright /usr/share/doc/kvstore/lua-bitop.copyright
 COPY configs/docker.json /etc/kv/cluster.json
 USER 10001:10001
 WORKDIR /data

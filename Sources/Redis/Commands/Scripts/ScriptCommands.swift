@@ -1,3 +1,134 @@
+import KVProtocols
+
+/// EVAL and SCRIPT. Each script is a record whose value is its text, so EVALSHA works after a failover.
 enum ScriptCommands {
-    static let all: [Command] = []
+    static let all = [
+        Command("eval", -3, flags, keys: .counted(at: 2)) { try evaluate($0, $1, isReadOnly: false, find: define) },
+        Command("eval_ro", -3, flags, keys: .counted(at: 2)) { try evaluate($0, $1, isReadOnly: true, find: define) },
+        Command("evalsha", -3, flags, keys: .counted(at: 2)) { try evaluateStored($0, $1, isReadOnly: false) },
+        Command("evalsha_ro", -3, flags.subtracting(.mayWrite), keys: .counted(at: 2)) {
+            try evaluateStored($0, $1, isReadOnly: true)
+        },
+        Command("script", -2, flags, manage),
+    ]
+
+    private static let flags: Command.Flags = [.mayWrite, .long, .noScript]
+    /// The milliseconds for which EVAL stores a script. Applications that generate scripts would fill the disk.
+    private static let lifetime: UInt64 = 24 * 60 * 60 * 1_000
+    private static let noScript = CommandError(code: "NOSCRIPT", "No matching script. Please use EVAL.")
+
+    private static func engine(of context: CommandContext) throws -> any ScriptEngine {
+        guard let engine = context.environment.scripts else { throw CommandError("scripting is not available") }
+        return engine
+    }
+
+    // MARK: Running
+
+    private static func evaluate(
+        _ arguments: [Bytes], _ context: CommandContext, isReadOnly: Bool,
+        find: (Bytes, CommandContext) throws -> Script
+    ) throws -> Reply {
+        let count = try arguments[2].integer()
+        guard count <= arguments.count - 3 else {
+            throw CommandError("Number of keys can't be greater than number of args")
+        }
+        guard count >= 0 else { throw CommandError("Number of keys can't be negative") }
+        let script = try find(arguments[1], context)
+        guard !isReadOnly || !script.hasShebang || script.isReadOnly else {
+            return .failure("ERR Can not execute a script with write flag using *_ro command.")
+        }
+        let run = ScriptRun(
+            script: script, keys: arguments[3..<3 + Int(count)], arguments: arguments[(3 + Int(count))...],
+            context: context, isReadOnly: isReadOnly || script.isReadOnly)
+        return try run.perform(with: engine(of: context))
+    }
+
+    /// Compiles the script of an EVAL, and stores it if that is possible.
+    private static func define(_ text: Bytes, _ context: CommandContext) throws -> Script {
+        let script = try compile(text, context)
+        guard context.mayWrite, text.count <= context.limits.valueBytes else { return script }
+        let key = try context.keyspace.scriptKey(script.digest)
+        if try context.keyspace.records.get(key)?.bytes != text {
+            try context.keyspace.records.put(key, RecordSet.Value(text, expiresAt: context.now + lifetime))
+        }
+        return script
+    }
+
+    private static func compile(_ text: Bytes, _ context: CommandContext) throws -> Script {
+        let (engine, digest) = (try engine(of: context), SHA1.hexadecimal(text))
+        if let script = engine.cached(digest) { return script }
+        let script = try Script(text, digest: digest)
+        try engine.compile(script, in: context)
+        return script
+    }
+
+    private static func evaluateStored(_ arguments: [Bytes], _ context: CommandContext, isReadOnly: Bool) throws
+        -> Reply
+    {
+        guard arguments[1].count == 40 else { throw noScript }
+        return try evaluate(arguments, context, isReadOnly: isReadOnly) { name, context in
+            guard let script = try stored(name, context) else { throw noScript }
+            return script
+        }
+    }
+
+    /// The record decides whether a script exists, because the engine's cache does not see SCRIPT FLUSH or rollbacks.
+    /// A corrupt record counts as missing, so clients replace it.
+    private static func stored(_ name: Bytes, _ context: CommandContext) throws -> Script? {
+        guard name.count == 40 else { return nil }
+        let digest = name.map { $0 &- 0x41 < 6 ? $0 | 0x20 : $0 }
+        guard digest.allSatisfy({ $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }),
+            let text = try context.keyspace.records.get(context.keyspace.scriptKey(digest))?.bytes
+        else { return nil }
+        if let script = context.environment.scripts?.cached(digest) { return script }
+        return SHA1.hexadecimal(text) == digest ? try Script(text, digest: digest) : nil
+    }
+
+    // MARK: SCRIPT
+
+    private static func manage(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        switch (arguments[1].keyword, arguments.count) {
+        case ("load", 3): return try load(arguments[2], context)
+        case ("exists", 3...): return .array(try arguments[2...].map { .count(try stored($0, context) == nil ? 0 : 1) })
+        case ("flush", _): return try flush(arguments, context)
+        // Commands run one at a time, so any script has ended by now.
+        case ("kill", 2): throw CommandError(code: "NOTBUSY", "No scripts in execution right now.")
+        case ("help", 2): return .array(help.map(Reply.simple))
+        case ("load", _), ("exists", _), ("kill", _), ("help", _):
+            throw CommandError.arity("script|\(arguments[1].keyword)")
+        default: throw CommandError.unknownSubcommand(arguments)
+        }
+    }
+
+    private static func load(_ text: Bytes, _ context: CommandContext) throws -> Reply {
+        guard context.mayWrite else { throw CommandError.noPermission("script|load") }
+        try context.keyspace.checkLength(text.count)
+        let digest = try compile(text, context).digest
+        let (key, value) = (try context.keyspace.scriptKey(digest), RecordSet.Value(text))
+        if try context.keyspace.records.get(key) != value { try context.keyspace.records.put(key, value) }
+        return .bulk(digest)
+    }
+
+    private static func flush(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        guard context.mayWrite else { throw CommandError.noPermission("script|flush") }
+        guard arguments.count == 2 || arguments.count == 3 && ["sync", "async"].contains(arguments[2].keyword) else {
+            throw CommandError("SCRIPT FLUSH only support SYNC|ASYNC option")
+        }
+        try context.keyspace.flushScripts()
+        return .ok
+    }
+
+    private static let help = [
+        "SCRIPT <subcommand> [<arg> ...]. Subcommands are:",
+        "EXISTS <sha1> [<sha1> ...]",
+        "    Report which of the scripts are stored.",
+        "FLUSH [ASYNC|SYNC]",
+        "    Delete all stored scripts.",
+        "KILL",
+        "    Return NOTBUSY. A script that exceeds its time limit is stopped automatically.",
+        "LOAD <script>",
+        "    Store a script permanently, and return its SHA-1 digest.",
+        "HELP",
+        "    Print this help.",
+    ]
 }

@@ -1,2 +1,59 @@
 /// Runs the scripts of one database, one at a time.
-package protocol ScriptEngine: AnyObject {}
+///
+/// A script that exceeds the engine's limits ends with a `CommandAbort`.
+package protocol ScriptEngine: AnyObject {
+    /// The script with this digest, if the engine still has it in compiled form.
+    func cached(_ digest: Bytes) -> Script?
+
+    /// - Throws: `CommandError` if the script has a syntax error.
+    func compile(_ script: Script, in context: CommandContext) throws
+
+    /// Compiles the script if necessary, and runs it. An error in the script is returned as the reply, because its
+    /// earlier writes remain. Errors that `ScriptRun.call` throws are rethrown.
+    func run(_ run: ScriptRun) throws -> Reply
+}
+
+/// One execution of a script, and its access to the database.
+package struct ScriptRun {
+    package let script: Script
+    package let keys: ArraySlice<Bytes>
+    package let arguments: ArraySlice<Bytes>
+    package let context: CommandContext
+    let isReadOnly: Bool
+
+    /// Runs a command for `redis.call`. Anything that it throws must end the script.
+    package func call(_ arguments: [Bytes], version: ProtocolVersion) throws -> Reply {
+        guard let command = try? CommandTable.resolve(arguments) else {
+            let isKnown = CommandTable.command(named: arguments.first ?? []) != nil
+            return .failure(
+                isKnown
+                    ? "ERR Wrong number of args calling Redis command from script"
+                    : "ERR Unknown Redis command called from script")
+        }
+        guard !command.flags.contains(.noScript) else {
+            return .failure("ERR This Redis command is not allowed from script")
+        }
+        guard !isReadOnly || !command.flags.contains(.write) else {
+            return .failure("ERR Write commands are not allowed from read-only scripts.")
+        }
+        context.version = version
+        return try context.call(command, arguments)
+    }
+
+    /// The reply to `redis.acl_check_cmd`.
+    package func checkPermission(_ arguments: [Bytes]) -> Reply {
+        guard let command = CommandTable.command(named: arguments.first ?? []) else {
+            return .failure("ERR Invalid command passed to redis.acl_check_cmd()")
+        }
+        return .boolean(context.mayWrite || !command.flags.contains(.write))
+    }
+
+    /// Runs the script, and undoes its changes to the context, such as a SELECT.
+    func perform(with engine: any ScriptEngine) throws -> Reply {
+        let saved = (context.database, context.version, context.mayWrite, context.isStandalone)
+        defer { (context.database, context.version, context.mayWrite, context.isStandalone) = saved }
+        context.isStandalone = false
+        if isReadOnly { context.mayWrite = false }
+        return try engine.run(self)
+    }
+}
