@@ -169,6 +169,14 @@ let package = Package(
 
         // Redis
         room("KVRedisCommands", "Redis/Commands", ["KVProtocols"]),
+        // Linked statically, so that packages and images need no further shared libraries.
+        .target(
+            name: "CLua", path: "Sources/Redis/CLua", cSettings: [.define("KV_LUA", .when(traits: ["Redis"]))],
+            linkerSettings: ["lua5.1-cjson", "lua5.1-bitop", "lua5.1"].map {
+                .linkedLibrary(":lib\($0).a", .when(traits: ["Redis"]))
+            }),
+        room(
+            "KVRedisLua", "Redis/Lua", ["KVRedisCommands", .target(name: "CLua", condition: .when(traits: ["Redis"]))]),
 
         // Controller
         room("KVPlacement", "Controller/Placement", ["KVProtocols"]),
@@ -293,7 +301,7 @@ let package = Package(
                 lifecycle,
                 logging, nioCore, nioEmbedded, nioHTTP1, nioPosix,
             ]),
-        tests("KVRedisTests", ["KVRedisCommands", "KVProtocols"]),
+        tests("KVRedisTests", ["KVRedisCommands", "KVRedisLua", "KVProtocols"]),
         tests("KVPlacementTests", ["KVPlacement", "KVProtocols"]),
         tests("KVControllerTests", ["KVDocuments", "KVController", "KVPlacement", "KVProtocols", logging]),
         tests("KVWebUITests", ["KVWebUI"]),
