@@ -29,6 +29,8 @@ public enum ClusterLevel {
     public static let expiringIncrements = 8
     /// The first level at which transactions carry a read limit, and full replicas accept those that only delete.
     public static let transactionLimits = 8
+    /// The first level at which nodes carry requests to the application of a partition, such as a Redis database.
+    package static let applications = 8
     /// The highest level that this program knows.
     public static let newest = 8
 }

@@ -117,11 +117,15 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         }
     }
 
+    /// Runs `body` within a turn of the core, or immediately with `nil` if the core has stopped.
+    func run(_ body: @escaping @Sendable (NodeCore?) -> Void) {
+        if !put(.perform(body)) { body(nil) }
+    }
+
     /// Runs `body` within a turn of the core. `nil` when the core has stopped.
     func perform<Value: Sendable>(_ body: @escaping @Sendable (NodeCore) -> Value) async -> Value? {
         await withCheckedContinuation { continuation in
-            let taken = put(.perform { continuation.resume(returning: $0.map(body)) })
-            if !taken { continuation.resume(returning: nil) }
+            run { continuation.resume(returning: $0.map(body)) }
         }
     }
 

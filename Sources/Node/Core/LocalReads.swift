@@ -9,8 +9,12 @@ import Logging
 /// A read that misses keeps no partial result. It starts again when its fetches have finished, so that it sees the
 /// store at one moment.
 final class LocalReads {
+    typealias KeyPage = (keys: [Key], reach: Key?)
+
     private enum Job {
         case record(PartitionID, Key, (Result<Record?, StorageError>) -> Void)
+        case records(PartitionID, [Key], (Result<[Record?], StorageError>) -> Void)
+        case keys(PartitionID, ListRequest, (Result<KeyPage?, StorageError>) -> Void)
         case localPage(ListRequest, @Sendable (ListReply) -> Void)
         case leaderPage([PartitionID], ListRequest, deadline: UInt64, @Sendable (PeerReply?) -> Void)
     }
@@ -31,6 +35,40 @@ final class LocalReads {
 
     func read(_ partition: PartitionID, _ key: Key, completion: @escaping (Result<Record?, StorageError>) -> Void) {
         run(.record(partition, key, completion), attempt: 1)
+    }
+
+    /// See `PartitionReader.read`.
+    func read(_ partition: PartitionID, _ keys: [Key], completion: @escaping (Result<[Record?], StorageError>) -> Void)
+    {
+        run(.records(partition, keys, completion), attempt: 1)
+    }
+
+    /// See `PartitionReader.keys`.
+    func list(
+        _ partition: PartitionID, _ request: ListRequest, completion: @escaping (Result<KeyPage?, StorageError>) -> Void
+    ) {
+        run(.keys(partition, request, completion), attempt: 1)
+    }
+
+    /// Like `read`, but blocks on a slow backend.
+    func readNow(_ partition: PartitionID, _ keys: [Key]) -> [Record?] {
+        var (records, bytes): ([Record?], Int) = ([], 0)
+        for key in keys where bytes < PageBounds.valueBytes {
+            // The operation that confirms the result meets the same error, and repairs the record.
+            let record = try? context.storage.read(partition, key)
+            bytes += record?.value?.count ?? 0
+            records.append(record)
+        }
+        return records
+    }
+
+    /// Like `list`, but blocks on a slow backend.
+    func listNow(_ partition: PartitionID, _ request: ListRequest) -> KeyPage? {
+        merge([partition], request, mayBlock: true).flatMap(Self.keys)
+    }
+
+    private static func keys(of page: PageMerge) -> KeyPage? {
+        page.incomplete.isEmpty ? (page.entries.map(\.key), page.reach) : nil
     }
 
     /// Lists this node's replicas, which may be stale.
@@ -65,6 +103,8 @@ final class LocalReads {
         for entry in waiting {
             switch entry.job {
             case .record(_, _, let completion): completion(.failure(CoreLoop.stopped))
+            case .records(_, _, let completion): completion(.failure(CoreLoop.stopped))
+            case .keys(_, _, let completion): completion(.failure(CoreLoop.stopped))
             case .localPage(_, let completion): completion(.nothing(of: context.settings.partitions))
             case .leaderPage(_, _, _, let completion): completion(nil)
             }
@@ -82,6 +122,15 @@ final class LocalReads {
             }
             guard mayBlock || context.storage.prefetch(partition, key, value: true, lane: .client) else { break }
             return completion(Result { () throws(StorageError) in try context.storage.read(partition, key) })
+        case .records(let partition, let keys, let completion):
+            guard
+                mayBlock
+                    || keys.count(where: { !context.storage.prefetch(partition, $0, value: true, lane: .client) }) == 0
+            else { break }
+            return completion(.success(readNow(partition, keys)))
+        case .keys(let partition, let request, let completion):
+            guard let page = merge([partition], request, mayBlock: mayBlock) else { break }
+            return completion(.success(Self.keys(of: page)))
         case .localPage(let request, let completion):
             let held = replicas.all.filter { $0.machine.isMember }.map(\.partition)
             guard let page = merge(held, request, mayBlock: mayBlock) else { break }

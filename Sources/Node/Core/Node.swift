@@ -71,7 +71,7 @@ public final class Node: Sendable {
             NodeCore(
                 settings: settings, storage: storage, stored: stored, links: network,
                 logger: logger, diskProbe: DiskProbe(directory: "\(folder.path)/.kv", logger: logger),
-                board: board, onMoveProgress: { rest.hurry() })
+                board: board, mailbox: core.run, onMoveProgress: { rest.hurry() })
         }
     }
 

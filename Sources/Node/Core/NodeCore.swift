@@ -25,7 +25,9 @@ final class NodeCore {
     let auditor: Auditor
     let operations: OperationRunner
     let shutdown: Shutdown
-    private let reads: LocalReads
+    let reads: LocalReads
+    private let applications: Applications
+    let calls: ApplicationCalls
     let requests: PeerRequests
 
     private var repairs: RepairLimiter
@@ -39,6 +41,7 @@ final class NodeCore {
     init(
         settings: NodeSettings, storage: NodeStorage, stored: ClusterState.Stored, links: any PeerLinks, logger: Logger,
         clock: NodeClock = .system, diskProbe: DiskProbe? = nil, board: SystemStatusBoard? = nil,
+        mailbox: ApplicationWorker.Mailbox? = nil,
         onMoveProgress: @escaping @Sendable () -> Void = {}
     ) {
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
@@ -57,9 +60,14 @@ final class NodeCore {
         shutdown = Shutdown(
             context: context, cluster: cluster, peers: peers, replicas: replicas, operations: operations)
         reads = LocalReads(context: context, replicas: replicas, operations: operations, auditor: auditor)
+        applications = Applications(
+            context: context, replicas: replicas, operations: operations, reads: reads, mailbox: mailbox)
+        calls = ApplicationCalls(
+            context: context, cluster: cluster, peers: peers, operations: operations, applications: applications)
         requests = PeerRequests(
             context: context, peers: peers, replicas: replicas, operations: operations, reads: reads,
-            backups: BackupRequests(context: context, replicas: replicas, operations: operations, auditor: auditor))
+            backups: BackupRequests(context: context, replicas: replicas, operations: operations, auditor: auditor),
+            calls: calls)
         repairs = RepairLimiter(partitions: settings.partitions)
         replicas.start(
             Replicas.Observers(
@@ -94,17 +102,28 @@ final class NodeCore {
         shutdown.advance(awaitsController: system.awaitsSuccessor)
         context.storage.tick(nowMilliseconds: now)
         replicas.note(isDiskFull: disk.announce())
-        replicas.endTurn()
+        advanceApplications()
         system.endTurn()
         requests.tellWatches()
         context.storage.commit()
         peers.flush()
     }
 
+    /// An outcome at the end of the machines' turn lets an application submit its next operation without waiting for
+    /// another turn. The limit keeps a single node, whose reads need no peer, from doing so indefinitely.
+    private func advanceApplications() {
+        for _ in 0..<4 {
+            applications.advance()
+            replicas.endTurn()
+            guard applications.hasNews else { return }
+        }
+    }
+
     /// When a turn is due even without a command. Retries, flushes and audits need short timers, but an idle node
     /// wakes up only to tick its machines.
     var millisecondsUntilNextTurn: UInt64 {
         guard operations.isCalm, operations.count == 0, auditor.isIdle, !shutdown.hasBegun,
+            !applications.hasNews,
             context.storage.overlayBytes == 0
         else { return Self.busyTurnMilliseconds }
         return Self.machineTickMilliseconds - min(context.now - lastMachineTick, Self.machineTickMilliseconds)
@@ -295,6 +314,7 @@ final class NodeCore {
         replicas.endTurn()
         system.stop()
         operations.abandonAll()
+        applications.end()
         peers.flush()
         reads.end()
         requests.end()

@@ -27,6 +27,8 @@ public struct NodeSettings: Sendable {
     public var machine: MachineSettings
     /// Whether a second replica confirms the versions on which this node decides operations as a leader.
     public var verifiesReads = true
+    /// Creates the application of a partition that this node leads.
+    package var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)?
 
     public init(
         name: String, clusterName: String, policy: ReplicationPolicy, partitions: Int, address: String,

@@ -70,6 +70,12 @@ final class OperationRunner {
         guard !prefetch.isEmpty else { return }
         for id in prefetch.takeReady() {
             guard let pending = router[id] else { continue }
+            if case .application(let ballot, _) = pending.origin,
+                replicas[pending.partition]?.machine.leadingBallot != ballot
+            {
+                finish(id, .refused(.notLeader(leader: nil)))
+                continue
+            }
             // The write buffer or the disk may have filled up during the wait.
             if pending.operation.isWrite, let refusal = writeRefusal(pending.operation, pending.partition) {
                 finish(id, .refused(refusal))
@@ -168,6 +174,8 @@ final class OperationRunner {
         case .listing(let completion):
             if case .get(let key) = ending.operation.operation, expiring.remove(key) == nil { searched.remove(key) }
             completion(outcome)
+        case .application(_, let completion):
+            completion(outcome)
         case .peer(let node, let id), .detour(let node, let id):
             outcome = ending.operation.deliverable(
                 outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
@@ -177,6 +185,14 @@ final class OperationRunner {
         }
         if case .refused = outcome { counters.refused += 1 }
         if case .unknown = outcome { counters.unknown += 1 }
+    }
+
+    /// Counts the requests of a front end that does not submit them as operations.
+    func add(_ other: Traffic) {
+        traffic.reads = zip(traffic.reads, other.reads).map(+)
+        traffic.writes = zip(traffic.writes, other.writes).map(+)
+        traffic.refused += other.refused
+        traffic.unknown += other.unknown
     }
 
     private func countTraffic(_ ending: Router.Ending) {

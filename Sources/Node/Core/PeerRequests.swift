@@ -11,16 +11,17 @@ final class PeerRequests {
     private let operations: OperationRunner
     private let reads: LocalReads
     private let backups: BackupRequests
+    private let calls: ApplicationCalls
     private var checkpoints = WatchCheckpoints()
     private var questions = PeerQuestions()
     private var watches = Watches()
 
     init(
         context: CoreContext, peers: Peers, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
-        backups: BackupRequests
+        backups: BackupRequests, calls: ApplicationCalls
     ) {
         (self.context, self.peers, self.replicas) = (context, peers, replicas)
-        (self.operations, self.reads, self.backups) = (operations, reads, backups)
+        (self.operations, self.reads, self.backups, self.calls) = (operations, reads, backups, calls)
     }
 
     // MARK: Asking
@@ -48,15 +49,25 @@ final class PeerRequests {
     }
 
     func receive(_ reply: PeerReply, id: UInt64, from node: NodeID) {
-        guard !questions.take(reply, to: id), case .outcome(let outcome) = reply else { return }
+        guard !questions.take(reply, to: id), !calls.receive(reply, id: id, from: node),
+            case .outcome(let outcome) = reply
+        else { return }
         operations.finish(id, outcome, from: node)
     }
 
-    func expireOverdue() { questions.expire(now: context.now) }
-    func lose(_ peer: NodeID) { questions.lose(peer) }
+    func expireOverdue() {
+        questions.expire(now: context.now)
+        calls.expireOverdue()
+    }
+
+    func lose(_ peer: NodeID) {
+        questions.lose(peer)
+        calls.lose(peer)
+    }
 
     func end() {
         questions.end()
+        calls.end()
         watches.end()
     }
 
@@ -66,6 +77,8 @@ final class PeerRequests {
         switch request {
         case .operation(let partition, let operation, let timeout):
             begin(operation, in: partition, timeout: timeout, from: .peer(node, id: id))
+        case .application(let partition, let request, let mayRelay):
+            calls.serve(request, in: partition, mayRelay: mayRelay, id: id, from: node)
         case .saveCursor(let checkpoint, let cursor):
             checkpoints.save(cursor, as: checkpoint)
         case .cursor(let checkpoint):
@@ -111,8 +124,8 @@ final class PeerRequests {
         _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         switch request {
-        case .operation, .detour:
-            completion(nil)  // Only the router sends these.
+        case .operation, .detour, .application:
+            completion(nil)  // Only the router and `ApplicationCalls` send these.
         case .list(let partitions, let prefix, let after, let limit, let values):
             let request = ListRequest(
                 prefix: prefix, after: after, limit: min(max(Int(limit), 1), 1_000), values: values, localOnly: false)

@@ -28,12 +28,14 @@ struct PendingOperation {
         case detour(NodeID, id: UInt64)
         /// A listing of keys that this node leads.
         case listing(@Sendable (Outcome) -> Void)
+        /// The application of a partition that this node leads under the ballot.
+        case application(Ballot, (Outcome) -> Void)
 
         /// Whether the sender took this node for the leader: the operation is then neither forwarded nor retried.
         var isForLeader: Bool {
             switch self {
             case .client, .detour: false
-            case .peer, .listing: true
+            case .peer, .listing, .application: true
             }
         }
     }

@@ -13,6 +13,8 @@ internal import Synchronization
 /// Timeouts are in milliseconds. A method that throws has applied nothing. A `lease` must come from `responses`: the
 /// service reserves memory in it for the values that it returns, and the front end adds the cost of its encoding.
 public final class KeyService: Sendable {
+    package typealias FrontEndMetrics = @Sendable () -> (counters: [NodeStatus.Counter], gauges: [NodeStatus.Counter])
+
     /// The node's name in the configuration.
     package let name: String
     package let responses: ResponseBudget
@@ -21,6 +23,7 @@ public final class KeyService: Sendable {
     private let node: any NodeService
     private let rules: RequestRules
     private let now: @Sendable () -> UInt64
+    private let frontEndMetrics: FrontEndMetrics
     private let watches: StreamLimit
     private let isStopping = Atomic(false)
     private let localReads = ReadQueue(concurrency: 64)
@@ -35,8 +38,9 @@ public final class KeyService: Sendable {
     /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
         node: any NodeService, maximumWatches: Int, maximumResponseBytes: Int = ResponseBudget.defaultLimit,
-        now: @escaping @Sendable () -> UInt64
+        frontEndMetrics: @escaping FrontEndMetrics = { ([], []) }, now: @escaping @Sendable () -> UInt64
     ) {
+        self.frontEndMetrics = frontEndMetrics
         (self.node, self.now, name) = (node, now, node.name)
         rules = RequestRules(node: node, now: now)
         backups = BackupService(node: node, rules: rules)
@@ -50,7 +54,13 @@ public final class KeyService: Sendable {
     package var maximumValueLength: Int { rules.maximumValueLength }
 
     /// Needs no grant, because readiness probes have none.
-    package func status() async -> NodeStatus { await node.status() }
+    package func status() async -> NodeStatus {
+        var status = await node.status()
+        let (counters, gauges) = frontEndMetrics()
+        status.counters += counters
+        status.gauges += gauges
+        return status
+    }
 
     // MARK: Single keys
 

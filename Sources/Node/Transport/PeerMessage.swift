@@ -61,6 +61,9 @@ public enum PeerRequest: Hashable, Sendable {
     case backup(PartitionID, BackupRequest)
     /// Raises the leader's ballot counter. The outcome is `.passed` once it is at least this high. Since level 8.
     case versionFloor(PartitionID, UInt64)
+    /// An opaque request to the application of a partition that the recipient leads. With `mayRelay`, a recipient that
+    /// is not the leader forwards it. Since level 8.
+    case application(PartitionID, [UInt8], mayRelay: Bool)
     /// Asks for the changes in these partitions, which the recipient leads, among keys that begin with `prefix`. The
     /// answer comes when there are changes, or after `waitMilliseconds` at the latest.
     case watch([WatchedPartition], prefix: [UInt8], values: Bool, waitMilliseconds: UInt32)
@@ -88,6 +91,7 @@ public enum PeerReply: Hashable, Sendable {
     case cursor([UInt8])
     case replica(ReplicaAnswer)
     case backup(BackupReply)
+    case application([UInt8])
     /// Changes, in order within each partition, and the positions that they reach in the requested partitions. In the
     /// partitions of `lost` some changes are no longer available; this node does not lead those of `unable`.
     case changes([ChosenChange], reached: [WatchedPartition], lost: [PartitionID], unable: [PartitionID])

@@ -12,8 +12,8 @@ extension PeerReader {
         case _ where isRepeated: break
         case .requestBackup, .requestVersionFloor: return try request(tag)
         case .replyBackup: return try reply(tag)
-        case .requestSaveCursor, .requestCursor: return try request(tag)
-        case .replyCursor: return try reply(tag)
+        case .requestSaveCursor, .requestCursor, .requestApplication: return try request(tag)
+        case .replyCursor, .replyApplication: return try reply(tag)
         case .requestOperation, .requestList, .requestReplica, .requestWatch, .requestDetour: return try request(tag)
         case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesTogether: return try reply(tag)
         case .journalQuery: return .journal(.query)
@@ -110,7 +110,8 @@ extension PeerReader {
         case .tombstoneHeld: return .tombstoneHeld(try key(), try version(), holds: try flag())
         case .purge: return .purge(try key(), try version())
         case .predecessor: return .predecessor(try ballot(), try history())
-        case .requestSaveCursor, .requestCursor, .replyCursor: throw .unknownTag(.message, tag.rawValue)
+        case .requestSaveCursor, .requestCursor, .replyCursor, .requestApplication, .replyApplication:
+            throw .unknownTag(.message, tag.rawValue)
         case .wishToLead: return .wishToLead
         case .handOver: return .handOver
         case .resigned: return .resigned

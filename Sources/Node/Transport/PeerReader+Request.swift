@@ -25,6 +25,9 @@ extension PeerReader {
             return .request(id: id, .backup(PartitionID(try number(UInt16.self)), try backupRequest()))
         case .requestVersionFloor:
             return .request(id: id, .versionFloor(PartitionID(try number(UInt16.self)), try number(UInt64.self)))
+        case .requestApplication:
+            let (partition, mayRelay) = (PartitionID(try number(UInt16.self)), try flag())
+            return .request(id: id, .application(partition, try bytes(try count(of: 1)), mayRelay: mayRelay))
         case .requestSaveCursor:
             return .request(id: id, .saveCursor(checkpoint: try number(UInt64.self), try bytes(try count(of: 1))))
         case .requestCursor: return .request(id: id, .cursor(checkpoint: try number(UInt64.self)))
@@ -48,6 +51,7 @@ extension PeerReader {
         case .replyOutcome: return .reply(id: id, .outcome(try outcome()))
         case .replyList: return .reply(id: id, try list())
         case .replyBackup: return .reply(id: id, .backup(try backupReply()))
+        case .replyApplication: return .reply(id: id, .application(try bytes(try count(of: 1))))
         case .replyCursor: return .reply(id: id, .cursor(try bytes(try count(of: 1))))
         case .replyReplica: return .reply(id: id, .replica(try replicaAnswer()))
         case .replyChanges: return .reply(id: id, try changes(areTogether: false))

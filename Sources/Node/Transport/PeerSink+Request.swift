@@ -36,6 +36,13 @@ extension PeerSink {
             put(id)
             put(partition.rawValue)
             put(counter)
+        case .application(let partition, let request, let mayRelay):
+            put(PeerTag.requestApplication.rawValue)
+            put(id)
+            put(partition.rawValue)
+            put(mayRelay)
+            put(count: request.count)
+            put(request)
         case .saveCursor(let checkpoint, let cursor):
             put(PeerTag.requestSaveCursor.rawValue)
             put(id)
@@ -78,6 +85,11 @@ extension PeerSink {
             put(PeerTag.replyBackup.rawValue)
             put(id)
             put(backup: reply)
+        case .application(let response):
+            put(PeerTag.replyApplication.rawValue)
+            put(id)
+            put(count: response.count)
+            put(response)
         case .cursor(let cursor):
             put(PeerTag.replyCursor.rawValue)
             put(id)

@@ -60,6 +60,8 @@ enum PeerTag: UInt8 {
     case requestSaveCursor = 78
     case requestCursor = 79
     case replyCursor = 80
+    case requestApplication = 81
+    case replyApplication = 82
     case journalQuery = 86
     case journalRemembered = 87
     case journalReached = 88

@@ -13,6 +13,8 @@ extension RandomMessages {
         return [
             .request(id: word(), .backup(partition(), request)), .reply(id: word(), .backup(reply)),
             .request(id: word(), .versionFloor(partition(), word())),
+            .request(id: word(), .application(partition(), bytes(40), mayRelay: flag())),
+            .reply(id: word(), .application(bytes(40))),
         ]
     }
 

@@ -1,0 +1,146 @@
+import KVProtocols
+import KVReplication
+import KVTransport
+
+/// Carries application requests to the leaders of their partitions. It makes one attempt, because only the application
+/// knows whether a request can be repeated.
+final class ApplicationCalls {
+    private struct Call {
+        let partition: PartitionID
+        let node: NodeID
+        let isRelayed: Bool
+        let deadline: UInt64
+        let completion: (ApplicationReply) -> Void
+    }
+
+    /// How many milliseconds a node that can reach the leader is used as a relay.
+    private static let relayMilliseconds: UInt64 = 1_000
+    private static let relayedTimeout: UInt64 = 30_000
+
+    private let context: CoreContext
+    private let cluster: ClusterState
+    private let peers: Peers
+    private let operations: OperationRunner
+    private let applications: Applications
+    private var calls: [UInt64: Call] = [:]
+    private var relays: [PartitionID: (node: NodeID, until: UInt64)] = [:]
+    private var rotation = 0
+
+    init(
+        context: CoreContext, cluster: ClusterState, peers: Peers, operations: OperationRunner,
+        applications: Applications
+    ) {
+        (self.context, self.cluster, self.peers) = (context, cluster, peers)
+        (self.operations, self.applications) = (operations, applications)
+    }
+
+    func call(
+        _ partition: PartitionID, _ request: [UInt8], timeout: UInt64, completion: @escaping (ApplicationReply) -> Void
+    ) {
+        guard cluster.map != nil else { return completion(.refused(.electing)) }
+        guard cluster.level >= ClusterLevel.applications else { return completion(.unsupported) }
+        if applications.leads(partition) {
+            return applications.receive(request, in: partition, isLocal: true, reply: completion)
+        }
+        let relay = relays[partition].flatMap {
+            context.now < $0.until && peers.connected.contains($0.node) ? $0.node : nil
+        }
+        let leader = relay == nil ? connectedLeader(of: partition) : nil
+        guard let node = relay ?? leader ?? nextMember(of: partition) else { return completion(.refused(.electing)) }
+        send(
+            request,
+            Call(
+                partition: partition, node: node, isRelayed: leader == nil, deadline: context.now + timeout,
+                completion: completion))
+    }
+
+    /// - Parameter mayRelay: whether the sender has no link to the leader.
+    func serve(_ request: [UInt8], in partition: PartitionID, mayRelay: Bool, id: UInt64, from node: NodeID) {
+        let reply: (ApplicationReply) -> Void = { [peers] in peers.post(.reply(id: id, PeerReply($0)), to: node) }
+        guard Int(partition.rawValue) < context.settings.partitions else { return reply(.refused(.failed)) }
+        if applications.leads(partition) {
+            return applications.receive(request, in: partition, isLocal: false, reply: reply)
+        }
+        guard mayRelay, let leader = connectedLeader(of: partition), leader != node else {
+            return reply(.refused(.notLeader(leader: operations.leader(of: partition))))
+        }
+        let deadline = context.now + Self.relayedTimeout
+        send(request, Call(partition: partition, node: leader, isRelayed: false, deadline: deadline, completion: reply))
+    }
+
+    /// Returns `false` if the reply belongs to another request.
+    func receive(_ reply: PeerReply, id: UInt64, from node: NodeID) -> Bool {
+        guard !calls.isEmpty, calls[id]?.node == node, let call = calls.removeValue(forKey: id) else { return false }
+        switch reply {
+        case .application(let response):
+            if call.isRelayed, relays[call.partition] == nil {
+                relays[call.partition] = (node, context.now + Self.relayMilliseconds)
+            }
+            call.completion(.response(response))
+        case .outcome(.refused(let refusal)):
+            relays[call.partition] = nil
+            if case .notLeader(let hint) = refusal { follow(hint, of: node, in: call.partition) }
+            call.completion(.refused(refusal))
+        default:
+            call.completion(.unknown)
+        }
+        return true
+    }
+
+    /// A paused leader does not respond, so calls also end when another leader is known.
+    func expireOverdue() {
+        relays = relays.filter { context.now < $0.value.until }
+        abandon { call in
+            if context.now >= call.deadline { return true }
+            guard !call.isRelayed, let leader = operations.leader(of: call.partition) else { return false }
+            return leader != call.node
+        }
+    }
+
+    func lose(_ peer: NodeID) { abandon { $0.node == peer } }
+    func end() { abandon { _ in true } }
+
+    private func send(_ request: [UInt8], _ call: Call) {
+        guard calls.count < context.settings.maximumOperations else { return call.completion(.refused(.overloaded)) }
+        let id = peers.newID()
+        calls[id] = call
+        peers.post(.request(id: id, .application(call.partition, request, mayRelay: call.isRelayed)), to: call.node)
+    }
+
+    private func follow(_ hint: NodeID?, of node: NodeID, in partition: PartitionID) {
+        guard let hint, hint != node, hint != cluster.me else { return operations.distrust(node, partition) }
+        if peers.connected.contains(hint) {
+            operations.note(leader: hint, of: partition)
+        } else {
+            relays[partition] = (node, context.now + Self.relayMilliseconds)
+        }
+    }
+
+    private func connectedLeader(of partition: PartitionID) -> NodeID? {
+        operations.leader(of: partition).flatMap { peers.connected.contains($0) ? $0 : nil }
+    }
+
+    private func nextMember(of partition: PartitionID) -> NodeID? {
+        let members = (cluster.map?.partitions[Int(partition.rawValue)].members ?? []).filter(peers.connected.contains)
+        rotation = (rotation + 1) % 1_000_000
+        return members.isEmpty ? nil : members[rotation % members.count]
+    }
+
+    private func abandon(where isLost: (Call) -> Bool) {
+        guard !calls.isEmpty else { return }
+        for id in calls.filter({ isLost($0.value) }).keys.sorted() {
+            calls.removeValue(forKey: id)?.completion(.unknown)
+        }
+    }
+}
+
+extension PeerReply {
+    fileprivate init(_ reply: ApplicationReply) {
+        switch reply {
+        case .response(let bytes): self = .application(bytes)
+        case .refused(let refusal): self = .outcome(.refused(refusal))
+        case .unsupported: self = .outcome(.refused(.failed))
+        case .unknown: self = .outcome(.unknown(acked: 0, required: 0))
+        }
+    }
+}

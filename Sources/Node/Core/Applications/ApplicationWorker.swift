@@ -1,0 +1,73 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+import KVSystem
+
+/// A thread for an application's long work. Storage belongs to the core, so each read is a round trip to it.
+final class ApplicationWorker: PartitionReader, Sendable {
+    /// Runs a closure in a turn of the core, or with `nil` if the core has stopped.
+    typealias Mailbox = @Sendable (@escaping @Sendable (NodeCore?) -> Void) -> Void
+
+    /// `@unchecked Sendable`: `ApplicationHost.offload` hands the closures' state to one thread at a time.
+    private struct Job: @unchecked Sendable {
+        let work: (any PartitionReader) -> Void
+        let completion: () -> Void
+    }
+
+    private struct State {
+        var jobs: [Job] = []
+        var isStopped = false
+    }
+
+    private let partition: PartitionID
+    private let clock: NodeClock
+    private let mailbox: Mailbox
+    private let state = Monitor(State())
+
+    init(_ partition: PartitionID, clock: NodeClock, mailbox: @escaping Mailbox) throws(StorageError) {
+        (self.partition, self.clock, self.mailbox) = (partition, clock, mailbox)
+        try WorkerThread.detach("kv-application") { [self] in serve() }
+    }
+
+    func run(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
+        state.update { $0.jobs.append(Job(work: work, completion: completion)) }
+    }
+
+    /// The thread exits after the jobs that it has.
+    func stop() { state.update { $0.isStopped = true } }
+
+    private func serve() {
+        while true {
+            let jobs = state.wait { $0.jobs.isEmpty && !$0.isStopped ? nil : exchange(&$0.jobs, with: []) }
+            guard !jobs.isEmpty else { return }
+            for job in jobs {
+                job.work(self)
+                mailbox { if $0 != nil { job.completion() } }
+            }
+        }
+    }
+
+    // MARK: PartitionReader
+
+    var milliseconds: UInt64 { clock.monotonicMilliseconds() }
+
+    func read(_ keys: [Key]) throws -> [Record?] {
+        try ask { [partition] reads, finish in reads.read(partition, keys, completion: finish) }
+    }
+
+    func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {
+        let request = ListRequest(keysWith: prefix, after: after, limit: limit)
+        return try ask { [partition] reads, finish in reads.list(partition, request, completion: finish) }
+    }
+
+    private func ask<Value: Sendable>(
+        _ start: @escaping @Sendable (LocalReads, @escaping (Result<Value, StorageError>) -> Void) -> Void
+    ) throws -> Value {
+        let result = Monitor<Result<Value, StorageError>?>(nil)
+        mailbox { core in
+            guard let core else { return result.update { $0 = .failure(CoreLoop.stopped) } }
+            start(core.reads) { value in result.update { $0 = value } }
+        }
+        return try result.wait { $0 }.get()
+    }
+}

@@ -1,0 +1,63 @@
+import KVProtocols
+import KVReplication
+
+/// Keeps an application for each partition that this node leads and that has received a request.
+final class Applications {
+    private let context: CoreContext
+    private let replicas: Replicas
+    private let operations: OperationRunner
+    private let reads: LocalReads
+    private let mailbox: ApplicationWorker.Mailbox?
+    /// Few partitions have one, so a linear search is fast.
+    private var running: [(host: LeadershipHost, application: any PartitionApplication)] = []
+
+    /// - Parameter mailbox: reaches the core from worker threads. Without it, offloaded work runs inline.
+    init(
+        context: CoreContext, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
+        mailbox: ApplicationWorker.Mailbox?
+    ) {
+        (self.context, self.replicas, self.operations) = (context, replicas, operations)
+        (self.reads, self.mailbox) = (reads, mailbox)
+    }
+
+    /// Whether an outcome has arrived since the last `advance`.
+    var hasNews: Bool { running.contains { $0.host.hasNews } }
+
+    func leads(_ partition: PartitionID) -> Bool { replicas[partition]?.machine.isLeading == true }
+
+    func receive(
+        _ request: [UInt8], in partition: PartitionID, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void
+    ) {
+        if let entry = running.first(where: { $0.host.partition == partition && $0.host.isCurrent }) {
+            return entry.application.receive(request, isLocal: isLocal, reply: reply)
+        }
+        guard let make = context.settings.makeApplication, let replica = replicas[partition],
+            let ballot = replica.machine.leadingBallot
+        else { return reply(.refused(.failed)) }
+        let host = LeadershipHost(
+            partition, ballot: ballot, context: context, replicas: replicas, operations: operations, reads: reads,
+            mailbox: mailbox)
+        let application = make(host)
+        running.append((host, application))
+        application.receive(request, isLocal: isLocal, reply: reply)
+    }
+
+    func advance() {
+        guard !running.isEmpty else { return }
+        stop { !$0.isCurrent }
+        for entry in running {
+            entry.host.hasNews = false
+            entry.application.advance()
+        }
+    }
+
+    func end() { stop { _ in true } }
+
+    private func stop(where hasEnded: (LeadershipHost) -> Bool) {
+        while let index = running.firstIndex(where: { hasEnded($0.host) }) {
+            let entry = running.remove(at: index)
+            entry.host.end()
+            entry.application.stop()
+        }
+    }
+}

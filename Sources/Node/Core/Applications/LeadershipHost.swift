@@ -1,0 +1,89 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+import Logging
+
+/// Gives an application its partition, for as long as one ballot leads it.
+final class LeadershipHost: ApplicationHost, PartitionReader {
+    private static let operationTimeout: UInt64 = 10_000
+
+    let partition: PartitionID
+    var hasNews = false
+    private let ballot: Ballot
+    private let context: CoreContext
+    private let replicas: Replicas
+    private let operations: OperationRunner
+    private let reads: LocalReads
+    private let mailbox: ApplicationWorker.Mailbox?
+    private var worker: ApplicationWorker?
+    private var hasEnded = false
+
+    init(
+        _ partition: PartitionID, ballot: Ballot, context: CoreContext, replicas: Replicas, operations: OperationRunner,
+        reads: LocalReads, mailbox: ApplicationWorker.Mailbox?
+    ) {
+        (self.partition, self.ballot, self.context, self.replicas) = (partition, ballot, context, replicas)
+        (self.operations, self.reads, self.mailbox) = (operations, reads, mailbox)
+    }
+
+    var isCurrent: Bool {
+        !hasEnded && replicas[partition]?.machine.leadingBallot == ballot && context.storage.failure == nil
+    }
+
+    func end() {
+        hasEnded = true
+        worker.take()?.stop()
+    }
+
+    // MARK: ApplicationHost
+
+    var now: UInt64 { context.now }
+    var wall: UInt64 { context.wall }
+    var reader: any PartitionReader { self }
+    var areReadsSlow: Bool { context.prefetcher.isSlow }
+
+    func holds(_ key: Key) -> Bool { key.partition(of: context.settings.partitions) == partition }
+
+    func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
+        guard isCurrent else { return completion(.refused(.notLeader(leader: nil))) }
+        operations.begin(
+            partition, operation, deadline: now + Self.operationTimeout,
+            from: .application(ballot) { [self] outcome in
+                hasNews = true
+                completion(outcome)
+            })
+    }
+
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
+        if worker == nil, !hasEnded, let mailbox {
+            do {
+                worker = try ApplicationWorker(partition, clock: context.clock, mailbox: mailbox)
+            } catch {
+                context.logger.error(
+                    "failed to start a worker thread: long commands block the event loop",
+                    metadata: ["error": "\(error)"])
+            }
+        }
+        guard let worker else {
+            work(self)
+            return completion()
+        }
+        worker.run(work, then: completion)
+    }
+
+    // MARK: PartitionReader
+
+    var milliseconds: UInt64 { context.clock.monotonicMilliseconds() }
+
+    func read(_ keys: [Key]) -> [Record?] { reads.readNow(partition, keys) }
+
+    func keys(prefix: [UInt8], after: Key?, limit: Int) -> (keys: [Key], reach: Key?)? {
+        reads.listNow(partition, ListRequest(keysWith: prefix, after: after, limit: limit))
+    }
+}
+
+extension ListRequest {
+    init(keysWith prefix: [UInt8], after: Key?, limit: Int) {
+        self.init(prefix: prefix, after: after, limit: min(max(limit, 1), 1_000), values: false, localOnly: true)
+    }
+}

@@ -1,0 +1,54 @@
+package import KVProtocols
+
+/// Code that runs at a partition's leader and serves opaque requests with ordinary operations. A node creates it when
+/// the first request of a leadership arrives. All calls are on the node's event loop, and must not block.
+package protocol PartitionApplication: AnyObject {
+    /// - Parameter isLocal: whether the request comes from this node.
+    /// - Parameter reply: must be called once.
+    func receive(_ request: [UInt8], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void)
+    /// Called after requests or outcomes have arrived, and at least every 50 ms. Only here, and after offloaded work,
+    /// may the application submit operations.
+    func advance()
+    /// The leadership has ended. Later operations are rejected.
+    func stop()
+}
+
+package enum ApplicationReply: Hashable, Sendable {
+    case response([UInt8])
+    /// The request has had no effect, and never will.
+    case refused(Refusal)
+    /// The request may take effect now, later or never.
+    case unknown
+    /// The cluster level is too low. Nothing was sent.
+    case unsupported
+}
+
+/// Reads a replica directly. It may be stale, so results must be confirmed by an operation.
+package protocol PartitionReader: AnyObject {
+    /// Monotonic, and current even within a turn.
+    var milliseconds: UInt64 { get }
+    /// The records of the first keys: at least one, and further ones up to 4 MiB. An unreadable record is `nil`.
+    /// - Throws: if the node is stopping.
+    func read(_ keys: [Key]) throws -> [Record?]
+    /// One page of live keys, and the last key examined, or `nil` at the end. `nil` if a record is unreadable.
+    /// - Throws: if the node is stopping.
+    func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)?
+}
+
+/// One leadership of one partition, as its application sees it.
+package protocol ApplicationHost: AnyObject {
+    /// The time of the current turn: monotonic, and since 1970, in milliseconds.
+    var now: UInt64 { get }
+    var wall: UInt64 { get }
+    /// For the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
+    var reader: any PartitionReader { get }
+    var areReadsSlow: Bool { get }
+
+    /// Whether the key belongs to the partition.
+    func holds(_ key: Key) -> Bool
+    /// Runs an operation under this leadership only. `completion` may be called before this returns.
+    func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void)
+    /// Runs `work` on a worker thread, and then `completion` on the event loop, unless the node stops. The application
+    /// must not touch the state that `work` uses in between.
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
+}
