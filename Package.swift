@@ -29,6 +29,8 @@ func tests(
         swiftSettings: strict)
 }
 
+func withRedis(_ name: String) -> Target.Dependency { .target(name: name, condition: .when(traits: ["Redis"])) }
+
 /// `KV_COMMIT` sets the commit that `kv version` prints, for builds outside a git clone.
 let commit = (Context.environment["KV_COMMIT"] ?? "").filter { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
 
@@ -177,6 +179,13 @@ let package = Package(
             }),
         room(
             "KVRedisLua", "Redis/Lua", ["KVRedisCommands", .target(name: "CLua", condition: .when(traits: ["Redis"]))]),
+        room("KVRedisExecutor", "Redis/Executor", ["KVProtocols", "KVOperations", "KVRedisCommands"]),
+        room(
+            "KVRedisServer", "Redis/Server",
+            [
+                "KVProtocols", "KVSystem", "KVOperations", "KVNode", "KVSecurity", "KVRedisCommands", "KVRedisExecutor",
+                lifecycle, logging, nioCore, nioPosix, nioSSL,
+            ]),
 
         // Controller
         room("KVPlacement", "Controller/Placement", ["KVProtocols"]),
@@ -186,7 +195,7 @@ let package = Package(
             "KVControllerHTTP", "Controller/HTTP",
             [
                 "KVProtocols", "KVDocuments", "KVClient", "KVController", "KVHTTP", "KVSecurity", "KVWebUI",
-                "KVLimits", "KVSystem",
+                "KVLimits", "KVSystem", withRedis("KVRedisCommands"),
                 hummingbirdCore,
                 httpTypes, lifecycle, asyncHTTPClient, logging, nioCore, nioEmbedded, nioHTTP1,
                 nioHTTPCompression, nioPosix, nioSSL,
@@ -209,7 +218,8 @@ let package = Package(
                 "KVTransport",
                 "KVNode", "KVSecurity", "KVHTTP", "KVNodeHTTP", "KVController", "KVControllerHTTP", asyncHTTPClient,
                 lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults", "KVService",
-            ]),
+                "KVOperations",
+            ] + ["KVRedisCommands", "KVRedisExecutor", "KVRedisServer"].map(withRedis)),
 
         // The command
         room("KVSnapshot", "kv/Snapshot", ["KVProtocols"]),
@@ -228,7 +238,7 @@ let package = Package(
                 "KVProtocols", "KVConfiguration", "KVConformance", "KVBackends", "KVBackendBench", "KVBackendBaselines",
                 "KVLoad", "KVClient", "KVDocuments", "KVServer", "KVReplication", "KVStorage", "KVSnapshot",
                 "KVTransport",
-                "KVSecurity", "KVHTTP",
+                "KVSecurity", "KVHTTP", withRedis("KVRedisCommands"),
                 argumentParser, asyncHTTPClient, lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL,
             ],
             path: "Sources/kv", exclude: ["CArguments", "CCommit", "CWatchdog", "Snapshot"], swiftSettings: strict),

@@ -99,10 +99,15 @@ package struct NodeProcess {
                     """,
                     metadata: ["folder": "\(folder.path)"])
             }
-            let service = KeyService(node: node, maximumWatches: configuration.limits.maxStreams, now: wallMilliseconds)
+            let redis = try RedisAssembly(
+                configuration, node: node, security: security, loops: httpLoops, logger: logger)
+            let service = KeyService(
+                node: node, maximumWatches: configuration.limits.maxStreams, frontEndMetrics: redis.metrics,
+                now: wallMilliseconds)
             let http = makeServer(service, security, httpLoops)
             // The control port stops first, because it forwards key operations to the other port.
-            let listeners: [any Service] = [http] + control.attach(node, security: security, logger: logger)
+            let listeners: [any Service] =
+                [http] + redis.listeners + control.attach(node, security: security, logger: logger)
             let recovery = CorruptionRecovery(replacement(security))
             let leave: @Sendable () async -> Void = {
                 http.windDown()
@@ -179,6 +184,7 @@ package struct NodeProcess {
         settings.verifiesReads = cluster.verifyReads
         settings.controlAddress = configuration.control?.advertise.description
         settings.settingsChecksum = ControllerSettings(cluster).checksum
+        settings.makeApplication = RedisAssembly.makeApplication
         return settings
     }
 

@@ -35,6 +35,13 @@ package enum ProcessLimits {
         return connections
     }
 
+    /// The limit of connections to all Redis listeners together, from the files that HTTP does not need.
+    static var redisConnections: Int {
+        let files = Int(clamping: openFiles()?.rlim_cur ?? .max)
+        return min(wantedRedisConnections, max(files / 4, files - wantedConnections - filesOfItsOwn))
+    }
+
+    private static let wantedRedisConnections = 16_384
     private static let wantedConnections = 4_096
     /// The number of files for the storage engine, the journal and the other nodes.
     private static let filesOfItsOwn = 512

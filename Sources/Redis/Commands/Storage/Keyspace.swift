@@ -13,6 +13,8 @@ package final class Keyspace {
     package var reclaimsImmediately = false
     /// Whether a reclaim task was written that is due now.
     package private(set) var hasGarbage = false
+    /// The collections that were written, for which clients may be waiting.
+    package private(set) var storedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
 
     package init(records: RecordSet, layout: KeyLayout, seed: UInt64) {
@@ -47,6 +49,9 @@ package final class Keyspace {
         try moveExpiryTask(of: name, from: old, to: isKept ? entry : nil)
         if let old, old.tree != entry.tree { try reclaim(old, at: name) }
         if !isKept { try reclaim(entry, at: name) }
+        if isKept, entry.type != .string, storedCollections.last.map({ $0 != (database, key, entry.type) }) ?? true {
+            storedCollections.append((database, key, entry.type))
+        }
         try records.put(name, isKept ? entry.stored(cutKey: isCut ? key : nil) : nil)
     }
 

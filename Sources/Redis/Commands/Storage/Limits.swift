@@ -2,6 +2,9 @@
 package struct CommandLimits: Hashable, Sendable {
     package static let databases = 16
     package static let keyBytes = 64 << 10
+    /// Channels are matched against patterns on a node's event loop.
+    package static let channelBytes = 1 << 10
+    package static let patternBytes = 256
     /// Below the limit of a message between nodes.
     package static let replyBytes = 64 << 20
 

@@ -3,7 +3,7 @@ package import KVProtocols
 /// The leader's copy of the partition. It may be stale, so nothing read from it is trusted until a transaction has
 /// compared it. Errors pass through the interpreter unchanged.
 package protocol RecordSource: AnyObject {
-    /// One result for each key. Tombstones and expired records may be included.
+    /// The records of the first keys: at least one, and all unless they are large. Tombstones and expired records may be included.
     func read(_ keys: [Key]) throws -> [Record?]
     /// The next live keys with a prefix, ascending, at most `limit`. `reach` is the last key examined, or `nil` at the
     /// end. A page may be empty although more keys follow.
@@ -37,7 +37,7 @@ package final class RecordSet {
 
     /// Milliseconds since 1970.
     package let now: UInt64
-    package let limits: CommandLimits
+    package var limits: CommandLimits
     private let source: any RecordSource
     private var indices: [Key: Int] = [:]
     /// In order of first use, so that seeded runs repeat.
@@ -81,14 +81,20 @@ package final class RecordSet {
         return slots[index].version
     }
 
-    /// Loads records in one request to the source, which is faster than one request each.
-    package func prefetch(_ wanted: [Key]) throws {
-        let missing = wanted.filter { indices[$0] == nil }
-        for start in stride(from: 0, to: missing.count, by: 256) {
-            let chunk = Array(missing[start..<min(start + 256, missing.count)])
-            for (key, record) in zip(chunk, try source.read(chunk)) where indices[key] == nil { try add(key, record) }
+    /// Loads records in few requests to the source, which is faster than one request each.
+    /// - Parameter bytes: stops once this much has been loaded.
+    package func prefetch(_ wanted: [Key], upTo bytes: Int = .max) throws {
+        var missing = wanted.filter { indices[$0] == nil }[...]
+        let before = usage.readBytes
+        while !missing.isEmpty, usage.readBytes - before < bytes {
+            let found = try source.read(Array(missing.prefix(256)))
+            for (key, record) in zip(missing, found) where indices[key] == nil { try add(key, record) }
+            missing = missing.dropFirst(max(found.count, 1))
         }
     }
+
+    /// Whether this group commit has written or deleted the record.
+    package func isWritten(_ key: Key) -> Bool { indices[key].map { slots[$0].isWritten } ?? false }
 
     /// Like `RecordSource.scan`, with this group commit's writes applied. The page may exceed `limit` by those.
     package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
@@ -142,6 +148,12 @@ package final class RecordSet {
 
     /// Writes a record, or deletes it with `nil`. The record is compared only if it was read first.
     package func put(_ key: Key, _ value: Value?) throws {
+        // A restore writes records over HTTP, so each must be within that limit with its header.
+        if let length = value?.bytes.count, length > max(limits.valueBytes, 64 << 10) {
+            throw CommandError(
+                "the value needs \(length) bytes with its header; the limit is \(limits.valueBytes) (limits.max_value_bytes)"
+            )
+        }
         let index: Int
         if let known = indices[key] {
             index = known
@@ -193,6 +205,9 @@ package final class RecordSet {
 
     /// Whether anything was written since `beginUnit`.
     package var hasUnitWritten: Bool { !undo.isEmpty }
+
+    /// Whether those writes include more than deletes.
+    package var hasUnitStoredValues: Bool { undo.contains { slots[$0.index].value != nil } }
 
     private func rollBack(to position: Int) {
         while undo.count > position, let last = undo.popLast() {

@@ -1,0 +1,100 @@
+package import KVProtocols
+
+/// A stored record as the console and `kv` show it. The texts may contain control characters.
+package struct RecordDescription: Hashable, Sendable {
+    package static let maximumElements = 20
+    private static let maximumTextBytes = 200
+    /// A stream entry's ID and ten fields with their values.
+    private static let maximumTexts = 21
+
+    /// One line, such as `Redis list, 3 elements`.
+    package private(set) var summary: String
+    /// `nil` for an internal record.
+    package private(set) var type: ValueType?
+    package private(set) var count: Int?
+    /// The first elements, in the form of `CollectionPreview`, as far as the given pages contain them.
+    package private(set) var elements: [[String]] = []
+    /// The page with which there would be more elements.
+    package private(set) var needs: Key?
+    /// Whether the records do not fit together, as when the collection changed between their reads.
+    package private(set) var isInconsistent = false
+
+    /// `nil` for a plain string, and for a record that does not belong to a Redis database.
+    /// - Parameters:
+    ///   - value: the start of the value is enough for the summary.
+    ///   - pages: the records that earlier descriptions needed, with `nil` for those that do not exist.
+    package init?(key: Bytes, value: Bytes, pages: [Key: Bytes?] = [:]) {
+        guard Envelope.isPresent(in: value), key.first == UInt8(ascii: "{"),
+            let end = key.firstIndex(of: UInt8(ascii: "}")), let layout = KeyLayout(database: Bytes(key[1..<end]).text)
+        else { return nil }
+        var kind: UInt8?
+        if var reader = try? Envelope.open(value) { kind = try? reader.byte() }
+        guard let type = kind.flatMap(ValueType.init) else {
+            summary = Self.label(kind.flatMap(Envelope.Kind.init))
+            return
+        }
+        self.type = type
+        summary = "Redis " + (type == .zset ? "sorted set" : type.name)
+        guard let head = try? Entry(stored: RecordSet.Value(value)) else {
+            isInconsistent = true
+            return
+        }
+        guard type != .string else {
+            elements = [[Self.text(head.payload)]]
+            return
+        }
+        count = head.count
+        summary += ", \(head.count) \(Self.noun(type, isPlural: head.count != 1))"
+        guard !read(Self.maximumElements, of: head, layout, pages) else { return }
+        for limit in 1..<Self.maximumElements where !read(limit, of: head, layout, pages) { break }
+    }
+
+    /// Returns whether the pages were sufficient.
+    private mutating func read(_ limit: Int, of head: Entry, _ layout: KeyLayout, _ pages: [Key: Bytes?]) -> Bool {
+        var preview = CollectionPreview(key: [], head: head, layout: layout, limit: limit)
+        for (key, value) in pages { preview.supply(value, for: key) }
+        switch try? preview.next() {
+        case .elements(let rows):
+            elements = rows.map {
+                $0.prefix(Self.maximumTexts).map(Self.text) + ($0.count > Self.maximumTexts ? ["…"] : [])
+            }
+            return true
+        case .needs(let page): (needs, isInconsistent) = (page, false)
+        case nil: (needs, isInconsistent) = (nil, true)
+        }
+        return false
+    }
+
+    private static func label(_ kind: Envelope.Kind?) -> String {
+        switch kind {
+        case .page: "Redis internal record: part of a large collection"
+        case .root: "Redis internal record: database directory"
+        case .deduplication: "Redis internal record: replies kept for deduplication"
+        case .reclaim: "Redis internal record: space to reclaim"
+        case nil: "Redis record in an unknown format"
+        }
+    }
+
+    private static func noun(_ type: ValueType, isPlural: Bool) -> String {
+        switch type {
+        case .string, .list: isPlural ? "elements" : "element"
+        case .set, .zset: isPlural ? "members" : "member"
+        case .hash: isPlural ? "fields" : "field"
+        case .stream: isPlural ? "entries" : "entry"
+        }
+    }
+
+    /// The start of the bytes. Binary data has escapes as in redis-cli.
+    private static func text(_ bytes: Bytes) -> String {
+        let isCut = bytes.count > maximumTextBytes
+        // The cut may fall inside a character.
+        let starts = (0...(isCut ? 3 : 0)).lazy.map { Bytes(bytes.prefix(maximumTextBytes - $0)) }
+        let text =
+            starts.first { isUTF8($0) }?.text
+            ?? bytes.prefix(maximumTextBytes).map { byte in
+                0x20..<0x7F ~= byte
+                    ? String(Unicode.Scalar(byte)) : (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16)
+            }.joined()
+        return isCut ? text + "…" : text
+    }
+}

@@ -1,0 +1,73 @@
+import KVProtocols
+
+/// Deletes the records that reclaim tasks name, in bounded steps. Its position only saves time: a new one finds the
+/// same garbage.
+package struct Reclaimer {
+    private static let stepRecords = 500
+    private static let stepBytes = 2 << 20
+    private static let stepScans = 40
+
+    /// The tasks up to this key were finished, or are deleted.
+    private var lastTask: Key?
+    /// The task in progress, and the key up to which its records are deleted.
+    private var progress: (task: Key, reach: Key)?
+
+    package init() {}
+
+    /// Returns whether more work is due. If the writes are not committed, discard this value too.
+    package mutating func step(in keyspace: Keyspace) throws -> Bool {
+        let (records, layout) = (keyspace.records, keyspace.layout)
+        let page = try records.scan(prefix: layout.reclaimQueue, after: lastTask, limit: Self.stepScans)
+        let firstFuture = ReclaimTask(.tree, id: 0, due: records.now + 1).key(in: layout)
+        for key in page.keys where key < firstFuture {
+            guard !isFull(records), try work(on: key, in: keyspace) else { return true }
+            lastTask = key
+        }
+        lastTask = page.reach.flatMap { $0 < firstFuture ? $0 : nil }
+        // Deleting a space adds tasks for its collections.
+        return lastTask != nil || keyspace.hasGarbage
+    }
+
+    private func isFull(_ records: RecordSet) -> Bool {
+        records.namedRecords >= 2 * Self.stepRecords || records.readBytes >= Self.stepBytes
+    }
+
+    /// Returns whether the task is finished.
+    private mutating func work(on key: Key, in keyspace: Keyspace) throws -> Bool {
+        let records = keyspace.records
+        // A record that is not a task may be a user's, or of a later format.
+        guard let stored = try records.get(key), let task = try? ReclaimTask(stored: stored.bytes) else { return true }
+        if try isGarbage(task, in: keyspace) {
+            let after = progress?.task == key ? progress?.reach : nil
+            let page = try records.scan(prefix: task.prefix(in: keyspace.layout), after: after, limit: Self.stepRecords)
+            try records.prefetch(page.keys, upTo: Self.stepBytes)
+            for name in page.keys {
+                try keyspace.delete(name)
+                progress = (key, name)
+                if records.readBytes >= 2 * Self.stepBytes { return false }
+            }
+            progress = page.reach.map { (key, $0) }
+            guard progress == nil else { return false }
+        }
+        try records.put(key, nil)
+        return true
+    }
+
+    /// A restore can bring back the owner of a task's records, and another leader's clock may not have reached its
+    /// expiry.
+    private func isGarbage(_ task: ReclaimTask, in keyspace: Keyspace) throws -> Bool {
+        switch task.kind {
+        case .space: return try !keyspace.root().spaces.contains(task.id)
+        case .scripts: return try keyspace.root().scriptGeneration != task.id
+        case .tree:
+            guard let owner = try? Key(validating: task.owner), owner.hasPrefix(keyspace.layout.prefix) else {
+                return false
+            }
+            guard let head = try keyspace.head(at: owner), head.tree == task.id else { return true }
+            if head.expiresAt > task.due {
+                try keyspace.schedule(ReclaimTask(.tree, id: task.id, due: head.expiresAt, owner: task.owner))
+            }
+            return false
+        }
+    }
+}

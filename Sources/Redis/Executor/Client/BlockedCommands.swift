@@ -1,0 +1,117 @@
+import KVRedisCommands
+
+/// A listener's blocking commands. Each waits here, and runs again when the executor wakes it.
+final class BlockedCommands {
+    private final class Blocked {
+        var request: Request
+        var waiter: Request.Waiter
+        let completion: (Completion) -> Void
+        let startedAt: UInt64
+        /// Known once it has blocked.
+        var expiresAt: UInt64?
+        var attempt: Submission?
+        /// A wake-up arrived during the attempt.
+        var isWoken = false
+        var session: UInt64 = 0
+
+        init(_ request: Request, id: UInt64, now: UInt64, completion: @escaping (Completion) -> Void) {
+            (self.request, waiter, startedAt, self.completion) = (request, Request.Waiter(id: id), now, completion)
+        }
+    }
+
+    /// Milliseconds for which a pop's outcome is pursued. Giving up could lose its element, and clients expect to wait.
+    private static let patience: UInt64 = 30_000
+
+    private let courier: Courier
+    private let submit: (Submission) -> Void
+    private var all: [UInt64: Blocked] = [:]
+    private var lastID: UInt64 = 0
+    private var nextExpiry = UInt64.max
+    private var session: UInt64 = 0
+
+    init(_ courier: Courier, submit: @escaping (Submission) -> Void) { (self.courier, self.submit) = (courier, submit) }
+
+    /// Those that have found their keys empty.
+    var count: Int { all.values.count { $0.expiresAt != nil } }
+
+    /// Returns an ID for `cancel`.
+    func add(_ request: Request, completion: @escaping (Completion) -> Void) -> UInt64 {
+        lastID += 1
+        let blocked = Blocked(request, id: lastID, now: courier.host.now, completion: completion)
+        all[lastID] = blocked
+        attempt(blocked)
+        return lastID
+    }
+
+    func cancel(_ id: UInt64) {
+        all.removeValue(forKey: id)?.attempt?.cancel()
+        courier.cancelledWaiters.append(id)
+    }
+
+    func wake(_ id: UInt64) {
+        guard let blocked = all[id] else { return courier.cancelledWaiters.append(id) }
+        if blocked.attempt == nil { attempt(blocked) } else { blocked.isWoken = true }
+    }
+
+    /// A new session knows only the commands that have blocked in it.
+    func begin(session: UInt64) {
+        self.session = session
+        retry { $0.session != session }
+    }
+
+    /// Ends the commands that have no attempt in progress, so that their clients can go to another node.
+    func release() {
+        for id in all.filter({ $0.value.attempt == nil }).keys.sorted() {
+            courier.cancelledWaiters.append(id)
+            all.removeValue(forKey: id)?.completion(.failed(.unavailable))
+        }
+    }
+
+    func advance(now: UInt64) {
+        if now >= nextExpiry {
+            retry { now >= $0.expiresAt ?? .max }
+            nextExpiry = all.values.lazy.filter { $0.attempt == nil }.compactMap(\.expiresAt).min() ?? .max
+        }
+        if nextExpiry != .max { courier.host.schedule(after: nextExpiry - min(now, nextExpiry)) }
+    }
+
+    private func retry(where isIncluded: (Blocked) -> Bool) {
+        let due = all.values.filter { $0.attempt == nil && isIncluded($0) }
+        for blocked in due.sorted(by: { $0.waiter.id < $1.waiter.id }) { attempt(blocked) }
+    }
+
+    /// A timeout is one last attempt, so that its null reply is true at a single moment, like any read.
+    private func attempt(_ blocked: Blocked) {
+        let now = courier.host.now
+        blocked.waiter.isLast = now >= blocked.expiresAt ?? .max
+        blocked.request.waiter = blocked.waiter
+        blocked.isWoken = false
+        let deadline = now + courier.settings.timeout
+        let submission = Submission([blocked.request], deadline: deadline, finalDeadline: deadline + Self.patience) {
+            [self] in receive($0, for: blocked)
+        }
+        blocked.attempt = submission
+        submit(submission)
+    }
+
+    private func receive(_ completion: Completion, for blocked: Blocked) {
+        blocked.attempt = nil
+        if case .responses(let responses) = completion,
+            case .blocked(let session, let ticket, let timeout, let retry)? = responses.first
+        {
+            if let retry, let call = try? Request.Call(retry) { blocked.request.body = .call(call) }
+            let expiresAt = blocked.expiresAt ?? (timeout == 0 ? .max : blocked.startedAt + min(timeout, 1 << 62))
+            (blocked.waiter.ticket, blocked.session, blocked.expiresAt) = (ticket, session, expiresAt)
+            nextExpiry = min(nextExpiry, expiresAt)
+            // The response may come from a deduplication record of an earlier leader.
+            if blocked.isWoken || session != self.session { attempt(blocked) }
+            return
+        }
+        if completion == .failed(.unavailable), blocked.expiresAt != nil, !blocked.waiter.isLast {
+            return attempt(blocked)
+        }
+        all[blocked.waiter.id] = nil
+        if case .failed = completion { courier.cancelledWaiters.append(blocked.waiter.id) }
+        blocked.completion(completion)
+    }
+}

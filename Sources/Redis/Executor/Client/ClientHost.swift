@@ -1,0 +1,48 @@
+package import KVOperations
+package import KVRedisCommands
+
+/// The clocks, timers and route to the leader that a `DatabaseClient` uses. All calls are on one thread.
+package protocol ClientHost: AnyObject {
+    /// Monotonic milliseconds.
+    var now: UInt64 { get }
+    /// Milliseconds since 1970.
+    var wall: UInt64 { get }
+    /// Sends a message to the database's executor. `completion` is called once, after this has returned.
+    func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void)
+    /// Calls `DatabaseClient.advance` within this many milliseconds, but not before this has returned.
+    func schedule(after milliseconds: UInt64)
+}
+
+/// Why requests have no response.
+package enum Failure: Hashable, Sendable {
+    /// They may take effect now, later or never.
+    case uncertain
+    // In the other cases they have had no effect, and never will.
+    case unavailable
+    case diskFull
+    /// The cluster level is too low.
+    case unsupported
+}
+
+/// The responses to the first of the submitted requests, at least one; or the failure of all.
+package enum Completion: Hashable, Sendable {
+    case responses([Response])
+    case failed(Failure)
+}
+
+/// Sends messages in a listener's name.
+final class Courier {
+    unowned let host: any ClientHost
+    let settings: DatabaseClient.Settings
+    /// Sent with the next message. If that is lost, the executor wakes the waiter, and it is cancelled again.
+    var cancelledWaiters: [UInt64] = []
+
+    init(host: any ClientHost, settings: DatabaseClient.Settings) { (self.host, self.settings) = (host, settings) }
+
+    func send(_ body: ListenerMessage.Body, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
+        let message = ListenerMessage(
+            database: settings.database, sender: settings.sender, cancelledWaiters: cancelledWaiters, body: body)
+        cancelledWaiters = []
+        host.call(message.encoded, timeout: timeout, completion: completion)
+    }
+}

@@ -1,0 +1,142 @@
+import KVOperations
+import KVRedisCommands
+
+/// A listener's side of the protocol with its database's executor. It is shared by all connections, and confined to
+/// one thread.
+package final class DatabaseClient {
+    package struct Settings: Sendable {
+        package var database: String
+        /// Names the deduplication record. It must be random, and new for each process.
+        package var sender: UInt64
+        /// The `host:port` at which clients reach the listener.
+        package var address: String
+        /// Milliseconds after which a request without a result fails.
+        package var timeout: UInt64
+        package var valueBytes: Int
+
+        package init(database: String, sender: UInt64, address: String, timeout: UInt64, valueBytes: Int) {
+            (self.database, self.sender, self.address) = (database, sender, address)
+            (self.timeout, self.valueBytes) = (timeout, valueBytes)
+        }
+    }
+
+    /// Stops waiting for a submission, whose completion is then never called. Its writes may still take effect.
+    package typealias Cancellation = () -> Void
+
+    /// In milliseconds. Repeating a read is harmless, so a slow one need not end before the client's own timeout.
+    private static let readPatience: UInt64 = 30_000
+    private static let pollPause: UInt64 = 20
+
+    package let subscriptions = Subscriptions()
+    /// The database's listeners, as of the last poll; empty if that failed.
+    package private(set) var listeners: [ListenerAddress] = []
+    private let courier: Courier
+    private let reads: Lane
+    private let writes: Lane
+    private let blocked: BlockedCommands
+    private var session: UInt64 = 0
+    private var receivedEvents: UInt64 = 0
+    /// `nil` while a poll is outstanding.
+    private var nextPoll: UInt64? = 0
+    /// Topics to report after the next successful poll.
+    private var unannounced: Set<Topic> = []
+    private var isStopped = false
+
+    /// - Parameter host: must outlive the client.
+    package init(host: any ClientHost, settings: Settings) {
+        courier = Courier(host: host, settings: settings)
+        (reads, writes) = (Lane(courier, isForWrites: false), Lane(courier, isForWrites: true))
+        blocked = BlockedCommands(courier) { [reads, writes] in ($0.requests[0].mayWrite ? writes : reads).add($0) }
+    }
+
+    package var blockedCount: Int { blocked.count }
+    package var batches: UInt64 { reads.batches + writes.batches }
+    package var resends: UInt64 { writes.resends }
+    package var isIdle: Bool { reads.isIdle && writes.isIdle }
+
+    /// Runs requests in order, each at most once. To keep program order, a client must wait for the completion before
+    /// it submits more. Writes are durable when their responses arrive.
+    /// - Parameter requests: one that `travelsAlone`, or any number of others.
+    package func submit(_ requests: [Request], completion: @escaping (Completion) -> Void) -> Cancellation {
+        if requests.count == 1, case .call(let call) = requests[0].body {
+            if call.command.flags.contains(.blocking) {
+                let id = blocked.add(requests[0], completion: completion)
+                return { [blocked] in blocked.cancel(id) }
+            }
+            if call.command.flags.contains(.incremental) {
+                let command = IncrementalCommand(requests[0], enqueue: enqueue, completion: completion)
+                command.start()
+                return command.cancel
+            }
+        }
+        return enqueue(requests, completion).cancel
+    }
+
+    /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.
+    /// - Parameter completion: called after the first success or timeout.
+    package func announce(_ topics: [Topic], completion: @escaping () -> Void = {}) {
+        guard !topics.isEmpty, !isStopped else { return completion() }
+        let (first, rest) = (Array(topics.prefix(1_000)), Array(topics.dropFirst(1_000)))
+        _ = enqueue([subscriptions.request(for: first)]) { [self] result in
+            guard case .failed = result else { return announce(rest, completion: completion) }
+            unannounced.formUnion(topics)
+            completion()
+        }
+    }
+
+    package func advance() {
+        let now = courier.host.now
+        blocked.advance(now: now)
+        reads.advance(now: now)
+        writes.advance(now: now)
+        guard let due = nextPoll, !isStopped else { return }
+        if now >= due { poll() } else { courier.host.schedule(after: due - now) }
+    }
+
+    /// Stops polling, and fails the blocked commands. Call it repeatedly until `isIdle`.
+    package func stop() {
+        isStopped = true
+        blocked.release()
+    }
+
+    private func enqueue(_ requests: [Request], _ completion: @escaping (Completion) -> Void) -> Submission {
+        let (deadline, isWrite) = (courier.host.now + courier.settings.timeout, requests.contains(where: \.mayWrite))
+        let submission = Submission(
+            requests, deadline: deadline, finalDeadline: deadline + (isWrite ? 0 : Self.readPatience),
+            completion: completion)
+        (isWrite ? writes : reads).add(submission)
+        return submission
+    }
+
+    // MARK: Events
+
+    private func poll() {
+        nextPoll = nil
+        let poll = Poll(session: session, received: receivedEvents, address: courier.settings.address)
+        courier.send(.poll(poll), timeout: 4 * Listeners.pollMilliseconds) { [self] reply in
+            defer { courier.host.schedule(after: 0) }
+            guard case .response(let bytes) = reply, let news = try? PollReply(decoding: bytes) else {
+                (nextPoll, listeners) = (courier.host.now + Self.pollPause, [])
+                return
+            }
+            (nextPoll, listeners) = (0, news.listeners)
+            receive(news)
+        }
+    }
+
+    private func receive(_ news: PollReply) {
+        if news.session != session {
+            session = news.session
+            blocked.begin(session: session)
+            unannounced = Set(subscriptions.topics)
+        }
+        announce(Array(exchange(&unannounced, with: [])))
+        receivedEvents = news.offset + UInt64(news.events.count)
+        for event in news.events {
+            switch event {
+            case .wake(let waiter): blocked.wake(waiter)
+            case .message(let channel, let message): subscriptions.deliver(message, channel: channel)
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+package import KVRedisCommands
+
+/// Receives published messages.
+package protocol Subscriber: AnyObject {
+    /// - Parameter pattern: the pattern that matched, if the subscription is to one.
+    func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?)
+}
+
+/// The subscriptions of a listener's clients.
+package final class Subscriptions {
+    package static let maximumTopics = 100_000
+    /// Every published message is matched against every pattern.
+    package static let maximumPatterns = 1_024
+
+    private var subscribers: [Topic: [ObjectIdentifier: any Subscriber]] = [:]
+    private var patterns: [(name: Bytes, glob: Glob)] = []
+
+    /// Throws if the topic is new and over a limit.
+    package func check(_ topics: [Topic]) throws(CommandError) {
+        for topic in topics {
+            let limit = topic.isPattern ? CommandLimits.patternBytes : CommandLimits.channelBytes
+            guard topic.name.count <= limit else { throw CommandError("the name is longer than \(limit) bytes") }
+        }
+        let new = topics.filter { subscribers[$0] == nil }
+        guard subscribers.count + new.count <= Self.maximumTopics,
+            patterns.count + new.count(where: \.isPattern) <= Self.maximumPatterns
+        else {
+            throw CommandError(
+                "a listener supports at most \(Self.maximumTopics) channels and \(Self.maximumPatterns) patterns")
+        }
+    }
+
+    package func add(_ subscriber: any Subscriber, to topic: Topic) {
+        if topic.isPattern, subscribers[topic] == nil { patterns.append((topic.name, Glob(topic.name))) }
+        subscribers[topic, default: [:]][ObjectIdentifier(subscriber)] = subscriber
+    }
+
+    package func remove(_ subscriber: any Subscriber, from topic: Topic) {
+        subscribers[topic]?[ObjectIdentifier(subscriber)] = nil
+        guard subscribers[topic]?.isEmpty == true else { return }
+        subscribers[topic] = nil
+        if topic.isPattern { patterns.removeAll { $0.name == topic.name } }
+    }
+
+    /// The request that reports these topics to the executor.
+    package func request(for topics: [Topic]) -> Request { Request(.subscribe(topics.map { ($0, clients(of: $0)) })) }
+
+    func clients(of topic: Topic) -> Int { subscribers[topic]?.count ?? 0 }
+
+    var topics: [Topic] { Array(subscribers.keys) }
+
+    func deliver(_ message: Bytes, channel: Bytes) {
+        for subscriber in (subscribers[Topic(channel, isPattern: false)] ?? [:]).values {
+            subscriber.receive(message, channel: channel, pattern: nil)
+        }
+        for (name, glob) in patterns where glob.matches(channel) {
+            for subscriber in (subscribers[Topic(name, isPattern: true)] ?? [:]).values {
+                subscriber.receive(message, channel: channel, pattern: name)
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+import KVProtocols
+import KVRedisCommands
+
+/// The number and the responses of a sender's last batch that wrote. It is committed with the batch's writes, so the
+/// next leader can answer a repeated batch without running it again.
+struct DeduplicationRecord {
+    private static let lifetimeMilliseconds: UInt64 = 24 * 3_600_000
+    /// Room for the header within the node's value limit.
+    private static let headerBytes = 64
+
+    private let keyspace: Keyspace
+    private let sender: UInt64
+    /// 0 if there is no record.
+    private(set) var number: UInt64 = 0
+    private var parts = 0
+
+    /// - Throws: `MalformedBytes`, or the errors of reading.
+    init(of sender: UInt64, in keyspace: Keyspace) throws {
+        (self.keyspace, self.sender) = (keyspace, sender)
+        guard let first = try read(part: 0) else { return }
+        (number, parts) = (first.number, first.parts)
+    }
+
+    /// Whether the record of an earlier attempt may have expired by this leader's clock.
+    static func mayHaveExpired(_ batch: Batch, now: UInt64) -> Bool {
+        batch.mode == .repeated && now >= batch.sentAt + lifetimeMilliseconds / 2
+    }
+
+    func responses() throws -> Bytes {
+        var responses = Bytes()
+        for index in 0..<parts {
+            guard var part = try read(part: index), part.number == number else { throw MalformedBytes() }
+            responses += try part.reader.take(part.reader.remaining)
+        }
+        return responses
+    }
+
+    func save(_ responses: Bytes, of batch: Batch) throws {
+        let size = max(min(keyspace.records.limits.valueBytes, 1 << 20), 4_096) - Self.headerBytes
+        let count = max(1, (responses.count + size - 1) / size)
+        let expiresAt = max(keyspace.records.now, batch.sentAt) + Self.lifetimeMilliseconds
+        for index in 0..<count {
+            var bytes = Envelope.header(.deduplication)
+            bytes.appendVarint(batch.number)
+            bytes.appendCount(count)
+            bytes += responses[(index * size)...].prefix(size)
+            let key = keyspace.layout.deduplication(sender: sender, part: index)
+            try keyspace.records.put(key, RecordSet.Value(bytes, expiresAt: expiresAt))
+        }
+        for index in stride(from: count, to: min(parts, 4_096), by: 1) {
+            try keyspace.records.put(keyspace.layout.deduplication(sender: sender, part: index), nil)
+        }
+    }
+
+    private func read(part: Int) throws -> (number: UInt64, parts: Int, reader: ByteReader)? {
+        guard let stored = try keyspace.records.get(keyspace.layout.deduplication(sender: sender, part: part)) else {
+            return nil
+        }
+        var reader = try Envelope.open(stored.bytes, as: .deduplication)
+        return (try reader.varint(), try reader.count(), reader)
+    }
+}

@@ -1,0 +1,239 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// Runs the requests of one database during one leadership of its partition. One group commit is in progress at a
+/// time, so clients never conflict with each other.
+final class Executor {
+    private enum State {
+        case idle
+        /// The worker thread owns `environment`.
+        case offloaded
+        case committing
+    }
+
+    /// A batch is rejected after this many conflicts, which only writes over HTTP, expiry or a failover cause.
+    private static let maximumConflicts = 16
+    /// In milliseconds: how long scans wait for a new leader to sync before they fail, and the interval of timers.
+    private static let barrierPatience: UInt64 = 1_000
+    private static let tickInterval: UInt64 = 20
+
+    private let host: any ApplicationHost
+    private let layout: KeyLayout
+    private let limits: CommandLimits
+    private let environment: Environment
+    private var random: SeededRandom
+    private var state = State.idle
+    private var queue: [PendingBatch] = []
+    private var running: GroupCommit?
+    /// Messages that arrived while the worker thread was busy.
+    private var deferred: [() -> Void] = []
+    private var reclaiming = ReclaimSchedule()
+    /// Since when the replica may lack committed keys; `nil` once a barrier has shown that it has all.
+    private var incompleteSince: UInt64?
+    private var isBarrierPending = false
+    private var needsWorker = false
+    private var pausedUntil: UInt64 = 0
+    private var nextTick: UInt64 = 0
+    private var isStopped = false
+
+    init(host: any ApplicationHost, layout: KeyLayout, settings: RedisApplication.Settings, seed: UInt64) {
+        (self.host, self.layout, limits, random) = (host, layout, settings.limits, SeededRandom(seed: seed))
+        environment = Environment(seed: random.next(), makeEngine: settings.makeEngine)
+        incompleteSince = host.now
+    }
+
+    func receive(_ message: ListenerMessage, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
+        if isStopped { return reply(.refused(.notLeader(leader: nil))) }
+        if state == .offloaded { return deferred.append { [self] in receive(message, isLocal: isLocal, reply: reply) } }
+        cancel(message.cancelledWaiters.map { WaitList.ID(sender: message.sender, number: $0) })
+        switch message.body {
+        case .poll(let poll):
+            environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
+        case .batch(let batch):
+            // A sender waits for one batch that reads and one that writes, which bounds the queue.
+            let isReplaced: (PendingBatch) -> Bool = {
+                $0.sender == message.sender && ($0.batch.mode == .reads) == (batch.mode == .reads)
+            }
+            if let index = queue.firstIndex(where: isReplaced) { queue.remove(at: index).reply(.refused(.timeout)) }
+            queue.append(PendingBatch(sender: message.sender, batch: batch, reply: reply))
+        }
+    }
+
+    func advance() {
+        guard state != .offloaded, !isStopped else { return }
+        if host.now >= nextTick { tick() }
+        environment.listeners.answerPolls(now: host.now)
+        while state == .idle, !isStopped, host.now >= pausedUntil {
+            if incompleteSince == nil, reclaiming.isDue(now: host.now) {
+                reclaim()
+            } else if queue.isEmpty {
+                break
+            } else {
+                begin()
+            }
+        }
+    }
+
+    func stop() {
+        isStopped = true
+        if state == .committing { for pending in running?.batches ?? [] { pending.reply(.unknown) } }
+        for pending in (state == .offloaded ? running?.batches ?? [] : []) + queue {
+            pending.reply(.refused(.notLeader(leader: nil)))
+        }
+        (running, queue) = (nil, [])
+        if state != .offloaded { environment.listeners.stop() }
+        resumeDeferred()
+    }
+
+    private func tick() {
+        nextTick = host.now + Self.tickInterval
+        let senders = environment.listeners.expire(now: host.now)
+        cancel(environment.waitList.abandoned(by: senders, now: host.now))
+        guard incompleteSince != nil, !isBarrierPending else { return }
+        isBarrierPending = true
+        let since = incompleteSince
+        host.submit(.barrier) { [self] outcome in
+            isBarrierPending = false
+            if outcome == .passed, incompleteSince == since { incompleteSince = nil }
+        }
+    }
+
+    private func cancel(_ waiters: [WaitList.ID]) {
+        guard !waiters.isEmpty else { return }
+        environment.listeners.wake(environment.waitList.cancel(waiters, now: host.now))
+    }
+
+    private func resumeDeferred() {
+        let messages = deferred
+        deferred = []
+        for receive in messages { receive() }
+    }
+
+    // MARK: Group commits
+
+    private func makeKeyspace() -> (Keyspace, LeaderSource) {
+        let scans: LeaderSource.Scans =
+            incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed
+        let source = LeaderSource(host.reader, scans: scans)
+        let records = RecordSet(source: source, now: host.wall, limits: limits)
+        return (Keyspace(records: records, layout: layout, seed: random.next()), source)
+    }
+
+    /// Runs `work` on the worker thread, and then `completion` here unless the executor has stopped.
+    private func offload(
+        _ source: LeaderSource, _ work: @escaping () throws -> Transaction?,
+        completion: @escaping (Result<Transaction?, any Error>) -> Void
+    ) {
+        state = .offloaded
+        var result = Result<Transaction?, any Error>.success(nil)
+        host.offload { reader in
+            source.continueOnWorker(with: reader)
+            result = Result(catching: work)
+        } then: { [self] in
+            state = .idle
+            guard !isStopped else { return environment.listeners.stop() }
+            resumeDeferred()
+            completion(result)
+        }
+    }
+
+    private func begin() {
+        // A transaction on a full disk succeeds only if all of its batches delete.
+        let deletes = queue.first { $0.batch.mode != .reads }?.batch.mode == .deletes
+        let isTaken: (PendingBatch) -> Bool = { $0.batch.mode != .reads && ($0.batch.mode == .deletes) == deletes }
+        let batches = pendingReads + queue.filter(isTaken)
+        queue.removeAll { $0.batch.mode == .reads || isTaken($0) }
+        let (keyspace, source) = makeKeyspace()
+        let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
+        running = group
+        let isSlow = host.areReadsSlow
+        let work = {
+            // A record that cannot be prefetched fails the command that needs it.
+            if isSlow { try? group.prefetch() }
+            try group.run()
+            return try Transaction(keyspace) as Transaction?
+        }
+        guard
+            exchange(&needsWorker, with: false) || isSlow
+                || batches.contains(where: { $0.batch.requests.contains(where: \.isLong) })
+        else { return submit(group, Result(catching: work)) }
+        if !isSlow { try? group.prefetch() }
+        offload(source, work) { [self] in submit(group, $0) }
+    }
+
+    private var pendingReads: [PendingBatch] { queue.filter { $0.batch.mode == .reads } }
+
+    private func submit(_ group: GroupCommit, _ result: Result<Transaction?, any Error>) {
+        switch result {
+        case .success(let transaction?):
+            state = .committing
+            host.submit(.transaction(transaction)) { [self] outcome in
+                guard !isStopped else { return }
+                (state, running) = (.idle, nil)
+                finish(group, outcome, isWrite: !transaction.then.isEmpty)
+            }
+            return
+        case .failure(let interruption as LeaderSource.Interruption):
+            if interruption == .needsWorker { needsWorker = true } else { pausedUntil = host.now + 5 }
+            queue.insert(contentsOf: group.batches, at: 0)
+        case .success(nil), .failure:
+            for pending in group.batches { pending.reply(.refused(.failed)) }
+        }
+        running = nil
+    }
+
+    private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
+        var again = Array(group.batches[group.replies.count...])
+        let ran = group.batches[..<group.replies.count]
+        if case .transacted(true, _) = outcome {
+            // Reads are answered after the writes of the same group commit are durable, and ordered before them.
+            for (pending, reply) in zip(ran, group.replies) { pending.reply(reply) }
+            for (channel, message) in group.publications { environment.listeners.publish(message, to: channel) }
+            wake(group.readiness)
+            if group.keyspace.hasGarbage { reclaiming.hurry(now: host.now) }
+            return queue.insert(contentsOf: again, at: 0)
+        }
+        // The waiters that this attempt took out of line may not come back.
+        wake(group.changedTargets.map { ($0, 1) })
+        for var pending in ran {
+            switch outcome {
+            case .transacted where pending.conflicts < Self.maximumConflicts:
+                pending.conflicts += 1
+                again.append(pending)
+            case .transacted: pending.reply(.refused(.overloaded))
+            case .refused(let refusal) where !isWrite || pending.batch.mode != .reads: pending.reply(.refused(refusal))
+            case .refused: again.append(pending)
+            default: pending.reply(.unknown)
+            }
+        }
+        if case .unknown = outcome { incompleteSince = host.now }
+        queue.insert(contentsOf: again, at: 0)
+    }
+
+    private func wake(_ readiness: [(target: WaitList.Target, count: Int)]) {
+        for (target, count) in readiness {
+            environment.listeners.wake(environment.waitList.wake(target, count: count, now: host.now))
+        }
+    }
+
+    // MARK: Reclaiming
+
+    private func reclaim() {
+        let (keyspace, source) = makeKeyspace()
+        var (reclaimer, hasMore) = (reclaiming.begin(now: host.now), false)
+        offload(source) {
+            hasMore = try reclaimer.step(in: keyspace)
+            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace)
+        } completion: { [self] result in
+            // After a failure the step is repeated, from the position before it.
+            guard case .success(let transaction) = result else { return }
+            guard let transaction else { return reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now) }
+            state = .committing
+            host.submit(.transaction(transaction)) { [self] outcome in
+                state = .idle
+                if case .transacted(true, _) = outcome { reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now) }
+            }
+        }
+    }
+}

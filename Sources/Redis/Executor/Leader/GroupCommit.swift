@@ -1,0 +1,147 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// A batch at the executor.
+struct PendingBatch {
+    let sender: UInt64
+    let batch: Batch
+    let reply: (ApplicationReply) -> Void
+    /// How often a record that it read has turned out to be stale.
+    var conflicts = 0
+}
+
+/// Runs batches one after another on the leader's replica, and turns them into one transaction. That compares every
+/// record that was read, so no result is valid until it has succeeded.
+final class GroupCommit {
+    /// No further request starts beyond these sizes, which keeps latency and failover time low.
+    private static let targetRecords = 1_000
+    private static let targetBytes = 1 << 20
+    private static let targetReadBytes = 16 << 20
+
+    let batches: [PendingBatch]
+    let keyspace: Keyspace
+    let source: LeaderSource
+    /// The replies to the first batches. The others have not started.
+    private(set) var replies: [ApplicationReply] = []
+    /// How many waiters each key can serve.
+    private(set) var readiness: [(target: WaitList.Target, count: Int)] = []
+    private var runner: RequestRunner
+    private var startedAt: UInt64 = 0
+    private var hasRunRequest = false
+
+    /// - Parameter batches: those that only read come first, so that WATCH never sees an uncommitted write.
+    init(_ batches: [PendingBatch], keyspace: Keyspace, source: LeaderSource, environment: Environment, now: UInt64) {
+        (self.batches, self.keyspace, self.source) = (batches, keyspace, source)
+        runner = RequestRunner(keyspace: keyspace, environment: environment, now: now)
+        keyspace.reclaimsImmediately = batches.contains { $0.batch.mode == .deletes }
+    }
+
+    var publications: [(channel: Bytes, message: Bytes)] { runner.publications }
+    var changedTargets: [WaitList.Target] { runner.targets }
+
+    /// Loads the records that the commands name, to save the worker thread a round trip for each.
+    func prefetch() throws {
+        let layout = keyspace.layout
+        let writers = batches.filter { $0.batch.mode != .reads }
+        try keyspace.records.prefetch([layout.root] + writers.map { layout.deduplication(sender: $0.sender, part: 0) })
+        var keys: [Key] = []
+        for request in batches.lazy.flatMap(\.batch.requests).prefix(Self.targetRecords) {
+            for call in request.calls where keys.count < Self.targetRecords {
+                for key in call.command.keys(in: call.arguments).prefix(256) where key.count <= CommandLimits.keyBytes {
+                    keys.append(try keyspace.storedKey(key, in: request.database))
+                }
+                if call.command.name.hasPrefix("evalsha"), call.arguments[1].count == 40,
+                    case let key = try keyspace.scriptKey(call.arguments[1]), (try? Key(validating: key.bytes)) != nil
+                {
+                    keys.append(key)
+                }
+            }
+        }
+        try keyspace.records.prefetch(keys, upTo: Self.targetBytes)
+    }
+
+    func run() throws {
+        startedAt = source.milliseconds
+        for pending in batches where !isFull {
+            keyspace.records.limits.valueBytes = min(pending.batch.valueBytes, keyspace.records.limits.writtenBytes / 2)
+            do {
+                replies.append(try run(pending.batch, from: pending.sender))
+            } catch is MalformedBytes {
+                // Without its deduplication record, the outcome of an earlier attempt cannot be found out.
+                replies.append(.unknown)
+            }
+        }
+        try findReadiness()
+    }
+
+    private var isFull: Bool {
+        let records = keyspace.records
+        return hasRunRequest
+            && (records.namedRecords >= Self.targetRecords || records.writtenBytes >= Self.targetBytes
+                || records.readBytes >= Self.targetReadBytes
+                || source.milliseconds >= startedAt + source.budgetMilliseconds)
+    }
+
+    private func run(_ batch: Batch, from sender: UInt64) throws -> ApplicationReply {
+        keyspace.records.beginUnit()
+        let record = batch.mode == .reads ? nil : try DeduplicationRecord(of: sender, in: keyspace)
+        if let record {
+            if record.number == batch.number { return .response(try record.responses()) }
+            // The sender of an older batch has moved on.
+            if record.number > batch.number { return .unknown }
+            if DeduplicationRecord.mayHaveExpired(batch, now: keyspace.records.now) { return .unknown }
+        }
+        var (output, needsRecord) = (Bytes(), batch.mode == .repeated)
+        for (index, request) in batch.requests.enumerated() {
+            guard index == 0 || output.count < Self.targetBytes && !isFull else { break }
+            let (response, hasEffect) = try runner.run(request, from: sender, mode: batch.mode)
+            hasRunRequest = true
+            // A long reply is not worth storing: the read runs again, at the start of the next batch.
+            if needsRecord, !hasEffect, response.bytes > Self.targetBytes { break }
+            needsRecord = needsRecord || hasEffect
+            response.write(to: &output)
+        }
+        if needsRecord, batch.mode != .deletes {
+            keyspace.records.beginUnit()
+            try record?.save(output, of: batch)
+        }
+        return .response(output)
+    }
+
+    private func findReadiness() throws {
+        let waitList = runner.environment.waitList
+        guard !waitList.isEmpty else { return }
+        let written = keyspace.storedCollections.map {
+            WaitList.Target(database: $0.database, key: $0.key, type: $0.type)
+        }
+        let isSwapped = keyspace.records.isWritten(keyspace.layout.root)
+        var seen: Set<WaitList.Target> = []
+        for target in isSwapped ? waitList.targets : runner.targets + written
+        where waitList.hasWaiters(for: target) && seen.insert(target).inserted {
+            // After SWAPDB, all try again: there may be too many keys to read.
+            guard !isSwapped, target.type != .stream else {
+                readiness.append((target, .max))
+                continue
+            }
+            keyspace.records.beginUnit()
+            let stored = try keyspace.records.get(keyspace.storedKey(target.key, in: target.database))
+            guard let entry = stored.flatMap({ try? Entry(stored: $0) }), entry.type == target.type else { continue }
+            readiness.append((target, entry.count))
+        }
+    }
+}
+
+extension Transaction {
+    /// Even a group commit that read nothing has to confirm that this node is still the leader.
+    init(_ keyspace: Keyspace) throws {
+        keyspace.records.beginUnit()
+        _ = try keyspace.records.get(keyspace.layout.root)
+        self.init(
+            tests: keyspace.records.comparisons.map { key, version in Test(key, version.map { .version($0) } ?? .absent)
+            },
+            then: keyspace.records.writes.map { key, value in
+                value.map { .put(key, value: $0.bytes, expiresAt: $0.expiresAt, .none) } ?? .delete(key, .none)
+            }, otherwise: [])
+    }
+}

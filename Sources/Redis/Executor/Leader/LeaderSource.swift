@@ -1,0 +1,51 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// Reads a group commit's records from the leader's replica, on the event loop or from the worker thread.
+final class LeaderSource: RecordSource {
+    /// Ends the attempt. The executor runs it again.
+    enum Interruption: Error {
+        /// The work is too long for the event loop.
+        case needsWorker
+        /// A scan has to wait until the replica is known to be complete.
+        case needsBarrier
+    }
+
+    enum Scans {
+        case allowed, deferred, rejected
+    }
+
+    private static let inlineBytes = 2 << 20
+
+    private var reader: any PartitionReader
+    private var isInline = true
+    private var bytes = 0
+    private let scans: Scans
+
+    init(_ reader: any PartitionReader, scans: Scans) { (self.reader, self.scans) = (reader, scans) }
+
+    func continueOnWorker(with reader: any PartitionReader) { (self.reader, isInline) = (reader, false) }
+
+    /// Monotonic.
+    var milliseconds: UInt64 { reader.milliseconds }
+    /// How long a group commit may keep taking requests.
+    var budgetMilliseconds: UInt64 { isInline ? 10 : 100 }
+
+    func read(_ keys: [Key]) throws -> [Record?] {
+        guard isInline else { return try reader.read(keys) }
+        guard bytes <= Self.inlineBytes else { throw Interruption.needsWorker }
+        let records = try reader.read(keys)
+        for record in records { bytes += record?.value?.count ?? 0 }
+        return records
+    }
+
+    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+        if isInline { throw Interruption.needsWorker }
+        if scans == .deferred { throw Interruption.needsBarrier }
+        guard scans == .allowed, let page = try reader.keys(prefix: prefix, after: after, limit: limit) else {
+            throw CommandAbort(CommandError("keys cannot be listed while the partition is being repaired; retry later"))
+        }
+        return page
+    }
+}

@@ -1,0 +1,140 @@
+import KVOperations
+import KVRedisCommands
+
+/// The executor's sessions with the listeners: their subscriptions, and the events that they poll for.
+final class Listeners {
+    private final class Session {
+        let sender: UInt64
+        let id: UInt64
+        var seenAt: UInt64
+        var address: ListenerAddress?
+        var topics: [Topic: Int] = [:]
+        var patterns: [Bytes: Glob] = [:]
+        /// Unacknowledged events, and the number of those before them.
+        var events: [Event] = []
+        var acknowledged: UInt64 = 0
+        var eventBytes = 0
+        var poll: (due: UInt64, reply: (ApplicationReply) -> Void)?
+
+        init(sender: UInt64, id: UInt64, now: UInt64) { (self.sender, self.id, seenAt) = (sender, id, now) }
+    }
+
+    /// In milliseconds: how long a poll is held, and after how long a silent listener is forgotten.
+    static let pollMilliseconds: UInt64 = 500
+    private static let silenceMilliseconds: UInt64 = 3_000
+    /// A listener that is further behind loses its session, and with it these events.
+    private static let maximumEventBytes = 32 << 20
+    private static let replyBytes = 4 << 20
+
+    /// There is one for each node, so a linear search is fast.
+    private var sessions: [Session] = []
+    private var random: SeededRandom
+    private(set) var channels: [Bytes: Int] = [:]
+    private(set) var patterns: [Bytes: Int] = [:]
+
+    init(seed: UInt64) { random = SeededRandom(seed: seed) }
+
+    var isEmpty: Bool { sessions.isEmpty }
+
+    /// The ID of the sender's session, which is started if necessary.
+    @discardableResult
+    func touch(_ sender: UInt64, now: UInt64) -> UInt64 { session(of: sender, now: now).id }
+
+    private func session(of sender: UInt64, now: UInt64) -> Session {
+        if let session = sessions.first(where: { $0.sender == sender }) {
+            session.seenAt = max(session.seenAt, now)
+            return session
+        }
+        let session = Session(sender: sender, id: random.next() | 1, now: now)
+        sessions.append(session)
+        return session
+    }
+
+    // MARK: Subscriptions
+
+    func subscribe(_ sender: UInt64, to topic: Topic, clients: Int, now: UInt64) {
+        set(topic, clients: clients, in: session(of: sender, now: now))
+    }
+
+    private func set(_ topic: Topic, clients: Int, in session: Session) {
+        let change = clients - (session.topics[topic] ?? 0)
+        session.topics[topic] = clients > 0 ? clients : nil
+        let total = (topic.isPattern ? patterns[topic.name] : channels[topic.name]).map { $0 + change } ?? change
+        if topic.isPattern {
+            session.patterns[topic.name] = clients > 0 ? Glob(topic.name) : nil
+            patterns[topic.name] = total > 0 ? total : nil
+        } else {
+            channels[topic.name] = total > 0 ? total : nil
+        }
+    }
+
+    // MARK: Events
+
+    func publish(_ message: Bytes, to channel: Bytes) {
+        let topic = Topic(channel, isPattern: false)
+        for session in sessions
+        where session.topics[topic] != nil || session.patterns.values.contains(where: { $0.matches(channel) }) {
+            add(.message(channel: channel, message), to: session)
+        }
+    }
+
+    func wake(_ waiters: [WaitList.ID]) {
+        for waiter in waiters {
+            guard let session = sessions.first(where: { $0.sender == waiter.sender }) else { continue }
+            add(.wake(waiter: waiter.number), to: session)
+        }
+    }
+
+    private func add(_ event: Event, to session: Session) {
+        session.events.append(event)
+        session.eventBytes += event.bytes
+    }
+
+    func receive(
+        _ poll: Poll, from sender: UInt64, isLocal: Bool, now: UInt64, reply: @escaping (ApplicationReply) -> Void
+    ) {
+        let session = session(of: sender, now: now)
+        session.poll?.reply(.unknown)
+        session.address = ListenerAddress(address: poll.address, isAtLeader: isLocal)
+        guard poll.session == session.id else { return session.poll = (now, reply) }
+        let count = Int(min(poll.received - min(poll.received, session.acknowledged), UInt64(session.events.count)))
+        session.eventBytes -= session.events[..<count].reduce(0) { $0 + $1.bytes }
+        session.events.removeFirst(count)
+        session.acknowledged += UInt64(count)
+        session.poll = (now + Self.pollMilliseconds, reply)
+    }
+
+    /// Answers the polls that have events or are due.
+    func answerPolls(now: UInt64) {
+        for session in sessions {
+            guard let poll = session.poll, now >= poll.due || !session.events.isEmpty else { continue }
+            var bytes = 0
+            let events = session.events.prefix { event in
+                defer { bytes += event.bytes }
+                return bytes < Self.replyBytes
+            }
+            session.poll = nil
+            let listeners = sessions.compactMap(\.address)
+            let news = PollReply(
+                session: session.id, offset: session.acknowledged, events: Array(events), listeners: listeners)
+            poll.reply(.response(news.encoded))
+        }
+    }
+
+    /// Ends the sessions of listeners that are silent or too far behind, and returns their senders.
+    func expire(now: UInt64) -> Set<UInt64> {
+        let ended = sessions.filter {
+            now >= $0.seenAt + Self.silenceMilliseconds || $0.eventBytes > Self.maximumEventBytes
+        }
+        for session in ended {
+            for topic in session.topics.keys { set(topic, clients: 0, in: session) }
+            session.poll?.reply(.unknown)
+        }
+        sessions.removeAll { session in ended.contains { $0 === session } }
+        return Set(ended.map(\.sender))
+    }
+
+    func stop() {
+        for session in sessions { session.poll.take()?.reply(.refused(.notLeader(leader: nil))) }
+    }
+}

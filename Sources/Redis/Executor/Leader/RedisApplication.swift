@@ -1,0 +1,45 @@
+package import KVOperations
+package import KVRedisCommands
+
+/// The executors of the databases in one partition, during one leadership.
+package final class RedisApplication: PartitionApplication {
+    package struct Settings: Sendable {
+        package var limits = CommandLimits()
+        package var makeEngine: @Sendable () -> (any ScriptEngine)?
+
+        package init(makeEngine: @escaping @Sendable () -> (any ScriptEngine)?) { self.makeEngine = makeEngine }
+    }
+
+    private let host: any ApplicationHost
+    private let settings: Settings
+    private var random: SeededRandom
+    private var executors: [(database: String, executor: Executor)] = []
+
+    /// - Parameter seed: must differ for each leadership, because tree IDs and page stamps are drawn from it.
+    package init(host: any ApplicationHost, settings: Settings, seed: UInt64) {
+        (self.host, self.settings, random) = (host, settings, SeededRandom(seed: seed))
+    }
+
+    package func receive(_ request: [UInt8], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
+        guard let message = try? ListenerMessage(decoding: request), let executor = executor(of: message.database)
+        else {
+            return reply(.refused(.failed))
+        }
+        executor.receive(message, isLocal: isLocal, reply: reply)
+    }
+
+    package func advance() { for entry in executors { entry.executor.advance() } }
+
+    package func stop() {
+        for entry in executors { entry.executor.stop() }
+        executors = []
+    }
+
+    private func executor(of database: String) -> Executor? {
+        if let entry = executors.first(where: { $0.database == database }) { return entry.executor }
+        guard let layout = KeyLayout(database: database), host.holds(layout.root) else { return nil }
+        let executor = Executor(host: host, layout: layout, settings: settings, seed: random.next())
+        executors.append((database, executor))
+        return executor
+    }
+}

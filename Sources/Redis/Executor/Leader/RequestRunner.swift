@@ -1,0 +1,145 @@
+import KVProtocols
+package import KVRedisCommands
+
+/// Runs one request, and applies all of its writes or none.
+struct RequestRunner {
+    /// The reply to a request that writes is stored in a deduplication record.
+    static let storedReplyBytes = 8 << 20
+
+    let keyspace: Keyspace
+    let environment: Environment
+    /// Monotonic milliseconds.
+    let now: UInt64
+    private(set) var publications: [(channel: Bytes, message: Bytes)] = []
+    /// The keys whose line of waiters has changed.
+    private(set) var targets: [WaitList.Target] = []
+
+    init(keyspace: Keyspace, environment: Environment, now: UInt64) {
+        (self.keyspace, self.environment, self.now) = (keyspace, environment, now)
+    }
+
+    /// - Returns: also whether running the request again would have another effect.
+    mutating func run(_ request: Request, from sender: UInt64, mode: Batch.Mode) throws -> (Response, hasEffect: Bool) {
+        let records = keyspace.records
+        records.beginUnit()
+        let context = CommandContext(
+            keyspace: keyspace, environment: environment, database: request.database, version: request.version)
+        context.mayWrite = request.isWritePermitted && mode != .reads
+        let failure: CommandError
+        do {
+            let response = try respond(to: request, from: sender, context)
+            let hasEffect = records.hasUnitWritten || !context.publications.isEmpty
+            try check(response, hasEffect: hasEffect, mode: mode)
+            publications += context.publications
+            return (response, hasEffect)
+        } catch let abort as CommandAbort {
+            failure = abort.error
+        } catch let error as CommandError {
+            failure = error
+        }
+        records.rollBackUnit()
+        keyspace.forgetRoot()
+        return (.reply(failure.reply.encoded(as: request.version)), false)
+    }
+
+    private func check(_ response: Response, hasEffect: Bool, mode: Batch.Mode) throws {
+        if mode == .deletes, keyspace.records.hasUnitStoredValues { throw CommandError.diskFull }
+        let limit = hasEffect ? Self.storedReplyBytes : CommandLimits.replyBytes
+        guard response.bytes > limit else { return }
+        throw CommandAbort.overLimit("\(hasEffect ? "writes and " : "")returns more than \(limit) bytes")
+    }
+
+    private mutating func respond(to request: Request, from sender: UInt64, _ context: CommandContext) throws
+        -> Response
+    {
+        switch request.body {
+        case .answered(let reply):
+            return .reply(reply)
+        case .call(let call):
+            if let waiter = request.waiter { return try block(call, waiter, from: sender, context) }
+            context.resumePosition = request.resumePosition
+            let reply = try context.call(call.command, call.arguments)
+            let isIncremental = request.resumePosition != nil || context.continuation != nil
+            return isIncremental ? Self.part(reply, context) : .reply(reply.encoded(as: request.version))
+        case .transaction(let steps, let watches):
+            return try transact(steps, watches, context)
+        case .watch(let keys):
+            return .versions(
+                try keys.map { try keyspace.records.version(of: keyspace.storedKey($0, in: request.database)) })
+        case .subscribe(let changes):
+            for (topic, clients) in changes {
+                environment.listeners.subscribe(sender, to: topic, clients: clients, now: now)
+            }
+            return .reply([])
+        }
+    }
+
+    private func transact(_ steps: [Request.Step], _ watches: [Request.Watch], _ context: CommandContext) throws
+        -> Response
+    {
+        let (database, version) = (context.database, context.version)
+        for watch in watches {
+            let key = try keyspace.storedKey(watch.key, in: watch.database)
+            guard try keyspace.records.version(of: key) == watch.version, !keyspace.records.isWritten(key) else {
+                return .reply(Reply.nullArray.encoded(as: version))
+            }
+        }
+        context.isStandalone = false
+        var output = Bytes()
+        output.appendHeader("*", Int64(steps.count))
+        for step in steps where output.count <= CommandLimits.replyBytes {
+            switch step {
+            case .answered(let reply): output += reply
+            case .call(let call): try context.call(call.command, call.arguments).write(to: &output, as: version)
+            }
+        }
+        return context.database == database ? .reply(output) : .selected(output, database: context.database)
+    }
+
+    private mutating func block(
+        _ call: Request.Call, _ waiter: Request.Waiter, from sender: UInt64, _ context: CommandContext
+    ) throws -> Response {
+        let id = WaitList.ID(sender: sender, number: waiter.id)
+        targets += environment.waitList.remove(id)
+        context.ticket = waiter.ticket
+        environment.yieldsToWaiters = !waiter.isLast
+        let reply = try context.call(call.command, call.arguments)
+        guard let wait = context.pendingWait, !waiter.isLast else { return .reply(reply.encoded(as: context.version)) }
+        let ticket = waiter.ticket ?? environment.waitList.newTicket(wall: context.now)
+        let awaited = wait.keys.map { WaitList.Target(database: context.database, key: $0, type: wait.type) }
+        environment.waitList.add(id, ticket: ticket, targets: awaited)
+        // A stream that has entries is not ready for a client that has seen them.
+        if wait.type != .stream { targets += awaited }
+        let session = environment.listeners.touch(sender, now: now)
+        return .blocked(session: session, ticket: ticket, timeout: wait.timeout, retry: wait.retry)
+    }
+
+    private static func part(_ reply: Reply, _ context: CommandContext) -> Response {
+        switch reply {
+        case .integer(let count):
+            return .partial(count: Int(count), elements: nil, next: context.continuation)
+        case .array(let items):
+            var elements = Bytes()
+            for item in items { item.write(to: &elements, as: context.version) }
+            return .partial(count: items.count, elements: elements, next: context.continuation)
+        default:
+            return .reply(reply.encoded(as: context.version))
+        }
+    }
+}
+
+extension Response {
+    /// The size of the reply.
+    var bytes: Int {
+        switch self {
+        case .reply(let reply), .selected(let reply, _): reply.count
+        case .partial(_, let elements, _): elements?.count ?? 0
+        case .versions, .blocked: 0
+        }
+    }
+}
+
+extension CommandError {
+    package static let diskFull = CommandError(
+        code: "OOM", "the disk is full and the command was not applied; delete keys with DEL or add disk space")
+}

@@ -1,0 +1,258 @@
+import KVProtocols
+import KVRedisCommands
+
+// These layouts belong to cluster level 8, and responses are also stored. Additions need a new tag and level.
+
+extension Bytes {
+    fileprivate mutating func append(flag: Bool) { append(flag ? 1 : 0) }
+
+    fileprivate mutating func append(optional bytes: Bytes?) {
+        append(flag: bytes != nil)
+        if let bytes { appendSized(bytes) }
+    }
+
+    fileprivate mutating func append(list: [Bytes]) {
+        appendCount(list.count)
+        for item in list { appendSized(item) }
+    }
+
+    fileprivate mutating func append(version: Version?) {
+        append(flag: version != nil)
+        guard let version else { return }
+        appendVarint(version.ballot.counter)
+        appendVarint(UInt64(version.ballot.node.rawValue))
+        appendVarint(version.sequence)
+    }
+}
+
+extension ByteReader {
+    fileprivate mutating func flag() throws -> Bool { try byte() != 0 }
+    fileprivate mutating func optional() throws -> Bytes? { try flag() ? sized() : nil }
+    fileprivate mutating func arguments() throws -> [Bytes] { try list { try $0.sized() } }
+
+    fileprivate mutating func version() throws -> Version? {
+        guard try flag() else { return nil }
+        let (counter, node) = (try varint(), NodeID(UInt32(truncatingIfNeeded: try varint())))
+        return Version(ballot: Ballot(counter: counter, node: node), sequence: try varint())
+    }
+
+    fileprivate mutating func database() throws -> Int {
+        guard case let number = Int(try byte()), number < CommandLimits.databases else { throw MalformedBytes() }
+        return number
+    }
+
+    /// A newer listener may know commands that this node does not. They get the usual error.
+    fileprivate mutating func step(_ version: ProtocolVersion) throws -> Request.Step {
+        let arguments = try arguments()
+        do { return .call(try Request.Call(arguments)) } catch { return .answered(error.reply.encoded(as: version)) }
+    }
+}
+
+extension Request {
+    fileprivate func write(to bytes: inout Bytes) {
+        bytes.append(UInt8(database))
+        bytes.append(version.rawValue)
+        bytes.append(flag: isWritePermitted)
+        bytes.append(optional: resumePosition)
+        bytes.append(flag: waiter != nil)
+        if let waiter {
+            bytes.appendVarint(waiter.id)
+            bytes.appendVarint(waiter.ticket ?? 0)
+            bytes.append(flag: waiter.isLast)
+        }
+        switch body {
+        case .answered(let reply):
+            bytes.append(0)
+            bytes.appendSized(reply)
+        case .call(let call):
+            bytes.append(1)
+            bytes.append(list: call.arguments)
+        case .transaction(let steps, let watches):
+            bytes.append(2)
+            Self.write(steps, watches, to: &bytes)
+        case .watch(let keys):
+            bytes.append(3)
+            bytes.append(list: keys)
+        case .subscribe(let changes):
+            bytes.append(4)
+            bytes.appendCount(changes.count)
+            for (topic, clients) in changes {
+                bytes.appendSized(topic.name)
+                bytes.append(flag: topic.isPattern)
+                bytes.appendCount(clients)
+            }
+        }
+    }
+
+    private static func write(_ steps: [Step], _ watches: [Watch], to bytes: inout Bytes) {
+        bytes.appendCount(steps.count)
+        for step in steps {
+            switch step {
+            case .call(let call):
+                bytes.append(flag: true)
+                bytes.append(list: call.arguments)
+            case .answered(let reply):
+                bytes.append(flag: false)
+                bytes.appendSized(reply)
+            }
+        }
+        bytes.appendCount(watches.count)
+        for watch in watches {
+            bytes.append(UInt8(watch.database))
+            bytes.appendSized(watch.key)
+            bytes.append(version: watch.version)
+        }
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws {
+        let database = try reader.database()
+        guard let version = ProtocolVersion(rawValue: try reader.byte()) else { throw MalformedBytes() }
+        self.init(.answered([]), database: database, version: version, isWritePermitted: try reader.flag())
+        resumePosition = try reader.optional()
+        if try reader.flag() {
+            let (id, ticket) = (try reader.varint(), try reader.varint())
+            waiter = Waiter(id: id, ticket: ticket == 0 ? nil : ticket, isLast: try reader.flag())
+        }
+        switch try reader.byte() {
+        case 0: body = .answered(try reader.sized())
+        case 1:
+            switch try reader.step(version) {
+            case .call(let call): body = .call(call)
+            case .answered(let error): body = .answered(error)
+            }
+        case 2:
+            let steps = try reader.list { try $0.flag() ? $0.step(version) : .answered($0.sized()) }
+            let watches = try reader.list { try Watch(database: $0.database(), key: $0.sized(), version: $0.version()) }
+            body = .transaction(steps, watches: watches)
+        case 3: body = .watch(try reader.arguments())
+        case 4:
+            body = .subscribe(
+                try reader.list { try (Topic($0.sized(), isPattern: $0.flag()), min($0.count(), 1 << 20)) })
+        default: throw MalformedBytes()
+        }
+    }
+}
+
+extension ListenerMessage {
+    var encoded: Bytes {
+        var bytes = Bytes()
+        bytes.appendSized(Array(database.utf8))
+        bytes.appendFixed(sender)
+        bytes.appendCount(cancelledWaiters.count)
+        for id in cancelledWaiters { bytes.appendVarint(id) }
+        switch body {
+        case .batch(let batch):
+            bytes += [0, batch.mode.rawValue]
+            bytes.appendVarint(batch.number)
+            bytes.appendVarint(batch.sentAt)
+            bytes.appendCount(batch.valueBytes)
+            bytes.appendCount(batch.requests.count)
+            for request in batch.requests { request.write(to: &bytes) }
+        case .poll(let poll):
+            bytes.append(1)
+            bytes.appendFixed(poll.session)
+            bytes.appendVarint(poll.received)
+            bytes.appendSized(Array(poll.address.utf8))
+        }
+        return bytes
+    }
+
+    init(decoding bytes: Bytes) throws {
+        var reader = ByteReader(bytes)
+        (database, sender) = (try reader.sized().text, try reader.fixed())
+        cancelledWaiters = try reader.list { try $0.varint() }
+        switch try reader.byte() {
+        case 0:
+            guard let mode = Batch.Mode(rawValue: try reader.byte()) else { throw MalformedBytes() }
+            body = .batch(
+                try Batch(
+                    mode: mode, number: reader.varint(), sentAt: UInt64(reader.count()), valueBytes: reader.count(),
+                    requests: reader.list(Request.init)))
+        case 1: body = .poll(try Poll(session: reader.fixed(), received: reader.varint(), address: reader.sized().text))
+        default: throw MalformedBytes()
+        }
+    }
+}
+
+extension Response {
+    func write(to bytes: inout Bytes) {
+        switch self {
+        case .reply(let reply):
+            bytes.append(0)
+            bytes.appendSized(reply)
+        case .selected(let reply, let database):
+            bytes.append(1)
+            bytes.appendSized(reply)
+            bytes.append(UInt8(database))
+        case .versions(let versions):
+            bytes.append(2)
+            bytes.appendCount(versions.count)
+            for version in versions { bytes.append(version: version) }
+        case .partial(let count, let elements, let next):
+            bytes.append(3)
+            bytes.appendCount(count)
+            bytes.append(optional: elements)
+            bytes.append(optional: next)
+        case .blocked(let session, let ticket, let timeout, let retry):
+            bytes.append(4)
+            for number in [session, ticket, timeout] { bytes.appendVarint(number) }
+            bytes.append(list: retry ?? [])
+        }
+    }
+
+    /// Decodes responses that were written one after another.
+    static func list(from bytes: Bytes) throws -> [Response] {
+        var (reader, responses) = (ByteReader(bytes), [Response]())
+        while reader.remaining > 0 { responses.append(try Response(from: &reader)) }
+        return responses
+    }
+
+    private init(from reader: inout ByteReader) throws {
+        switch try reader.byte() {
+        case 0: self = .reply(try reader.sized())
+        case 1: self = try .selected(reader.sized(), database: reader.database())
+        case 2: self = .versions(try reader.list { try $0.version() })
+        case 3: self = try .partial(count: reader.count(), elements: reader.optional(), next: reader.optional())
+        case 4:
+            let (session, ticket, timeout) = (try reader.varint(), try reader.varint(), try reader.varint())
+            let retry = try reader.arguments()
+            self = .blocked(session: session, ticket: ticket, timeout: timeout, retry: retry.isEmpty ? nil : retry)
+        default: throw MalformedBytes()
+        }
+    }
+}
+
+extension PollReply {
+    var encoded: Bytes {
+        var bytes = Bytes()
+        bytes.appendFixed(session)
+        bytes.appendVarint(offset)
+        bytes.appendCount(events.count)
+        for event in events {
+            switch event {
+            case .wake(let waiter):
+                bytes.append(flag: false)
+                bytes.appendVarint(waiter)
+            case .message(let channel, let message):
+                bytes.append(flag: true)
+                bytes.appendSized(channel)
+                bytes.appendSized(message)
+            }
+        }
+        bytes.appendCount(listeners.count)
+        for listener in listeners {
+            bytes.appendSized(Array(listener.address.utf8))
+            bytes.append(flag: listener.isAtLeader)
+        }
+        return bytes
+    }
+
+    init(decoding bytes: Bytes) throws {
+        var reader = ByteReader(bytes)
+        (session, offset) = (try reader.fixed(), UInt64(try reader.count()))
+        events = try reader.list {
+            try $0.flag() ? .message(channel: $0.sized(), $0.sized()) : .wake(waiter: $0.varint())
+        }
+        listeners = try reader.list { try ListenerAddress(address: $0.sized().text, isAtLeader: $0.flag()) }
+    }
+}

@@ -1,0 +1,72 @@
+import KVRedisCommands
+
+/// Requests from one listener, which the executor runs in order. It may stop early, and responds to those it ran.
+struct Batch: Sendable {
+    enum Mode: UInt8 {
+        case reads = 0
+        /// Leaves a deduplication record if it writes.
+        case writes = 1
+        /// Leaves one in any case, so that an earlier attempt or batch cannot take effect afterwards.
+        case repeated = 2
+        /// For a full disk, which has no space for a deduplication record. It is never resent.
+        case deletes = 3
+    }
+
+    var mode: Mode
+    /// Increases with each batch of the sender, and is the same for all attempts.
+    var number: UInt64
+    /// When the first attempt was made, in milliseconds since 1970.
+    var sentAt: UInt64
+    var valueBytes: Int
+    var requests: [Request]
+}
+
+/// A listener's long poll for events.
+struct Poll: Sendable {
+    /// The executor's state for this sender: its waiters, subscriptions and events. 0 if there is none yet.
+    var session: UInt64
+    /// The number of that session's events that have arrived.
+    var received: UInt64
+    /// The `host:port` at which clients reach the listener.
+    var address: String
+}
+
+/// A message from a listener to the executor of its database.
+struct ListenerMessage: Sendable {
+    enum Body: Sendable {
+        case batch(Batch)
+        case poll(Poll)
+    }
+
+    var database: String
+    /// Random for each listener and process.
+    var sender: UInt64
+    /// Blocking commands whose clients have left.
+    var cancelledWaiters: [UInt64]
+    var body: Body
+}
+
+enum Event: Hashable, Sendable {
+    /// A blocking command should run again.
+    case wake(waiter: UInt64)
+    case message(channel: Bytes, Bytes)
+
+    var bytes: Int { if case .message(let channel, let text) = self { channel.count + text.count + 64 } else { 16 } }
+}
+
+struct PollReply: Sendable {
+    /// If this differs from the poll's, the listener must register its waiters and subscriptions again.
+    var session: UInt64
+    /// The number of the session's events before these.
+    var offset: UInt64
+    var events: [Event]
+    var listeners: [ListenerAddress]
+}
+
+/// A listener that has polled recently.
+package struct ListenerAddress: Hashable, Sendable {
+    /// `host:port`.
+    package var address: String
+    /// Whether it runs on the leader of the database's partition.
+    package var isAtLeader: Bool
+}

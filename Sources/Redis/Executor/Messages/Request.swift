@@ -1,0 +1,138 @@
+package import KVProtocols
+package import KVRedisCommands
+
+/// The unit of atomicity: one command or one transaction, with the connection state that it depends on.
+package struct Request: Sendable {
+    /// A resolved command.
+    package struct Call: Sendable {
+        package let command: Command
+        package var arguments: [Bytes]
+
+        package init(_ arguments: [Bytes]) throws(CommandError) {
+            (command, self.arguments) = (try CommandTable.resolve(arguments), arguments)
+        }
+
+        /// About its size in memory.
+        package var bytes: Int { arguments.reduce(0) { $0 + $1.count + 32 } }
+    }
+
+    package enum Step: Sendable {
+        case call(Call)
+        /// The encoded reply of a command that the listener has answered.
+        case answered(Bytes)
+    }
+
+    package struct Watch: Hashable, Sendable {
+        package let database: Int
+        package let key: Bytes
+        /// `nil` if the key was absent.
+        package let version: Version?
+
+        package init(database: Int, key: Bytes, version: Version?) {
+            (self.database, self.key, self.version) = (database, key, version)
+        }
+    }
+
+    package enum Body: Sendable {
+        case call(Call)
+        case transaction([Step], watches: [Watch])
+        /// Reads the versions of keys.
+        case watch([Bytes])
+        /// Sets the number of the sender's clients that subscribe to each topic.
+        case subscribe([(topic: Topic, clients: Int)])
+        /// Needs no execution: it was rejected, or its client has stopped waiting.
+        case answered(Bytes)
+    }
+
+    /// Identifies a blocking command across its attempts.
+    package struct Waiter: Hashable, Sendable {
+        var id: UInt64
+        /// Its place in line, once it has blocked.
+        var ticket: UInt64?
+        /// The attempt after the timeout, which neither blocks nor yields to earlier clients.
+        var isLast = false
+    }
+
+    package var body: Body
+    package var database: Int
+    package var version: ProtocolVersion
+    /// Whether the client's token permits writes.
+    package var isWritePermitted: Bool
+    var waiter: Waiter?
+    var resumePosition: Bytes?
+
+    package init(_ body: Body, database: Int = 0, version: ProtocolVersion = .resp2, isWritePermitted: Bool = true) {
+        (self.body, self.database, self.version, self.isWritePermitted) = (body, database, version, isWritePermitted)
+    }
+
+    package var mayWrite: Bool { contains { $0.command.mayWrite } }
+
+    package var isBlocking: Bool {
+        if case .call(let call) = body { call.command.flags.contains(.blocking) } else { false }
+    }
+
+    /// Whether it must be submitted without other requests, because it may take several attempts or needs a state
+    /// without uncommitted writes.
+    package var travelsAlone: Bool {
+        switch body {
+        case .call(let call): !call.command.flags.isDisjoint(with: [.blocking, .incremental])
+        case .watch, .subscribe: true
+        case .transaction, .answered: false
+        }
+    }
+
+    /// About its size in memory.
+    package var bytes: Int {
+        switch body {
+        case .call(let call): call.bytes
+        case .watch(let keys): keys.reduce(0) { $0 + $1.count + 32 }
+        case .subscribe(let changes): changes.reduce(0) { $0 + $1.topic.name.count + 32 }
+        case .answered(let reply): reply.count
+        case .transaction(let steps, let watches):
+            steps.reduce(watches.reduce(0) { $0 + $1.key.count + 64 }) { total, step in
+                switch step {
+                case .call(let call): total + call.bytes
+                case .answered(let reply): total + reply.count
+                }
+            }
+        }
+    }
+
+    /// Whether it may take too long for the node's event loop.
+    var isLong: Bool {
+        if case .transaction(let steps, _) = body, steps.count > 128 { return true }
+        return contains { $0.command.flags.contains(.long) || $0.arguments.count > 1_024 }
+    }
+
+    var calls: [Call] {
+        switch body {
+        case .call(let call): [call]
+        case .transaction(let steps, _): steps.compactMap { if case .call(let call) = $0 { call } else { nil } }
+        case .watch, .subscribe, .answered: []
+        }
+    }
+
+    private func contains(where isIncluded: (Call) -> Bool) -> Bool {
+        if case .call(let call) = body { isIncluded(call) } else { calls.contains(where: isIncluded) }
+    }
+}
+
+/// A channel or a pattern of channels.
+package struct Topic: Hashable, Sendable {
+    package let name: Bytes
+    package let isPattern: Bool
+
+    package init(_ name: Bytes, isPattern: Bool) { (self.name, self.isPattern) = (name, isPattern) }
+}
+
+/// The result of a request. Replies are encoded for the client.
+package enum Response: Hashable, Sendable {
+    case reply(Bytes)
+    /// A transaction that has selected another database.
+    case selected(Bytes, database: Int)
+    case versions([Version?])
+    /// Part of the reply to an incremental command: a number, or that many encoded elements.
+    case partial(count: Int, elements: Bytes?, next: Bytes?)
+    /// The request was queued in this session. The timeout is in milliseconds; 0 means forever.
+    case blocked(session: UInt64, ticket: UInt64, timeout: UInt64, retry: [Bytes]?)
+}

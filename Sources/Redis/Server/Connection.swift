@@ -1,0 +1,184 @@
+import KVRedisCommands
+import KVRedisExecutor
+import NIOCore
+
+/// One client's socket: parsing, output and the limits of both.
+final class Connection: ChannelDuplexHandler, Subscriber {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    /// Output is written in pieces of this size, so that a slow reader's progress is visible.
+    private static let writeBytes = 256 << 10
+
+    private(set) var address = ""
+    private(set) var session: Session?
+    /// As last reported to the listener.
+    private(set) var bufferBytes = 0
+    private let listener: Listener
+    private var pipeline: Pipeline?
+    private var context: ChannelHandlerContext?
+    private var parser = RequestParser()
+    private var unsentBytes = 0
+    private var progressAt: UInt64 = 0
+    /// Whether the parser needs more input.
+    private var isStarved = true
+    private var isReadWanted = false
+    private var hasInputEnded = false
+    private var isEnding = false
+
+    init(_ listener: Listener) { self.listener = listener }
+
+    var isBlocked: Bool { pipeline?.isBlocked == true }
+
+    // MARK: Events
+
+    func handlerAdded(context: ChannelHandlerContext) {
+        self.context = context
+        address = context.remoteAddress.map { "\($0.ipAddress ?? ""):\($0.port ?? 0)" } ?? ""
+        guard let id = listener.admit(self) else { return }
+        let session = Session(id: id, listener: listener, connection: self)
+        self.session = session
+        pipeline = Pipeline(listener: listener, session: session) { [unowned self] in advance() }
+    }
+
+    func channelActive(context: ChannelHandlerContext) {
+        guard session == nil else { return }
+        let error = ByteBuffer(string: "-ERR max number of clients reached\r\n")
+        context.writeAndFlush(wrapOutboundOut(error), promise: nil)
+        context.close(promise: nil)
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) { release() }
+    func channelInactive(context: ChannelHandlerContext) { release() }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard session != nil, !isEnding else { return }
+        unwrapInboundIn(data).withUnsafeReadableBytes { parser.append($0) }
+        isStarved = false
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) { advance() }
+
+    func read(context: ChannelHandlerContext) {
+        if mayRead { context.read() } else { isReadWanted = true }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard case ChannelEvent.inputClosed = event else { return }
+        hasInputEnded = true
+        advance()
+    }
+
+    /// Resets and failed handshakes are the client's to report.
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { close() }
+
+    func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
+        guard let session, let pipeline else { return }
+        let head: [Reply] = pattern.map { [.text("pmessage"), .bulk($0)] } ?? [.text("message")]
+        pipeline.push(Reply.push(head + [.bulk(channel), .bulk(message)]).encoded(as: session.version))
+        guard unsentBytes + pipeline.bufferBytes <= ListenerLimits.outputBytes + message.count else {
+            return listener.drop(self, "the subscriber reads too slowly")
+        }
+        advance()
+    }
+
+    /// Called periodically.
+    func check(now: UInt64) {
+        guard let session else { return }
+        if unsentBytes > 0, now >= progressAt + ListenerLimits.stalledOutput {
+            listener.drop(self, "the client does not read its replies")
+        } else if session.isRevoked {
+            listener.drop(self, "its token was revoked")
+        } else if !session.hasAuthenticated, now >= session.createdAt + ListenerLimits.authenticationTimeout {
+            close()
+        }
+    }
+
+    func close() {
+        let context = context
+        release()
+        context?.close(promise: nil)
+    }
+
+    private func release() {
+        pipeline.take()?.abandon()
+        if let session = session.take() {
+            session.end()
+            listener.remove(session.id)
+        }
+        (context, parser) = (nil, RequestParser())
+        listener.noteBuffers(grewBy: -exchange(&bufferBytes, with: 0))
+    }
+
+    // MARK: Progress
+
+    /// Parses, runs and answers as many commands as the limits allow.
+    func advance() {
+        guard let pipeline, let session else { return }
+        // Nobody would receive the element.
+        if hasInputEnded, pipeline.isBlocked { return close() }
+        repeat {
+            parse(into: pipeline, session)
+            pipeline.advance(maySubmit: hasOutputRoom && !listener.isStopping, isInputDrained: parser.isBetweenCommands)
+            write(pipeline.takeOutput())
+        } while context != nil && mayParse(pipeline)
+        guard let context else { return }
+        let isDone =
+            listener.isStopping ? !pipeline.isWaiting : pipeline.isEmpty && (isEnding || hasInputEnded && isStarved)
+        if isDone && unsentBytes == 0 || hasInputEnded && pipeline.isBlocked { return close() }
+        if isReadWanted, mayRead {
+            isReadWanted = false
+            context.read()
+        }
+        let total = parser.bufferedBytes + session.bufferBytes + pipeline.bufferBytes + unsentBytes
+        let growth = total - exchange(&bufferBytes, with: total)
+        if growth != 0 { listener.noteBuffers(grewBy: growth) }
+    }
+
+    private var mayRead: Bool { isStarved || parser.unparsedBytes < ListenerLimits.readAheadBytes }
+    private var hasOutputRoom: Bool { unsentBytes < ListenerLimits.outputBytes }
+
+    private func mayParse(_ pipeline: Pipeline) -> Bool {
+        !isStarved && !isEnding && !listener.isStopping && hasOutputRoom && pipeline.hasRoom
+    }
+
+    private func parse(into pipeline: Pipeline, _ session: Session) {
+        var count = 0
+        while mayParse(pipeline) {
+            do {
+                parser.isAuthenticated = session.isAuthenticated
+                guard let arguments = try parser.next() else {
+                    isStarved = true
+                    break
+                }
+                count += 1
+                pipeline.add(session.handle(arguments))
+                isEnding = session.hasQuit
+            } catch {
+                listener.metrics.protocolErrors.count()
+                pipeline.add(.reply(Reply.failure("ERR Protocol error: \(error.reason)").encoded(as: session.version)))
+                isEnding = true
+            }
+        }
+        if count > 0 { listener.metrics.commands.count(count) }
+    }
+
+    private func write(_ output: Bytes) {
+        guard let context, !output.isEmpty else { return }
+        if unsentBytes == 0 { progressAt = listener.now }
+        unsentBytes += output.count
+        var (rest, isFlushing) = (ByteBuffer(bytes: output), true)
+        while let piece = rest.readSlice(length: min(rest.readableBytes, Self.writeBytes)), piece.readableBytes > 0 {
+            let length = piece.readableBytes
+            context.write(wrapOutboundOut(piece)).assumeIsolated().whenSuccess { [self] in
+                unsentBytes -= length
+                guard !isFlushing else { return }
+                progressAt = listener.now
+                advance()
+            }
+        }
+        context.flush()
+        isFlushing = false
+    }
+}

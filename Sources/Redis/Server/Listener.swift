@@ -1,0 +1,179 @@
+import KVNode
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+import KVRedisExecutor
+import KVSecurity
+import KVSystem
+import Logging
+import NIOCore
+import Synchronization
+
+/// The state that the connections of one port share. Confined to its event loop.
+final class Listener: ClientHost {
+    private static let sweepMilliseconds: Int64 = 500
+    /// How many milliseconds a shutdown waits for the commands in progress.
+    private static let stopMilliseconds: UInt64 = 3_000
+
+    let settings: ListenerSettings
+    let layout: KeyLayout
+    let access: AccessControl?
+    let metrics: ListenerMetrics
+    let startedAt = Clocks.monotonicMilliseconds()
+    let sender = UInt64.random(in: .min ... .max)
+    private(set) lazy var client = DatabaseClient(
+        host: self,
+        settings: DatabaseClient.Settings(
+            database: settings.database, sender: sender, address: settings.address,
+            timeout: settings.timeoutMilliseconds, valueBytes: settings.valueBytes))
+    private(set) var connections: [Int: Connection] = [:]
+    private(set) var isStopping = false
+
+    private let node: any ApplicationGateway
+    private let loop: any EventLoop
+    private let logger: Logger
+    private var lastID = 0
+    private var bufferBytes = 0
+    private var isAdvanceQueued = false
+    private var nextAdvance = UInt64.max
+    private var hasStopped = false
+    private var traffic = Traffic()
+    private var reported = (blocked: 0, batches: UInt64(0), resends: UInt64(0))
+
+    init(
+        _ settings: ListenerSettings, node: any ApplicationGateway, access: AccessControl?, metrics: ListenerMetrics,
+        loop: any EventLoop, logger: Logger
+    ) throws {
+        guard let layout = KeyLayout(database: settings.database) else {
+            throw StorageError(.invalid, "a Redis database name must have 1 to 32 of the characters a-z0-9_-")
+        }
+        (self.settings, self.layout, self.node, self.access) = (settings, layout, node, access)
+        (self.metrics, self.loop, self.logger) = (metrics, loop, logger)
+    }
+
+    func start() {
+        client.advance()
+        sweep()
+    }
+
+    /// Starts no further command, and closes each connection once its commands are answered.
+    func stop() -> EventLoopFuture<Void> {
+        isStopping = true
+        let done = loop.makePromise(of: Void.self)
+        awaitConnections(until: now + Self.stopMilliseconds, done)
+        return done.futureResult
+    }
+
+    private func awaitConnections(until deadline: UInt64, _ done: EventLoopPromise<Void>) {
+        client.stop()
+        for connection in connections.values { if now >= deadline { connection.close() } else { connection.advance() } }
+        guard connections.isEmpty || now >= deadline else {
+            loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
+                awaitConnections(until: deadline, done)
+            }
+            return
+        }
+        hasStopped = true
+        done.succeed()
+    }
+
+    // MARK: Connections
+
+    /// Returns the connection's ID, or `nil` at the limit.
+    func admit(_ connection: Connection) -> Int? {
+        guard metrics.connections.load(ordering: .relaxed) < settings.maximumConnections else {
+            metrics.dropped.count()
+            return nil
+        }
+        metrics.connections.count()
+        lastID += 1
+        connections[lastID] = connection
+        return lastID
+    }
+
+    func remove(_ id: Int) {
+        if connections.removeValue(forKey: id) != nil { metrics.connections.count(-1) }
+    }
+
+    func noteBuffers(grewBy bytes: Int) {
+        bufferBytes += bytes
+        metrics.bufferBytes.count(bytes)
+        guard bytes > 0, bufferBytes > ListenerLimits.totalBufferBytes else { return }
+        connections.values.max { $0.bufferBytes < $1.bufferBytes }.map { drop($0, "the listener's buffers are full") }
+    }
+
+    func drop(_ connection: Connection, _ reason: String) {
+        metrics.dropped.count()
+        logger.warning("closed a Redis connection: \(reason)", metadata: ["client": "\(connection.address)"])
+        connection.close()
+    }
+
+    /// Counts commands for the console.
+    func note(_ completion: Completion, requests: [Request], startedAt: UInt64) {
+        switch completion {
+        case .responses(let responses):
+            // The time that a command spends blocked is not latency.
+            let step = Traffic.step(of: requests[0].isBlocking ? 0 : now - startedAt)
+            let writes = requests.prefix(responses.count).count(where: \.mayWrite)
+            traffic.writes[step] += UInt64(writes)
+            traffic.reads[step] += UInt64(responses.count - writes)
+        case .failed(.uncertain):
+            traffic.unknown += UInt64(requests.count)
+            metrics.uncertain.count(requests.count)
+        case .failed:
+            traffic.refused += UInt64(requests.count)
+            metrics.notApplied.count(requests.count)
+        }
+    }
+
+    private func sweep() {
+        guard !hasStopped else { return }
+        let time = now
+        for connection in connections.values { connection.check(now: time) }
+        if traffic != Traffic() { node.count(exchange(&traffic, with: Traffic())) }
+        let current = (blocked: client.blockedCount, batches: client.batches, resends: client.resends)
+        metrics.blocked.count(current.blocked - reported.blocked)
+        metrics.batches.count(Int(current.batches - reported.batches))
+        metrics.resends.count(Int(current.resends - reported.resends))
+        reported = current
+        loop.assumeIsolated().scheduleTask(in: .milliseconds(Self.sweepMilliseconds)) { [self] in sweep() }
+    }
+
+    /// The number of followers that have a write when it is acknowledged.
+    func acknowledgingFollowers(_ completion: @escaping (Int) -> Void) {
+        loop.makeFutureWithTask { [node, root = layout.root] in await node.replication(at: root)?.writeQuorum }
+            .assumeIsolated().whenSuccess { completion(($0 ?? 1) - 1) }
+    }
+
+    // MARK: ClientHost
+
+    var now: UInt64 { Clocks.monotonicMilliseconds() }
+    var wall: UInt64 { Clocks.wallMilliseconds() }
+
+    func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
+        // The client does not keep its host alive.
+        let bound = NIOLoopBound((self, completion), eventLoop: loop)
+        node.call(at: layout.root, message, timeoutMilliseconds: timeout) { [loop] reply in
+            loop.execute { bound.value.1(reply) }
+        }
+    }
+
+    func schedule(after milliseconds: UInt64) {
+        guard !hasStopped else { return }
+        guard milliseconds > 0 else {
+            // This runs after the loop has read all ready sockets, whose commands then share a batch.
+            guard !exchange(&isAdvanceQueued, with: true) else { return }
+            return loop.assumeIsolated().execute { [self] in
+                isAdvanceQueued = false
+                client.advance()
+            }
+        }
+        let delay = min(milliseconds, 1_000)
+        guard case let due = now + delay, due < nextAdvance else { return }
+        nextAdvance = due
+        loop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(delay))) { [self] in
+            if nextAdvance == due { nextAdvance = .max }
+            client.advance()
+        }
+    }
+}

@@ -1,0 +1,49 @@
+/// The fixed limits of a Redis listener. Sizes are in bytes and times in milliseconds.
+package enum ListenerLimits {
+    // Exceeding one of these is a protocol error, which closes the connection.
+    package static let requestBytes = 32 << 20
+    package static let arguments = 1 << 20
+    package static let inlineBytes = 64 << 10
+    package static let unauthenticatedArguments = 10
+    package static let unauthenticatedArgumentBytes = 16 << 10
+
+    // Exceeding one of these aborts the transaction.
+    package static let queuedCommands = 100_000
+    package static let queuedBytes = 32 << 20
+    package static let watchedKeys = 10_000
+    package static let watchedBytes = 4 << 20
+
+    /// Beyond this much unread output, a connection's commands wait. A subscriber is disconnected instead.
+    package static let outputBytes = 32 << 20
+    /// A connection that reads none of its output for this long is closed.
+    package static let stalledOutput: UInt64 = 60_000
+    package static let authenticationTimeout: UInt64 = 30_000
+    /// When the buffers of all connections exceed this, the connection with the largest is closed.
+    package static let totalBufferBytes = 256 << 20
+
+    /// How far a connection reads and parses ahead of the commands that are running.
+    static let readAheadBytes = 1 << 20
+    static let pipelinedCommands = 512
+}
+
+/// The configuration of one listener.
+package struct ListenerSettings: Sendable {
+    package let host: String
+    package let port: Int
+    /// The `host:port` that Sentinel replies name.
+    package let address: String
+    package let database: String
+    package let timeoutMilliseconds: UInt64
+    package let valueBytes: Int
+    /// For all listeners that share their metrics.
+    package let maximumConnections: Int
+
+    package init(
+        host: String, port: Int, address: String, database: String, timeoutMilliseconds: UInt64, valueBytes: Int,
+        maximumConnections: Int
+    ) {
+        (self.host, self.port, self.address, self.database) = (host, port, address, database)
+        (self.timeoutMilliseconds, self.valueBytes) = (timeoutMilliseconds, valueBytes)
+        self.maximumConnections = maximumConnections
+    }
+}

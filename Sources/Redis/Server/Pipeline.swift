@@ -1,0 +1,190 @@
+import KVProtocols
+import KVRedisCommands
+import KVRedisExecutor
+
+/// The work that a command causes.
+enum Action {
+    /// An encoded reply.
+    case reply(Bytes)
+    case request(Request)
+    /// Starts when the earlier commands have been answered, and reports an encoded reply.
+    case deferred((_ finish: @escaping (Bytes) -> Void) -> Void)
+}
+
+/// Runs a connection's commands in program order, and keeps their replies in that order.
+final class Pipeline {
+    private let listener: Listener
+    private let session: Session
+    private var onProgress: (() -> Void)?
+    private var actions: ArraySlice<Action> = []
+    private var actionBytes = 0
+    private var output = Bytes()
+    private var cancel: DatabaseClient.Cancellation?
+    private(set) var isWaiting = false
+    private(set) var isBlocked = false
+    /// The number of actions up to the last request whose result later commands depend on.
+    private var barrier = 0
+    private var deferredCount = 0
+    /// Whether a request may have taken effect since the connection was last idle.
+    private var hasApplied = false
+    /// After a failure, the requests that the client sent without waiting for it fail too.
+    private var rejection: Bytes?
+
+    /// - Parameter onProgress: called when a result has arrived.
+    init(listener: Listener, session: Session, onProgress: @escaping () -> Void) {
+        (self.listener, self.session, self.onProgress) = (listener, session, onProgress)
+    }
+
+    var isEmpty: Bool { actions.isEmpty }
+    var bufferBytes: Int { actionBytes + output.count }
+
+    var hasRoom: Bool {
+        barrier == 0 && actions.count < ListenerLimits.pipelinedCommands && actionBytes < ListenerLimits.readAheadBytes
+    }
+
+    func add(_ action: Action) {
+        if case .request(let request) = action, request.changesSession { barrier = actions.count + 1 }
+        if case .deferred = action { deferredCount += 1 }
+        actionBytes += Self.bytes(of: action)
+        actions.append(action)
+    }
+
+    /// Adds a published message. It must not overtake the confirmation of its subscription.
+    func push(_ message: Bytes) {
+        if deferredCount > 0 { add(.reply(message)) } else { output += message }
+    }
+
+    func takeOutput() -> Bytes { exchange(&output, with: []) }
+
+    /// Writes that were submitted still run, as they do when a Redis client disconnects without reading.
+    func abandon() {
+        onProgress = nil
+        if isBlocked { cancel?() }
+        cancel = nil
+    }
+
+    /// - Parameter isInputDrained: whether all received commands have been added.
+    func advance(maySubmit: Bool, isInputDrained: Bool) {
+        while !isWaiting, let first = actions.first {
+            switch first {
+            case .reply(let reply):
+                finishFirst(with: reply)
+            case .request(let request):
+                if let rejection {
+                    fail(request, with: rejection)
+                    listener.metrics.notApplied.count()
+                } else if maySubmit {
+                    submit()
+                } else {
+                    return
+                }
+            case .deferred(let start):
+                var isStarting = true
+                isWaiting = true
+                start { [self] reply in
+                    (isWaiting, deferredCount) = (false, deferredCount - 1)
+                    finishFirst(with: reply)
+                    if !isStarting { onProgress?() }
+                }
+                isStarting = false
+            }
+        }
+        if actions.isEmpty, isInputDrained { (hasApplied, rejection) = (false, nil) }
+    }
+
+    private func submit() {
+        var requests: [Request] = []
+        collecting: for action in actions {
+            switch action {
+            case .reply: continue
+            case .deferred: break collecting
+            case .request(let request):
+                let isAlone = request.travelsAlone
+                if requests.isEmpty || !isAlone { requests.append(request) }
+                if isAlone { break collecting }
+            }
+        }
+        (isWaiting, isBlocked) = (true, requests[0].isBlocking)
+        let startedAt = listener.now
+        cancel = listener.client.submit(requests) { [self] completion in
+            listener.note(completion, requests: requests, startedAt: startedAt)
+            (isWaiting, isBlocked, cancel) = (false, false, nil)
+            complete(requests, completion)
+            onProgress?()
+        }
+    }
+
+    private func complete(_ requests: [Request], _ completion: Completion) {
+        switch completion {
+        case .responses(let responses):
+            for (request, response) in zip(requests, responses) {
+                finishReplies()
+                hasApplied = hasApplied || request.mayWrite
+                finishFirst(with: session.complete(request, with: response))
+            }
+        case .failed(let failure):
+            let error = Self.error(for: failure, hasApplied: hasApplied).reply.encoded(as: .resp2)
+            for request in requests {
+                finishReplies()
+                fail(request, with: error)
+            }
+            rejection = failure == .uncertain ? Self.aborted.reply.encoded(as: .resp2) : error
+        }
+    }
+
+    private func fail(_ request: Request, with error: Bytes) {
+        finishFirst(with: session.complete(request, with: .reply(error)))
+    }
+
+    private func finishReplies() {
+        while case .reply(let reply)? = actions.first { finishFirst(with: reply) }
+    }
+
+    private func finishFirst(with reply: Bytes) {
+        if output.isEmpty { output = reply } else { output += reply }
+        actionBytes -= Self.bytes(of: actions[actions.startIndex])
+        // A slice keeps removed elements alive.
+        actions[actions.startIndex] = .reply([])
+        actions.removeFirst()
+        barrier = max(barrier - 1, 0)
+    }
+
+    private static func bytes(of action: Action) -> Int {
+        switch action {
+        case .reply(let reply): reply.count
+        case .request(let request): request.bytes
+        case .deferred: 0
+        }
+    }
+
+    // MARK: Errors
+
+    private static let aborted = CommandError(
+        code: "ABORTED", "the command was not applied, but earlier commands of its pipeline may have been")
+
+    /// Clients repeat a whole pipeline after LOADING, so it is sent only if none of it took effect.
+    private static func error(for failure: Failure, hasApplied: Bool) -> CommandError {
+        switch failure {
+        case .uncertain: CommandError(code: "UNCERTAIN", "the write may take effect now, later or never")
+        case .unavailable where hasApplied: aborted
+        case .unavailable:
+            CommandError(code: "LOADING", "the database is unavailable and the command was not applied; retry later")
+        case .diskFull: .diskFull
+        case .unsupported:
+            CommandError(
+                "Redis needs cluster level \(ClusterLevel.applications); upgrade all nodes and run `kv upgrade finish`")
+        }
+    }
+}
+
+extension Request {
+    /// Whether later commands depend on its result.
+    fileprivate var changesSession: Bool {
+        switch body {
+        case .watch: true
+        case .transaction(let steps, _):
+            steps.contains { if case .call(let call) = $0 { call.command.name == "select" } else { false } }
+        case .call, .subscribe, .answered: false
+        }
+    }
+}

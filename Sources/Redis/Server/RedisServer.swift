@@ -1,0 +1,90 @@
+package import KVNode
+package import KVSecurity
+package import Logging
+package import NIOCore
+import NIOPosix
+import NIOSSL
+import ServiceLifecycle
+
+/// Serves one Redis database on one port. All of its connections share one event loop.
+package struct RedisServer: Service {
+    private let settings: ListenerSettings
+    private let node: any ApplicationGateway
+    private let certificates: ClusterCertificates?
+    private let access: AccessControl?
+    private let metrics: ListenerMetrics
+    private let loop: any EventLoop
+    private let logger: Logger
+    private let bindError: @Sendable (Int32) -> any Error
+
+    /// - Parameter bindError: describes the error number of a failure to listen.
+    package init(
+        _ settings: ListenerSettings, node: any ApplicationGateway, certificates: ClusterCertificates?,
+        access: AccessControl?, metrics: ListenerMetrics, loop: any EventLoop, logger: Logger,
+        bindError: @escaping @Sendable (Int32) -> any Error
+    ) {
+        (self.settings, self.node, self.certificates, self.access) = (settings, node, certificates, access)
+        (self.metrics, self.loop, self.logger, self.bindError) = (metrics, loop, logger, bindError)
+    }
+
+    /// Serves until graceful shutdown or cancellation, and then answers the commands in progress.
+    package func run() async throws {
+        let listener = try await loop.submit {
+            let listener = try Listener(
+                settings, node: node, access: access, metrics: metrics, loop: loop, logger: logger)
+            return NIOLoopBound(listener, eventLoop: loop)
+        }.get()
+        let channel: any Channel
+        do {
+            channel = try await bootstrap(listener).bind(host: settings.host, port: settings.port).get()
+        } catch let error as IOError {
+            throw bindError(error.errnoCode)
+        }
+        loop.execute { listener.value.start() }
+        logger.notice(
+            "Redis listener started",
+            metadata: ["address": "\(settings.host):\(settings.port)", "database": "\(settings.database)"])
+        // Cancellation is the other way to stop.
+        try? await gracefulShutdown()
+        try await channel.close()
+        try await loop.flatSubmit { listener.value.stop() }.get()
+    }
+
+    private func bootstrap(_ listener: NIOLoopBound<Listener>) -> ServerBootstrap {
+        ServerBootstrap(group: loop)
+            .serverChannelOption(.backlog, value: 4_096)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .childChannelOption(.socketOption(.so_keepalive), value: 1)
+            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .childChannelOption(.allowRemoteHalfClosure, value: true)
+            .childChannelOption(.maxMessagesPerRead, value: 4)
+            .childChannelInitializer { [certificates] channel in
+                channel.eventLoop.makeCompletedFuture {
+                    let pipeline = channel.pipeline.syncOperations
+                    if let certificates { try pipeline.addHandlers(PlaintextGuard(), certificates.httpHandler()) }
+                    try pipeline.addHandler(Connection(listener.value))
+                }
+            }
+    }
+}
+
+/// Answers clients that do not use TLS, which would otherwise only see the connection close.
+private final class PlaintextGuard: ChannelInboundHandler, RemovableChannelHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    private static let handshakeRecord: UInt8 = 22
+    private var isRejected = false
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard !isRejected, let first = unwrapInboundIn(data).readableBytesView.first else { return }
+        guard first != Self.handshakeRecord else {
+            context.fireChannelRead(data)
+            return context.pipeline.syncOperations.removeHandler(self, promise: nil)
+        }
+        isRejected = true
+        let error = ByteBuffer(
+            string: "-ERR this port requires TLS; use rediss:// or redis-cli --tls --cacert ca.crt\r\n")
+        context.writeAndFlush(wrapOutboundOut(error)).assumeIsolated().whenComplete { _ in context.close(promise: nil) }
+    }
+}

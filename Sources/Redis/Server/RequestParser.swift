@@ -1,0 +1,127 @@
+package import KVRedisCommands
+
+/// Splits a byte stream into commands: arrays of bulk strings, or inline commands. Time and memory are linear in the
+/// bytes received, whatever lengths they announce.
+package struct RequestParser {
+    /// The stream cannot be resynchronized, so the connection closes after this error.
+    package struct Violation: Error, Hashable {
+        package let reason: String
+    }
+
+    package var isAuthenticated = true
+    private var buffer = Bytes()
+    private var offset = 0
+    /// The bytes after `offset` that are known not to end a line.
+    private var searched = 0
+    private var arguments: [Bytes] = []
+    private var missingArguments = 0
+    private var nextLength: Int?
+    private var requestBytes = 0
+
+    package init() {}
+
+    package var unparsedBytes: Int { buffer.count - offset }
+    package var bufferedBytes: Int { buffer.count + requestBytes + 32 * arguments.count }
+    package var isBetweenCommands: Bool { unparsedBytes == 0 && missingArguments == 0 }
+
+    package mutating func append(_ bytes: UnsafeRawBufferPointer) {
+        if offset > 0, offset >= unparsedBytes {
+            buffer.removeFirst(offset)
+            offset = 0
+        }
+        buffer.append(contentsOf: bytes)
+    }
+
+    /// The next complete command, which is never empty.
+    package mutating func next() throws(Violation) -> [Bytes]? {
+        defer {
+            if offset == buffer.count {
+                buffer.removeAll(keepingCapacity: buffer.capacity <= 16 << 10)
+                offset = 0
+            }
+        }
+        while missingArguments == 0 {
+            guard offset < buffer.count else { return nil }
+            guard buffer[offset] == UInt8(ascii: "*") else {
+                guard let line = try line(or: "too big inline request") else { return nil }
+                guard let words = InlineCommand.split(buffer[line]) else {
+                    throw Violation(reason: "unbalanced quotes in request")
+                }
+                if words.isEmpty { continue }
+                return words
+            }
+            guard try readCount() else { return nil }
+        }
+        while missingArguments > 0 {
+            if nextLength == nil { nextLength = try readLength() }
+            guard let length = nextLength, unparsedBytes >= length + 2 else { return nil }
+            guard buffer[offset + length] == 0x0D, buffer[offset + length + 1] == 0x0A else {
+                throw Violation(reason: "a bulk string is longer than its announced length")
+            }
+            arguments.append(
+                buffer.withUnsafeBufferPointer { [offset] in
+                    Array(UnsafeBufferPointer(rebasing: $0[offset..<offset + length]))
+                })
+            (offset, requestBytes) = (offset + length + 2, requestBytes + length)
+            (nextLength, missingArguments) = (nil, missingArguments - 1)
+        }
+        requestBytes = 0
+        return exchange(&arguments, with: [])
+    }
+
+    private mutating func readCount() throws(Violation) -> Bool {
+        guard let line = try line(or: "too big mbulk count string") else { return false }
+        guard let count = number(in: line), count <= ListenerLimits.arguments else {
+            throw Violation(reason: "invalid multibulk length")
+        }
+        guard isAuthenticated || count <= ListenerLimits.unauthenticatedArguments else {
+            throw Violation(reason: "unauthenticated multibulk length")
+        }
+        missingArguments = max(count, 0)
+        arguments.reserveCapacity(min(missingArguments, 16))
+        return true
+    }
+
+    private mutating func readLength() throws(Violation) -> Int? {
+        guard let line = try line(or: "too big bulk count string") else { return nil }
+        let marker = buffer[line.lowerBound]
+        guard marker == UInt8(ascii: "$") else {
+            throw Violation(reason: "expected '$', got '\([marker].text)'")
+        }
+        guard let length = number(in: line), length >= 0 else { throw Violation(reason: "invalid bulk length") }
+        guard length <= ListenerLimits.requestBytes - requestBytes else {
+            throw Violation(reason: "invalid bulk length: a request is limited to \(ListenerLimits.requestBytes) bytes")
+        }
+        guard isAuthenticated || length <= ListenerLimits.unauthenticatedArgumentBytes else {
+            throw Violation(reason: "unauthenticated bulk length")
+        }
+        return length
+    }
+
+    /// Consumes a line, and returns its range without the line break.
+    private mutating func line(or reason: @autoclosure () -> String) throws(Violation) -> Range<Int>? {
+        let limit = min(buffer.count, offset + ListenerLimits.inlineBytes)
+        var end = offset + searched
+        while end < limit, buffer[end] != 0x0A { end += 1 }
+        guard end < limit else {
+            searched = end - offset
+            if searched >= ListenerLimits.inlineBytes { throw Violation(reason: reason()) }
+            return nil
+        }
+        defer { (offset, searched) = (end + 1, 0) }
+        return offset..<(end > offset && buffer[end - 1] == 0x0D ? end - 1 : end)
+    }
+
+    /// The number after a line's type marker.
+    private func number(in line: Range<Int>) -> Int? {
+        let isNegative = line.count > 1 && buffer[line.lowerBound + 1] == UInt8(ascii: "-")
+        let digits = line.dropFirst(isNegative ? 2 : 1)
+        guard (1...18).contains(digits.count) else { return nil }
+        var value = 0
+        for index in digits {
+            guard case let digit = buffer[index] &- UInt8(ascii: "0"), digit < 10 else { return nil }
+            value = value * 10 + Int(digit)
+        }
+        return isNegative ? -value : value
+    }
+}

@@ -1,0 +1,44 @@
+import KVRedisCommands
+import KVRedisExecutor
+
+/// The Sentinel queries by which clients find a live listener. The master's name is the database's.
+enum SentinelCommand {
+    static func run(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
+        let (own, name) = (listener.settings.address, listener.settings.database)
+        let known = listener.client.listeners
+        // Any listener can serve, but the leader's saves a round trip.
+        let master = known.first(where: \.isAtLeader)?.address ?? own
+        let others = known.map(\.address).filter { $0 != own }
+        let description = describe(
+            master, name: name, flags: "master",
+            ["num-other-sentinels": "\(others.count)", "quorum": "1", "num-slaves": "0"])
+        let isKnown = arguments.count == 3 && arguments[2].text == name
+        switch (arguments[1].keyword, arguments.count) {
+        case ("masters", 2): return .array([description])
+        case ("myid", 2): return .text(ServerCommands.runID(listener))
+        case ("get-master-addr-by-name", 3):
+            return isKnown ? .array([.text(split(master).host), .text(split(master).port)]) : .nullArray
+        case ("master", 3) where isKnown: return description
+        case ("replicas", 3) where isKnown, ("slaves", 3) where isKnown: return .array([])
+        case ("sentinels", 3) where isKnown:
+            return .array(others.map { describe($0, name: $0, flags: "sentinel", [:]) })
+        case ("master", 3), ("replicas", 3), ("slaves", 3), ("sentinels", 3):
+            throw CommandError("No such master with that name")
+        default: throw CommandError.unknownSubcommand(arguments)
+        }
+    }
+
+    private static func describe(_ address: String, name: String, flags: String, _ more: KeyValuePairs<String, String>)
+        -> Reply
+    {
+        let (host, port) = split(address)
+        return .map(
+            (["name", name, "ip", host, "port", port, "flags", flags] + more.flatMap { [$0, $1] }).map(Reply.text))
+    }
+
+    /// Clients expect an IPv6 address without brackets.
+    private static func split(_ address: String) -> (host: String, port: String) {
+        guard let colon = address.lastIndex(of: ":") else { return (address, "") }
+        return (address[..<colon].filter { $0 != "[" && $0 != "]" }, String(address[address.index(after: colon)...]))
+    }
+}

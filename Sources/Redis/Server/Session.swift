@@ -1,0 +1,223 @@
+import KVProtocols
+import KVRedisCommands
+import KVRedisExecutor
+import KVSecurity
+
+/// The state that a client's commands change. It advances as commands are parsed, ahead of their results.
+final class Session {
+    let id: Int
+    let createdAt: UInt64
+    private(set) var database = 0
+    private(set) var version = ProtocolVersion.resp2
+    private(set) var hasQuit = false
+    private(set) var transaction = TransactionState()
+    private(set) var topics: SubscriptionState
+    var labels = ClientLabels()
+
+    private let listener: Listener
+    private var credentials: Credentials
+
+    init(id: Int, listener: Listener, connection: Connection) {
+        (self.id, self.listener, createdAt) = (id, listener, listener.now)
+        credentials = Credentials(access: listener.access, prefix: listener.layout.prefix)
+        topics = SubscriptionState(client: listener.client, subscriber: connection)
+    }
+
+    var isAuthenticated: Bool { credentials.grant != nil }
+    var hasAuthenticated: Bool { credentials.hasAuthenticated }
+    var isRevoked: Bool { credentials.isRevoked }
+    var user: String { credentials.user }
+    var bufferBytes: Int { transaction.bytes + topics.bytes }
+
+    func end() { topics.removeAll() }
+
+    func handle(_ arguments: [Bytes]) -> Action {
+        let call: Request.Call
+        do {
+            call = try admit(arguments)
+        } catch {
+            return reject(arguments, error)
+        }
+        do {
+            if transaction.isOpen, let action = try handleInTransaction(call) { return action }
+            return try run(call)
+        } catch {
+            return reply(Self.reply(for: error))
+        }
+    }
+
+    /// Returns the encoded reply.
+    func complete(_ request: Request, with response: Response) -> Bytes {
+        if case .watch(let keys) = request.body {
+            if case .versions(let versions) = response {
+                transaction.watch(keys, versions, in: request.database)
+                return Reply.ok.encoded(as: request.version)
+            }
+            transaction.failWatch()
+        }
+        switch response {
+        case .reply(let reply):
+            return reply
+        case .selected(let reply, let selected):
+            database = selected
+            return reply
+        case .versions, .partial, .blocked:
+            return Reply.failure("ERR the leader sent an unexpected response").encoded(as: request.version)
+        }
+    }
+
+    // MARK: Dispatch
+
+    private func admit(_ arguments: [Bytes]) throws(CommandError) -> Request.Call {
+        let call = try Request.Call(arguments)
+        let name = call.command.name
+        guard let grant = credentials.grant else {
+            guard ["auth", "hello", "quit", "reset"].contains(name) else {
+                throw CommandError(code: "NOAUTH", "Authentication required.")
+            }
+            return call
+        }
+        guard grant.rights >= .write || !call.command.flags.contains(.write) else { throw .noPermission(name) }
+        guard
+            version == .resp3 || topics.count == 0 || name.hasSuffix("subscribe")
+                || ["ping", "quit", "reset"].contains(name)
+        else {
+            throw CommandError(
+                "Can't execute '\(name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+            )
+        }
+        return call
+    }
+
+    private func reject(_ arguments: [Bytes], _ error: CommandError) -> Action {
+        let name = arguments[0].keyword
+        // A web page can make a browser post commands to this port.
+        if name == "post" || name == "host:" { hasQuit = true }
+        guard transaction.isOpen else { return reply(error.reply) }
+        guard name == "exec" else {
+            transaction.fail()
+            return reply(error.reply)
+        }
+        transaction = TransactionState()
+        let cause = error.message.hasPrefix("ERR ") ? String(error.message.dropFirst(4)) : error.message
+        return reply(.failure("EXECABORT Transaction discarded because of: \(cause)"))
+    }
+
+    /// `nil` for the commands that are not queued.
+    private func handleInTransaction(_ call: Request.Call) throws -> Action? {
+        switch call.command.name {
+        case "exec":
+            let body = try exchange(&transaction, with: TransactionState()).body { call in
+                do { return try answer(call).encoded(as: version) } catch {
+                    return Self.reply(for: error).encoded(as: version)
+                }
+            }
+            return body.map(request) ?? reply(.nullArray)
+        case "discard":
+            transaction = TransactionState()
+            return reply(.ok)
+        case "multi": throw CommandError("MULTI calls can not be nested")
+        case "watch": throw CommandError("WATCH inside MULTI is not allowed")
+        case "quit", "reset": return nil
+        case "auth", "hello", "subscribe", "unsubscribe", "psubscribe", "punsubscribe", "wait", "waitaof":
+            transaction.fail()
+            throw CommandError("Command not allowed inside a transaction")
+        default:
+            try transaction.queue(call)
+            return reply(.simple("QUEUED"))
+        }
+    }
+
+    private func run(_ call: Request.Call) throws -> Action {
+        // Only data commands have keys, and they are most of the traffic.
+        if call.command.keys != .none, call.command.handler != nil { return request(.call(call)) }
+        let (name, arguments) = (call.command.name, call.arguments)
+        switch name {
+        case "exec", "discard": throw CommandError("\(name.uppercased()) without MULTI")
+        case "multi": transaction.open()
+        case "watch": return request(.watch(try transaction.unwatched(arguments[1...], in: database)))
+        case "unwatch": transaction = TransactionState()
+        case "select": database = try arguments[1].databaseNumber()
+        case "auth": try credentials.authenticate(arguments[1...])
+        case "hello": return reply(try hello(arguments))
+        case "quit": hasQuit = true
+        case "reset": return reset()
+        case "echo": return reply(.bulk(arguments[1]))
+        case "ping": return reply(try ping(arguments))
+        case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
+            return try topics.change(arguments, version: version)
+        case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: version)
+        default: return call.command.handler == nil ? reply(try answer(call)) : request(.call(call))
+        }
+        return reply(.ok)
+    }
+
+    /// The commands without a handler that are also allowed in a transaction.
+    private func answer(_ call: Request.Call) throws -> Reply {
+        switch call.command.name {
+        case "client": try ClientCommand.run(call.arguments, self, listener)
+        case "command": try CommandInfo.run(call.arguments)
+        case "config": try ServerCommands.config(call.arguments, listener)
+        case "info": ServerCommands.info(call.arguments, listener)
+        case "role": .array([.text("master"), .integer(0), .array([])])
+        case "sentinel": try SentinelCommand.run(call.arguments, listener)
+        case "unwatch": .ok
+        default: throw CommandError("Command not allowed inside a transaction")
+        }
+    }
+
+    private func reply(_ reply: Reply) -> Action { .reply(reply.encoded(as: version)) }
+
+    private func request(_ body: Request.Body) -> Action {
+        let isPermitted = credentials.grant.map { $0.rights >= .write } ?? false
+        return .request(Request(body, database: database, version: version, isWritePermitted: isPermitted))
+    }
+
+    static func reply(for error: any Error) -> Reply { (error as? CommandError ?? CommandError("\(error)")).reply }
+
+    // MARK: Connection commands
+
+    private func ping(_ arguments: [Bytes]) throws -> Reply {
+        guard arguments.count <= 2 else { throw CommandError.arity("ping") }
+        let text = arguments.count == 2 ? arguments[1] : nil
+        if version == .resp2, topics.count > 0 { return .array([.text("pong"), .bulk(text ?? [])]) }
+        return text.map(Reply.bulk) ?? .simple("PONG")
+    }
+
+    private func reset() -> Action {
+        topics.removeAll()
+        (database, version, transaction, labels.name) = (0, .resp2, TransactionState(), nil)
+        credentials.logOut()
+        return reply(.simple("RESET"))
+    }
+
+    private func hello(_ arguments: [Bytes]) throws -> Reply {
+        var (rest, wanted, name) = (arguments.dropFirst(), version, labels.name)
+        if let first = rest.popFirst() {
+            let number = try first.integer(or: CommandError("Protocol version is not an integer or out of range"))
+            guard let known = UInt8(exactly: number).flatMap(ProtocolVersion.init) else {
+                throw CommandError(code: "NOPROTO", "unsupported protocol version")
+            }
+            wanted = known
+        }
+        while let option = rest.popFirst() {
+            switch option.keyword {
+            case "auth" where rest.count >= 2:
+                try credentials.authenticate(rest.prefix(2))
+                rest.removeFirst(2)
+            case "setname" where !rest.isEmpty: name = try ClientLabels.checked(rest.removeFirst(), "Client names")
+            default: throw CommandError("Syntax error in HELLO option '\(option.excerpt)'")
+            }
+        }
+        guard isAuthenticated else {
+            throw CommandError(
+                code: "NOAUTH", "HELLO needs a token here; send HELLO 3 AUTH default TOKEN, or AUTH first")
+        }
+        (version, labels.name) = (wanted, name)
+        return .map([
+            .text("server"), .text("redis"), .text("version"), .text(ServerCommands.redisVersion),
+            .text("proto"), .count(Int(version.rawValue)), .text("id"), .count(id), .text("mode"), .text("standalone"),
+            .text("role"), .text("master"), .text("modules"), .array([]),
+        ])
+    }
+}

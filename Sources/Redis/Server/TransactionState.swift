@@ -1,0 +1,84 @@
+import KVProtocols
+import KVRedisCommands
+import KVRedisExecutor
+
+/// A connection's watched keys, and its commands between MULTI and EXEC.
+struct TransactionState {
+    private struct Name: Hashable {
+        let database: Int
+        let key: Bytes
+    }
+
+    private(set) var isOpen = false
+    private var calls: [Request.Call] = []
+    private var callBytes = 0
+    private var hasFailed = false
+    private var watches: [Request.Watch] = []
+    private var watched: Set<Name> = []
+    private var watchBytes = 0
+    /// A client may ignore the error of WATCH, and must not get an unconditional transaction for it.
+    private var hasWatchFailed = false
+
+    var bytes: Int { callBytes + watchBytes }
+    var queuedCount: Int { calls.count }
+
+    mutating func open() { isOpen = true }
+
+    mutating func fail() { (hasFailed, calls, callBytes) = (true, [], 0) }
+    mutating func failWatch() { hasWatchFailed = true }
+
+    mutating func queue(_ call: Request.Call) throws {
+        guard !hasFailed else { return }
+        callBytes += call.bytes
+        guard calls.count < ListenerLimits.queuedCommands, callBytes <= ListenerLimits.queuedBytes else {
+            fail()
+            throw CommandError(
+                "a transaction is limited to \(ListenerLimits.queuedCommands) commands and \(ListenerLimits.queuedBytes) bytes"
+            )
+        }
+        calls.append(call)
+    }
+
+    /// The keys that are not watched yet. Watching a key again must not forget an earlier change.
+    mutating func unwatched(_ keys: ArraySlice<Bytes>, in database: Int) throws -> [Bytes] {
+        var seen: Set<Bytes> = []
+        let new = keys.filter { !watched.contains(Name(database: database, key: $0)) && seen.insert($0).inserted }
+        guard watches.count + new.count <= ListenerLimits.watchedKeys,
+            new.reduce(watchBytes, { $0 + $1.count }) <= ListenerLimits.watchedBytes
+        else {
+            failWatch()
+            throw CommandError(
+                "WATCH is limited to \(ListenerLimits.watchedKeys) keys and \(ListenerLimits.watchedBytes) bytes")
+        }
+        return new
+    }
+
+    mutating func watch(_ keys: [Bytes], _ versions: [Version?], in database: Int) {
+        for (key, version) in zip(keys, versions) {
+            watched.insert(Name(database: database, key: key))
+            watches.append(Request.Watch(database: database, key: key, version: version))
+            watchBytes += key.count
+        }
+    }
+
+    /// The request for EXEC; `nil` if its watches cannot hold.
+    /// - Parameter answer: the encoded reply to a command that the executor does not run.
+    func body(answer: (Request.Call) -> Bytes) throws -> Request.Body? {
+        guard !hasFailed else {
+            throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
+        }
+        guard !hasWatchFailed else { return nil }
+        var bytes = callBytes
+        let steps = try calls.map { call -> Request.Step in
+            guard call.command.handler == nil else { return .call(call) }
+            let reply = answer(call)
+            bytes += reply.count
+            guard bytes <= ListenerLimits.queuedBytes else {
+                throw CommandError(
+                    code: "EXECABORT", "Transaction discarded because it exceeds \(ListenerLimits.queuedBytes) bytes")
+            }
+            return .answered(reply)
+        }
+        return .transaction(steps, watches: watches)
+    }
+}

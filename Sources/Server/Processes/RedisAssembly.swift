@@ -1,0 +1,64 @@
+import Foundation
+import KVConfiguration
+import KVHTTP
+import KVNode
+import KVOperations
+import KVProtocols
+import KVService
+import Logging
+import NIOCore
+import ServiceLifecycle
+
+#if Redis
+import KVRedisCommands
+import KVRedisExecutor
+//LUA
+import KVRedisServer
+#endif
+
+/// A node's Redis listeners, and the executor that it runs even without any, because it may lead their partitions.
+struct RedisAssembly {
+    private(set) var listeners: [any Service] = []
+    private(set) var metrics: KeyService.FrontEndMetrics = { ([], []) }
+
+    #if Redis
+    static var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)? {
+        var settings = RedisApplication.Settings(makeEngine: { nil })
+        // Tiny pages make trees split and merge in short tests. The stored format does not depend on the size.
+        if let bytes = ProcessInfo.processInfo.environment["KV_TEST_REDIS_PAGE_BYTES"].flatMap({ Int($0) }) {
+            settings.limits.pageBytes = min(max(bytes, 16), 8 << 10)
+        }
+        return { [settings] in RedisApplication(host: $0, settings: settings, seed: .random(in: .min ... .max)) }
+    }
+
+    init(
+        _ configuration: NodeConfiguration, node: Node, security: ServerSecurity, loops: any EventLoopGroup,
+        logger: Logger
+    ) throws {
+        guard !configuration.redis.isEmpty else { return }
+        let shared = ListenerMetrics()
+        metrics = { (shared.counters, shared.gauges) }
+        listeners = configuration.redis.map { redis in
+            let settings = ListenerSettings(
+                host: redis.listen.host, port: redis.listen.port, address: redis.advertise.description,
+                database: redis.database, timeoutMilliseconds: UInt64(redis.timeout.milliseconds),
+                valueBytes: configuration.limits.maxValueBytes, maximumConnections: ProcessLimits.redisConnections)
+            return RedisServer(
+                settings, node: node, certificates: security.certificates, access: security.access, metrics: shared,
+                loop: loops.next(), logger: logger
+            ) { HTTPServerError(host: settings.host, port: settings.port, errno: $0) }
+        }
+    }
+    #else
+    static var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)? { nil }
+
+    init(
+        _ configuration: NodeConfiguration, node: Node, security: ServerSecurity, loops: any EventLoopGroup,
+        logger: Logger
+    ) throws {
+        guard !configuration.redis.isEmpty else { return }
+        throw StorageError(
+            .invalid, "this binary was built without the Redis trait; rebuild it, or remove \"redis\" from the node")
+    }
+    #endif
+}
