@@ -71,10 +71,10 @@ struct KV: AsyncParsableCommand {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             if let hint = RawArguments.hint(for: RawArguments.all) { Terminal.complain(hint) }
             // The parser quotes arguments without escaping them.
-            Output.note(fullMessage(for: error))
+            Output.note(RawArguments.hidingPasswords(in: fullMessage(for: error)))
             exit(withError: ExitCode.validationFailure)
         }
-        if !failure.message.isEmpty { Terminal.complain(failure.message) }
+        if !failure.message.isEmpty { Terminal.complain(RawArguments.hidingPasswords(in: failure.message)) }
         exit(withError: ExitCode(failure.code.rawValue))
     }
 }

@@ -4,7 +4,7 @@ import KVClient
 /// `kv import`
 struct Import: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Import keys from an etcd, Consul or kv export.",
+        commandName: "import", abstract: "Import keys from Redis, or from an etcd, Consul or kv export.",
         discussion: """
             Detects and reads the output of these commands, in UTF-8 or UTF-16:
 
@@ -12,7 +12,11 @@ struct Import: AsyncParsableCommand {
               consul kv export
               kv export
 
-            Existing keys keep their values unless --overwrite is set. If any differ from the file, the command \
+            With redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss:// for TLS, it copies strings, hashes, lists, \
+            sets, sorted sets and stream entries with their TTLs from a running server into a Redis database of \
+            the cluster. Without /DB, it copies all numbered databases.
+
+            Existing keys keep their values unless --overwrite is set. If any differ from the source, the command \
             lists them and exits with status 4. It also lists the entries that cannot be stored, imports the rest \
             and exits with status 1. An import is not atomic; to resume one, run the same command again.
             """)
@@ -22,7 +26,7 @@ struct Import: AsyncParsableCommand {
     @Flag(help: "Replace the values and expiry times of existing keys.")
     var overwrite = false
 
-    @Flag(help: "Check the file and compare it with the cluster, without writing.")
+    @Flag(help: "Check the source and compare it with the cluster, without writing.")
     var dryRun = false
 
     @Option(
@@ -30,13 +34,25 @@ struct Import: AsyncParsableCommand {
         help: .duration("The TTL for keys that had an etcd lease. By default they do not expire."))
     var leaseTTL: DurationArgument<Seconds>?
 
-    @Argument(help: "The export file, or - for standard input.", completion: .file()) var file: String
+    @OptionGroup(title: "Redis options") var redis: RedisImportOptions
+
+    @Argument(help: "The export file, - for standard input, or a Redis URL.", completion: .file()) var file: String
 
     func validate() throws {
         if leaseTTL?.milliseconds == 0 { throw ValidationError("--lease-ttl must be greater than 0") }
+        guard RedisImportOptions.isURL(file) else {
+            guard redis.isEmpty else { throw ValidationError("the Redis options require a redis:// source") }
+            return
+        }
+        guard leaseTTL == nil, target.url == nil, target.requestedTimeout == nil else {
+            throw ValidationError("--url, --timeout and --lease-ttl do not apply to a Redis source; use --to")
+        }
     }
 
     func run() async throws {
+        if RedisImportOptions.isURL(file) {
+            return try await redis.run(from: file, overwrites: overwrite, isDryRun: dryRun)
+        }
         let text = try TextInput(read: SnapshotInput(file).read)
         var source = ExportReader(
             JSONStream(text, name: file == "-" ? "standard input" : file),
@@ -48,6 +64,6 @@ struct Import: AsyncParsableCommand {
         let report = ImportReport(isDryRun: dryRun)
         defer { report.printTotals() }
         try await Importer.run(&source, writer, report)
-        try report.requireComplete()
+        try report.requireComplete(ifEmpty: "the input has no entries; check that the export succeeded")
     }
 }

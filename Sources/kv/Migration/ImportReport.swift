@@ -29,19 +29,19 @@ final class ImportReport {
         return "\"\(Terminal.printable(text))\(start.count < key.count ? "..." : "")\""
     }
 
-    func warn(_ key: Key, _ message: String) { note("warning: \(Self.quoted(key.bytes)): \(message)") }
+    func warn(_ subject: String, _ message: String) { note("warning: \(subject): \(message)") }
 
     func fail(_ message: String) {
         failed += 1
         note("cannot import \(message)")
     }
 
-    func add(_ outcome: ImportWriter.Outcome) {
+    func add(_ outcome: ImportOutcome) {
         written += outcome.written
         present += outcome.present
         expired += outcome.expired
         different += outcome.different.count
-        for key in outcome.different { note("skipped \(Self.quoted(key.bytes)): it exists with a different value") }
+        for key in outcome.different { note("skipped \(key): it exists with a different value") }
         for message in outcome.failures { fail(message) }
         bar.show(isDryRun ? "checking" : "importing", UInt64(total), of: 0)
         guard ContinuousClock.now >= logAt else { return }
@@ -57,8 +57,8 @@ final class ImportReport {
         note(text)
     }
 
-    func requireComplete() throws(CommandFailure) {
-        if total == 0 { note("warning: the input has no entries; check that the export succeeded") }
+    func requireComplete(ifEmpty warning: String) throws(CommandFailure) {
+        if total == 0 { note("warning: \(warning)") }
         guard failed == 0 else {
             throw CommandFailure(.error, "some entries cannot be imported; they are listed above")
         }

@@ -8,14 +8,6 @@ import KVSystem
 /// Every write requires that its key is absent or still has the version just read. After an unknown outcome the keys
 /// are read again, and a delayed write cannot replace another client's newer value.
 struct ImportWriter: Sendable {
-    struct Outcome: Sendable {
-        var written = 0
-        var present = 0
-        var expired = 0
-        var different: [Key] = []
-        var failures: [String] = []
-    }
-
     private struct Write {
         let entry: ImportEntry
         var replacing: KVProtocols.Version?
@@ -29,8 +21,8 @@ struct ImportWriter: Sendable {
     let overwrites: Bool
     let isDryRun: Bool
 
-    func write(_ entries: [ImportEntry]) async throws -> Outcome {
-        var outcome = Outcome()
+    func write(_ entries: [ImportEntry]) async throws -> ImportOutcome {
+        var outcome = ImportOutcome()
         var rest = entries[...]
         while !rest.isEmpty {
             // A transaction can write a key only once.
@@ -42,7 +34,7 @@ struct ImportWriter: Sendable {
         return outcome
     }
 
-    private func write(_ all: [Write], _ outcome: inout Outcome) async throws {
+    private func write(_ all: [Write], _ outcome: inout ImportOutcome) async throws {
         let deadline = ContinuousClock.now + Self.retryTimeout
         var writes = all
         var needsRead = isDryRun
@@ -73,7 +65,7 @@ struct ImportWriter: Sendable {
     }
 
     /// Writes the entries separately, so that one that fails does not affect the others.
-    private func isolate(_ writes: [Write], _ reason: String, _ outcome: inout Outcome) async throws {
+    private func isolate(_ writes: [Write], _ reason: String, _ outcome: inout ImportOutcome) async throws {
         guard writes.count > 1 else {
             return outcome.failures += writes.map { "\(ImportReport.quoted($0.entry.key.bytes)): \(reason)" }
         }
@@ -81,7 +73,7 @@ struct ImportWriter: Sendable {
     }
 
     /// Reads the keys and returns the writes that are still needed.
-    private func compare(_ writes: [Write], _ outcome: inout Outcome) async throws(StoreError) -> [Write] {
+    private func compare(_ writes: [Write], _ outcome: inout ImportOutcome) async throws(StoreError) -> [Write] {
         let results = try await store.batch(writes.map { .get($0.entry.key.description) })
         for result in results { if let error = result.error { throw error } }
         var needed: [Write] = []
@@ -91,7 +83,7 @@ struct ImportWriter: Sendable {
             } else if result.entry == nil || overwrites {
                 needed.append(Write(entry: write.entry, replacing: result.entry?.version))
             } else {
-                outcome.different.append(write.entry.key)
+                outcome.different.append(ImportReport.quoted(write.entry.key.bytes))
             }
         }
         return needed

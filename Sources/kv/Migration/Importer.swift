@@ -5,7 +5,7 @@ import KVProtocols
 /// Only a transaction can write several keys conditionally, and its keys must share a slot. Entries are therefore
 /// buffered by slot. When the buffer is full, the slots are written in turn, so each has had a whole round to fill.
 struct Importer {
-    private typealias Requests = ThrowingTaskGroup<(slot: Int, outcome: ImportWriter.Outcome), any Error>
+    private typealias Requests = ThrowingTaskGroup<(slot: Int, outcome: ImportOutcome), any Error>
 
     private static let maximumRequests = 32
     private static let maximumBytesInFlight = 2 << 20
@@ -20,7 +20,7 @@ struct Importer {
 
     /// If the source fails, the entries before the failure are still written.
     static func run(_ source: inout some ImportSource, _ writer: ImportWriter, _ report: ImportReport) async throws {
-        try await withThrowingTaskGroup(of: (slot: Int, outcome: ImportWriter.Outcome).self) { requests in
+        try await withThrowingTaskGroup(of: (slot: Int, outcome: ImportOutcome).self) { requests in
             var importer = Importer(writer, report)
             var failure: (any Error)?
             while true {
@@ -41,9 +41,11 @@ struct Importer {
         switch item {
         case .failure(let message): report.fail(message)
         case .entry(let entry, let warning):
-            if let warning { report.warn(entry.key, warning) }
+            if let warning { report.warn(ImportReport.quoted(entry.key.bytes), warning) }
             if writer.isDryRun, entry.value.count > Self.defaultValueLimit {
-                report.warn(entry.key, "its \(entry.value.count) bytes exceed the default max_value_bytes of 1 MiB")
+                report.warn(
+                    ImportReport.quoted(entry.key.bytes),
+                    "its \(entry.value.count) bytes exceed the default max_value_bytes of 1 MiB")
             }
             let slot = Int(Slot(of: entry.key).rawValue)
             let isLarge = entry.size > SlotBuffer.maximumEntrySize

@@ -38,6 +38,16 @@ enum RawArguments {
             """)
     }
 
+    /// Messages quote misplaced and mistyped arguments, which may be URLs with passwords.
+    static func hidingPasswords(in message: String) -> String {
+        all.reduce(message) { message, argument in
+            guard let start = argument.firstRange(of: "://")?.lowerBound, let end = argument.lastIndex(of: "@"),
+                start < end
+            else { return message }
+            return message.replacing(argument[start...end], with: "://***@")
+        }
+    }
+
     /// A hint in addition to the parser's message for common mistakes.
     static func hint(for arguments: some Sequence<String>) -> String? {
         let typed = arguments.prefix { $0 != "--" }

@@ -1,0 +1,9 @@
+/// The results for some entries of an import.
+struct ImportOutcome: Sendable {
+    var written = 0
+    var present = 0
+    var expired = 0
+    /// The quoted keys that exist with another value.
+    var different: [String] = []
+    var failures: [String] = []
+}

@@ -1,0 +1,171 @@
+#if Redis
+import KVConfiguration
+import KVRedisCommands
+import NIOCore
+import NIOPosix
+import NIOSSL
+
+typealias RedisCommand = [Bytes]
+
+extension RedisCommand {
+    init(_ name: String, _ arguments: Bytes...) { self = [Bytes(name)] + arguments }
+}
+
+extension Bytes {
+    init(_ text: String) { self.init(text.utf8) }
+    init(decimal number: some BinaryInteger) { self.init(String(number)) }
+}
+
+/// A connection to a Redis server. The commands of concurrent tasks are pipelined.
+struct RedisConnection: Sendable {
+    /// A write may or may not take effect.
+    struct OutcomeUnknown: Error {}
+
+    /// An error reply, or a reply of the wrong form.
+    struct Rejection: Error {
+        let message: String
+    }
+
+    private static let retryTimeout = Duration.seconds(30)
+
+    let url: RedisURL
+    private let channel: any Channel
+    private let pipeline: NIOLoopBound<RedisPipeline>
+
+    /// Connects and authenticates.
+    /// - Parameter tls: used if the URL asks for TLS.
+    static func open(_ url: RedisURL, tls: TLSConfiguration) async throws -> RedisConnection {
+        let connection: RedisConnection
+        do {
+            let context = url.usesTLS ? try NIOSSLContext(configuration: tls) : nil
+            // A certificate for an IP address is checked against the socket's address.
+            let name = (try? SocketAddress(ipAddress: url.address.host, port: 0)) == nil ? url.address.host : nil
+            let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .channelInitializer { channel in
+                    channel.eventLoop.makeCompletedFuture {
+                        let handlers = channel.pipeline.syncOperations
+                        if let context {
+                            try handlers.addHandler(NIOSSLClientHandler(context: context, serverHostname: name))
+                        }
+                        try handlers.addHandler(RedisPipeline())
+                    }
+                }
+                .connect(host: url.address.host, port: url.address.port).get()
+            let pipeline = try await channel.eventLoop.submit {
+                NIOLoopBound(
+                    try channel.pipeline.syncOperations.handler(type: RedisPipeline.self), eventLoop: channel.eventLoop)
+            }.get()
+            connection = RedisConnection(url: url, channel: channel, pipeline: pipeline)
+        } catch {
+            throw CommandFailure(.error, "cannot connect to \(url): \(error)")
+        }
+        try await connection.authenticate()
+        return connection
+    }
+
+    func close() { channel.close(promise: nil) }
+
+    func call(_ command: RedisCommand, budget: Int = 1 << 20) async throws -> Reply {
+        try await call([command], budget: budget)[0]
+    }
+
+    /// Runs the commands atomically and returns their replies.
+    func transaction(_ commands: [RedisCommand]) async throws -> [Reply] {
+        let replies = try await call([RedisCommand("MULTI")] + commands + [RedisCommand("EXEC")])
+        // An error while queueing explains more than the EXECABORT that follows it.
+        for reply in replies { try reply.requireSuccess() }
+        let results = try replies[replies.count - 1].items()
+        guard results.count == commands.count else { throw Reply.unexpected }
+        return results
+    }
+
+    /// Returns a reply for each command. Repeats them after `LOADING`, which means that they were not applied.
+    /// - Parameter budget: the size in bytes over which a reply becomes `RedisReplyParser.oversized`.
+    func call(_ commands: [RedisCommand], budget: Int = 1 << 20) async throws -> [Reply] {
+        let deadline = ContinuousClock.now + Self.retryTimeout
+        while true {
+            let replies = try await send(commands, budget: budget)
+            if replies.contains(where: { $0.errorCode == "UNCERTAIN" }) { throw OutcomeUnknown() }
+            for case .error(let text) in replies {
+                let code = Reply.error(text).errorCode
+                if code == "OOM" || code == "NOAUTH" || code == "LOADING" && ContinuousClock.now >= deadline {
+                    throw CommandFailure(.error, "\(url) replied: \(text.text)")
+                }
+            }
+            guard replies.contains(where: { $0.errorCode == "LOADING" }) else { return replies }
+            try await Task.sleep(for: .milliseconds(200))
+        }
+    }
+
+    private func send(_ commands: [RedisCommand], budget: Int) async throws -> [Reply] {
+        try Task.checkCancellation()
+        var bytes = Bytes()
+        for command in commands { Reply.array(command.map(Reply.bulk)).write(to: &bytes, as: .resp2) }
+        let request = RedisPipeline.Request(
+            commands: ByteBuffer(bytes: bytes), count: commands.count, budget: budget,
+            promise: channel.eventLoop.makePromise())
+        channel.eventLoop.execute { [pipeline] in pipeline.value.send(request) }
+        do { return try await request.promise.futureResult.get() } catch {
+            throw CommandFailure(.error, "the connection to \(url) failed: \(error)")
+        }
+    }
+
+    private func authenticate() async throws {
+        // PING shows whether the other side is a Redis server at all, before it is given the password.
+        let greeting: Reply
+        do { greeting = try await send([RedisCommand("PING")], budget: 1 << 20)[0] } catch let failure as CommandFailure
+        {
+            throw CommandFailure(
+                .error, "\(failure.message); check the port, and use rediss:// only and always for TLS")
+        }
+        guard let password = url.password else {
+            guard greeting.errorCode == "NOAUTH" else { return }
+            throw CommandFailure(.error, "\(url) requires a password or token; see `kv import --help`")
+        }
+        let words = ["AUTH", url.user, password].compactMap { $0.map { Bytes($0) } }
+        guard let code = try await send([words], budget: 1 << 20)[0].errorCode else { return }
+        // The text of the error may quote the password.
+        let cause = code == "WRONGPASS" ? "the user name, password or token is wrong" : "it may not use passwords"
+        throw CommandFailure(.error, "cannot authenticate at \(url): \(cause)")
+    }
+}
+
+extension Reply {
+    static let unexpected = RedisConnection.Rejection(message: "the server sent an unexpected reply")
+
+    var errorCode: String? {
+        guard case .error(let text) = self else { return nil }
+        return Bytes(text.prefix { $0 != 0x20 }).text
+    }
+
+    func requireSuccess() throws {
+        if case .error(let text) = self { throw RedisConnection.Rejection(message: text.text) }
+    }
+
+    func integer() throws -> Int64 {
+        try requireSuccess()
+        guard case .integer(let number) = self else { throw Self.unexpected }
+        return number
+    }
+
+    func bytes() throws -> Bytes {
+        try requireSuccess()
+        switch self {
+        case .bulk(let bytes), .status(let bytes): return bytes
+        default: throw Self.unexpected
+        }
+    }
+
+    func items() throws -> [Reply] {
+        try requireSuccess()
+        guard case .array(let items) = self else { throw Self.unexpected }
+        return items
+    }
+
+    func pair() throws -> (Reply, Reply) {
+        let items = try items()
+        guard items.count == 2 else { throw Self.unexpected }
+        return (items[0], items[1])
+    }
+}
+#endif

@@ -1,0 +1,96 @@
+#if Redis
+import KVRedisCommands
+
+/// Consecutive elements of a Redis value, with the commands that read, write and compare them.
+struct RedisElements: Sendable {
+    /// These keep a write well within the limits of one command, even if each element changes other pages.
+    static let maximumCount = 500
+    static let maximumBytes = 1 << 20
+
+    let type: ValueType
+    /// Each is a value, a field and value, a member and score, or a stream ID followed by fields and values.
+    let elements: [[Bytes]]
+    /// The number of elements before these.
+    let offset: Int
+
+    var size: Int { elements.reduce(0) { $0 + Self.size(of: $1) } }
+
+    private static func size(of element: [Bytes]) -> Int { element.reduce(0) { $0 + $1.count } }
+
+    /// Splits the elements to fit the limits. An element over `maximumBytes` is a chunk of its own.
+    var chunks: [RedisElements] {
+        var chunks: [RedisElements] = []
+        var rest = elements[...]
+        while !rest.isEmpty {
+            var bytes = 0
+            let fitting = rest.prefix(Self.maximumCount).prefix { element in
+                bytes += Self.size(of: element)
+                return bytes <= Self.maximumBytes
+            }
+            let chunk = rest.prefix(max(1, fitting.count))
+            chunks.append(RedisElements(type: type, elements: Array(chunk), offset: offset + chunk.startIndex))
+            rest = rest.dropFirst(chunk.count)
+        }
+        return chunks
+    }
+
+    func additions(to key: Bytes) -> [RedisCommand] {
+        switch type {
+        case .string: [RedisCommand("SET", key) + elements.joined()]
+        case .list: [RedisCommand("RPUSH", key) + elements.joined()]
+        case .set: [RedisCommand("SADD", key) + elements.joined()]
+        case .hash: [RedisCommand("HSET", key) + elements.joined()]
+        case .zset: [RedisCommand("ZADD", key) + elements.flatMap { $0.reversed() }]
+        case .stream: elements.map { RedisCommand("XADD", key) + $0 }
+        }
+    }
+
+    /// Reads the counterparts of these elements in another server's value.
+    func lookup(in key: Bytes) -> RedisCommand {
+        let names = elements.compactMap(\.first)
+        return switch type {
+        case .string: RedisCommand("GET", key)
+        case .list: RedisCommand("LRANGE", key, Bytes(decimal: offset), Bytes(decimal: offset + elements.count - 1))
+        case .set: RedisCommand("SMISMEMBER", key) + names
+        case .hash: RedisCommand("HMGET", key) + names
+        case .zset: RedisCommand("ZMSCORE", key) + names
+        case .stream:
+            RedisCommand("XRANGE", key, names.first ?? [], Bytes("+"), Bytes("COUNT"), Bytes(decimal: elements.count))
+        }
+    }
+
+    /// - Parameter reply: the reply to `lookup`.
+    func match(_ reply: Reply) throws -> Bool {
+        guard reply != RedisReplyParser.oversized else { return false }
+        try reply.requireSuccess()
+        let values = elements.compactMap(\.last)
+        switch type {
+        case .string: return [reply] == values.map(Reply.bulk)
+        case .list, .hash: return reply == .array(values.map(Reply.bulk))
+        case .set: return reply == .array(values.map { _ in .integer(1) })
+        // Redis versions print the same score differently.
+        case .zset:
+            return try reply.items().map { $0 == .null ? nil : try $0.bytes().asDouble } == values.map(\.asDouble)
+        case .stream: return try reply.items().map(Self.streamEntry) == elements
+        }
+    }
+
+    static func streamEntry(_ reply: Reply) throws -> [Bytes] {
+        let (id, fields) = try reply.pair()
+        return try ([id] + fields.items()).map { try $0.bytes() }
+    }
+}
+
+extension ValueType {
+    func length(of key: Bytes) -> RedisCommand {
+        switch self {
+        case .string: RedisCommand("EXISTS", key)
+        case .list: RedisCommand("LLEN", key)
+        case .set: RedisCommand("SCARD", key)
+        case .hash: RedisCommand("HLEN", key)
+        case .zset: RedisCommand("ZCARD", key)
+        case .stream: RedisCommand("XLEN", key)
+        }
+    }
+}
+#endif

@@ -1,0 +1,121 @@
+import ArgumentParser
+
+#if Redis
+import Foundation
+import KVConfiguration
+import KVRedisCommands
+import KVSecurity
+import NIOSSL
+#endif
+
+/// The options of `kv import` for a Redis source.
+struct RedisImportOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            """
+            The cluster's Redis listener, such as redis://127.0.0.1:6379. For TLS and authentication, use rediss:// \
+            and set KV_CA and KV_TOKEN. Defaults to the first listener in --config or KV_CONFIG, if all \
+            serve one database.
+            """, valueName: "url"))
+    var to: String?
+
+    @Option(
+        help: ArgumentHelp("The cluster configuration file, for the default of --to.", valueName: "file"),
+        completion: .file(extensions: ["json"]))
+    var config: String?
+
+    @Option(
+        help: ArgumentHelp("A file with the source's password, to keep it out of the process list.", valueName: "file"),
+        completion: .file())
+    var sourcePasswordFile: String?
+
+    @Option(
+        name: .customLong("source-ca"),
+        help: ArgumentHelp(
+            "The CA certificate of a rediss:// source. Defaults to the system's CAs.", valueName: "file"),
+        completion: .file())
+    var sourceCA: String?
+
+    var isEmpty: Bool { [to, config, sourcePasswordFile, sourceCA].allSatisfy { $0 == nil } }
+
+    static func isURL(_ source: String) -> Bool {
+        ["redis://", "rediss://"].contains(where: source.lowercased().hasPrefix)
+    }
+
+    #if Redis
+    func run(from text: String, overwrites: Bool, isDryRun: Bool) async throws {
+        let (sourceURL, targetURL) = (try sourceURL(text), try targetURL())
+        guard targetURL.database == nil || sourceURL.database != nil else {
+            throw ValidationError("--to has a database number, so the source needs one too")
+        }
+        let source = try await RedisConnection.open(sourceURL, tls: Self.trusting(sourceCA))
+        defer { source.close() }
+        let target = try await RedisConnection.open(targetURL, tls: Self.trusting(TargetOptions.variable("KV_CA")))
+        defer { target.close() }
+        let report = ImportReport(isDryRun: isDryRun)
+        defer { report.printTotals() }
+        do {
+            try await RedisImporter.run(from: source, to: target, overwrites: overwrites, isDryRun: isDryRun, report)
+        } catch let failure as CommandFailure {
+            throw Self.stopped(failure.message)
+        } catch let rejection as RedisConnection.Rejection {
+            throw Self.stopped(rejection.message)
+        } catch is RedisConnection.OutcomeUnknown {
+            throw Self.stopped("the cluster did not confirm a write, which may still take effect")
+        }
+        try report.requireComplete(ifEmpty: "the source has no keys")
+    }
+
+    private static func stopped(_ cause: String) -> CommandFailure {
+        CommandFailure(.error, "the import stopped: \(cause). To resume, fix the cause and run the same command again")
+    }
+
+    private func sourceURL(_ text: String) throws -> RedisURL {
+        var url = try RedisURL(text, role: "the source")
+        guard sourceCA == nil || url.usesTLS else { throw ValidationError("--source-ca requires a rediss:// source") }
+        guard let path = sourcePasswordFile else { return url }
+        guard url.password == nil else {
+            throw ValidationError("the URL has a password; remove it, or write redis://USER:@HOST to name a user")
+        }
+        do {
+            url.password = try String(contentsOfFile: path, encoding: .utf8).trimmingCharacters(in: .newlines)
+        } catch {
+            throw CommandFailure(.error, "cannot read \(path): \(error.localizedDescription)")
+        }
+        return url
+    }
+
+    private func targetURL() throws -> RedisURL {
+        var url = try to.map { try RedisURL($0, role: "--to") } ?? configuredListener()
+        url.password = url.password ?? TargetOptions.variable("KV_TOKEN")?.trimmingCharacters(in: .newlines)
+        guard url.password == nil || url.usesTLS || url.address.isLoopback else {
+            throw CommandFailure(.error, "the token would be sent to \(url) without TLS; use rediss://")
+        }
+        return url
+    }
+
+    private func configuredListener() throws -> RedisURL {
+        var options = try ConfigurationOptions.parse([])
+        options.config = config
+        let overrides = options.overrides()
+        guard let path = options.path(overrides) else {
+            throw ValidationError("specify the cluster's Redis listener with --to, or its configuration with --config")
+        }
+        let cluster = try options.load(overrides)
+        let databases = RedisHints.databases(of: cluster)
+        guard databases.count == 1, let listener = databases[0].listeners.first else {
+            let found = databases.isEmpty ? "no Redis listener" : "several Redis databases"
+            throw CommandFailure(.error, "\(path) has \(found); specify the listener with --to")
+        }
+        return RedisURL(address: listener.advertise, usesTLS: cluster.securityFolder != nil)
+    }
+
+    private static func trusting(_ authority: String?) throws -> TLSConfiguration {
+        try authority.map { try ClusterCertificates.client(authority: $0) } ?? .makeClientConfiguration()
+    }
+    #else
+    func run(from text: String, overwrites: Bool, isDryRun: Bool) async throws {
+        throw CommandFailure(.error, "this binary was built without the Redis trait, so it cannot import from Redis")
+    }
+    #endif
+}

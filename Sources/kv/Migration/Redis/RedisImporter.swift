@@ -1,0 +1,116 @@
+#if Redis
+import KVRedisCommands
+import KVSystem
+
+/// Copies the databases of a running Redis server through a Redis listener of the cluster.
+struct RedisImporter {
+    private typealias Copies = ThrowingTaskGroup<(key: Bytes, result: RedisKeyCopier.Result?), any Error>
+
+    private static let concurrentKeys = 256
+    private static let scanLength = Bytes("256")
+
+    private let copier: RedisKeyCopier
+    private let report: ImportReport
+    private var source: RedisConnection { copier.source }
+    private var target: RedisConnection { copier.target }
+
+    static func run(
+        from source: RedisConnection, to target: RedisConnection, overwrites: Bool, isDryRun: Bool,
+        _ report: ImportReport
+    ) async throws {
+        let copier = RedisKeyCopier(
+            source: source, target: target, overwrites: overwrites, isDryRun: isDryRun,
+            valueLimit: try await valueLimit(of: target), clockOffset: try await clockOffset(of: target))
+        let importer = RedisImporter(copier: copier, report: report)
+        for database in try await importer.databases() { try await importer.copy(database: database) }
+    }
+
+    private static func valueLimit(of target: RedisConnection) async throws -> Int {
+        let reply = try await target.call(RedisCommand("CONFIG", Bytes("GET"), Bytes("proto-max-bulk-len")))
+        return Int(try reply.pair().1.bytes().integer(or: .notAnInteger))
+    }
+
+    private static func clockOffset(of target: RedisConnection) async throws -> Int64 {
+        let (seconds, microseconds) = try await target.call(RedisCommand("TIME")).pair()
+        guard let seconds = UInt32(try seconds.bytes().text), let microseconds = UInt32(try microseconds.bytes().text)
+        else { throw Reply.unexpected }
+        return Int64(seconds) * 1_000 + Int64(microseconds) / 1_000 - Int64(clamping: Clocks.wallMilliseconds())
+    }
+
+    /// The database in the URL, or else all that have keys.
+    private func databases() async throws -> [Int] {
+        let reply = try await source.call(RedisCommand("INFO"))
+        let lines = reply.errorCode == nil ? try reply.bytes().text.split(whereSeparator: \.isNewline) : []
+        if lines.contains("cluster_enabled:1") {
+            report.warn("\(source.url)", "it is a node of a Redis Cluster; import each master separately")
+        }
+        if let database = source.url.database { return [database] }
+        guard reply.errorCode == nil else {
+            throw CommandFailure(
+                .error, "cannot list the databases because \(source.url) rejects INFO; add one to the URL, such as /0")
+        }
+        return lines.filter { $0.hasPrefix("db") }.compactMap { Int($0.dropFirst(2).prefix { $0 != ":" }) }
+    }
+
+    private func copy(database: Int) async throws {
+        let destination = target.url.database ?? database
+        guard destination < CommandLimits.databases else {
+            return report.fail(
+                "database \(database): the target has databases 0 to \(CommandLimits.databases - 1); import it "
+                    + "separately, with a database number in both URLs")
+        }
+        try await source.call(RedisCommand("SELECT", Bytes(decimal: database))).requireSuccess()
+        try await target.call(RedisCommand("SELECT", Bytes(decimal: destination))).requireSuccess()
+        if !copier.isDryRun { try await requireDistinctDatabases() }
+        try await withThrowingTaskGroup(of: (key: Bytes, result: RedisKeyCopier.Result?).self) { copies in
+            var (cursor, running) = (Bytes("0"), 0)
+            repeat {
+                let scan = RedisCommand("SCAN", cursor, Bytes("COUNT"), Self.scanLength)
+                let (next, keys) = try await source.call(scan, budget: RedisValueReader.Budget.large.rawValue).pair()
+                cursor = try next.bytes()
+                for key in try keys.items().map({ try $0.bytes() }) {
+                    if running < Self.concurrentKeys { running += 1 } else { try await finishOne(&copies, database) }
+                    copies.addTask { [copier] in
+                        do { return (key, try await copier.copy(key, budget: .small)) } catch is RedisValueReader
+                            .OverBudget
+                        {
+                            return (key, nil)
+                        }
+                    }
+                }
+            } while cursor != Bytes("0")
+            while !copies.isEmpty { try await finishOne(&copies, database) }
+        }
+    }
+
+    /// Addresses cannot show this, because every node serves the same data, and proxies hide servers.
+    private func requireDistinctDatabases() async throws {
+        let marker = RedisKeyCopier.temporaryKey()
+        try await target.call(RedisCommand("SET", marker, [], Bytes("EX"), RedisKeyCopier.temporarySeconds))
+            .requireSuccess()
+        let found = try await source.call(RedisCommand("EXISTS", marker))
+        try await target.call(RedisCommand("DEL", marker)).requireSuccess()
+        guard found != .integer(1) else {
+            throw CommandFailure(
+                .error, "cannot import a database into itself: \(source.url) and \(target.url) serve the same data")
+        }
+    }
+
+    private func finishOne(_ copies: inout Copies, _ database: Int) async throws {
+        guard let (key, small) = try await copies.next() else { return }
+        let result = if let small { small } else { try await copier.copy(key, budget: .large) }
+        var name: String { ImportReport.quoted(key) + (database == 0 ? "" : " in database \(database)") }
+        if let warning = result.warning { report.warn(name, warning) }
+        var outcome = ImportOutcome()
+        switch result.status {
+        case .written: outcome.written = 1
+        case .present: outcome.present = 1
+        case .expired: outcome.expired = 1
+        case .different: outcome.different = [name]
+        case .failed(let reason): outcome.failures = ["\(name): \(reason)"]
+        case .omitted: break
+        }
+        report.add(outcome)
+    }
+}
+#endif

@@ -1,0 +1,95 @@
+#if Redis
+import KVRedisCommands
+import NIOCore
+
+/// Sends requests without waiting for earlier ones, and matches the replies to them in order.
+final class RedisPipeline: ChannelInboundHandler {
+    typealias InboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    struct Request: Sendable {
+        let commands: ByteBuffer
+        let count: Int
+        /// The memory limit for each reply, in bytes.
+        let budget: Int
+        let promise: EventLoopPromise<[Reply]>
+    }
+
+    struct Broken: Error, CustomStringConvertible {
+        let description: String
+    }
+
+    /// Longer than the longest `timeout_ms` of a listener.
+    private static let silenceSeconds: Int64 = 70
+
+    private var context: ChannelHandlerContext?
+    private var waiting = CircularBuffer<Request>()
+    private var replies: [Reply] = []
+    private var input = ByteBuffer()
+    private var parser = RedisReplyParser()
+    private var failure: (any Error)?
+    private var timer: Scheduled<Void>?
+    private var isFlushScheduled = false
+
+    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+    func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
+
+    func send(_ request: Request) {
+        guard failure == nil, let context else {
+            return request.promise.fail(failure ?? Broken(description: "the connection is closed"))
+        }
+        waiting.append(request)
+        if waiting.count == 1 { restartTimer() }
+        context.write(Self.wrapOutboundOut(request.commands), promise: nil)
+        guard !isFlushScheduled else { return }
+        // Requests that are already queued on the event loop share one system call.
+        isFlushScheduled = true
+        context.eventLoop.assumeIsolated().execute {
+            self.isFlushScheduled = false
+            self.context?.flush()
+        }
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        input.writeImmutableBuffer(Self.unwrapInboundIn(data))
+        do {
+            while let request = waiting.first, let reply = try parser.next(from: &input, budget: request.budget) {
+                replies.append(reply)
+                guard replies.count == request.count else { continue }
+                waiting.removeFirst().promise.succeed(replies)
+                replies = []
+            }
+        } catch {
+            return fail(Broken(description: "the response is not in the Redis protocol"))
+        }
+        if waiting.isEmpty, input.readableBytes > 0 {
+            // Redis rejects a connection in this way, for example in protected mode.
+            return fail(Broken(description: "the server sent: \(Bytes(input.readableBytesView.prefix(128)).text)"))
+        }
+        input.discardReadBytes()
+        restartTimer()
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        fail(Broken(description: "the server closed the connection"))
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { fail(error) }
+
+    private func restartTimer() {
+        timer?.cancel()
+        guard !waiting.isEmpty else { return }
+        timer = context?.eventLoop.assumeIsolated().scheduleTask(in: .seconds(Self.silenceSeconds)) {
+            self.fail(Broken(description: "there was no response within \(Self.silenceSeconds) s"))
+        }
+    }
+
+    private func fail(_ error: any Error) {
+        guard failure == nil else { return }
+        failure = error
+        timer?.cancel()
+        while let request = waiting.popFirst() { request.promise.fail(error) }
+        context?.close(promise: nil)
+    }
+}
+#endif

@@ -1,0 +1,85 @@
+#if Redis
+import KVRedisCommands
+import NIOCore
+
+/// Parses RESP2 replies incrementally. A reply over its budget is consumed without being kept, because a client cannot
+/// know the size of a page of elements before it asks for it.
+struct RedisReplyParser {
+    struct InvalidReply: Error {}
+
+    /// Replaces a reply over its budget. No server sends it, because an error cannot contain a line break.
+    static let oversized = Reply.failure("ERR the reply is too large\n")
+
+    private static let maximumDepth = 8
+    private static let maximumLineBytes = 64 << 10
+    /// The approximate memory of an item, in addition to its bytes.
+    private static let itemBytes = 64
+
+    private var openArrays: [(items: [Reply], missing: Int)] = []
+    /// The unread length of the current bulk string, including its line end.
+    private var bulkBytes: Int?
+    private var usedBytes = 0
+
+    /// Returns `nil` if more input is needed.
+    mutating func next(from input: inout ByteBuffer, budget: Int) throws(InvalidReply) -> Reply? {
+        while var item = try nextItem(from: &input, budget: budget) {
+            while let last = openArrays.indices.last {
+                if usedBytes <= budget { openArrays[last].items.append(item) }
+                openArrays[last].missing -= 1
+                guard openArrays[last].missing == 0 else { break }
+                item = .array(openArrays.removeLast().items)
+            }
+            guard openArrays.isEmpty else { continue }
+            defer { usedBytes = 0 }
+            return usedBytes <= budget ? item : Self.oversized
+        }
+        return nil
+    }
+
+    /// The next item that has no items of its own.
+    private mutating func nextItem(from input: inout ByteBuffer, budget: Int) throws(InvalidReply) -> Reply? {
+        while true {
+            if let length = bulkBytes { return bulk(length, from: &input, keeps: usedBytes <= budget) }
+            guard let (marker, text) = try Self.line(from: &input) else { return nil }
+            usedBytes += Self.itemBytes + text.count
+            switch (Unicode.Scalar(marker), text.asInteger) {
+            case ("+", _): return .status(text)
+            case ("-", _): return .error(text)
+            case (":", let number?): return .integer(number)
+            case ("$", -1), ("*", -1): return .null
+            case ("*", 0): return .array([])
+            case ("$", let length?) where 0...1 << 32 ~= length:
+                usedBytes += Int(length)
+                bulkBytes = Int(length) + 2
+            case ("*", let count?) where count > 0 && openArrays.count < Self.maximumDepth:
+                openArrays.append(([], Int(count)))
+            default: throw InvalidReply()
+            }
+        }
+    }
+
+    private mutating func bulk(_ length: Int, from input: inout ByteBuffer, keeps: Bool) -> Reply? {
+        if keeps {
+            guard var bytes = input.readBytes(length: length) else { return nil }
+            bytes.removeLast(2)
+            bulkBytes = nil
+            return .bulk(bytes)
+        }
+        let skipped = min(length, input.readableBytes)
+        input.moveReaderIndex(forwardBy: skipped)
+        bulkBytes = skipped < length ? length - skipped : nil
+        return bulkBytes == nil ? .null : nil
+    }
+
+    private static func line(from input: inout ByteBuffer) throws(InvalidReply) -> (marker: UInt8, text: Bytes)? {
+        guard let end = input.readableBytesView.firstIndex(of: 0x0A) else {
+            guard input.readableBytes <= maximumLineBytes else { throw InvalidReply() }
+            return nil
+        }
+        guard let line = input.readBytes(length: end + 1 - input.readerIndex), line.count >= 3 else {
+            throw InvalidReply()
+        }
+        return (line[0], Array(line[1..<line.count - 2]))
+    }
+}
+#endif

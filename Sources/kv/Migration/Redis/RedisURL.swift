@@ -1,0 +1,44 @@
+#if Redis
+import ArgumentParser
+import Foundation
+import KVConfiguration
+
+/// `redis://[user:password@]HOST[:PORT][/DB]`, or `rediss://` for TLS. Its description omits the credentials.
+struct RedisURL: Sendable, CustomStringConvertible {
+    let address: NetworkAddress
+    let usesTLS: Bool
+    private(set) var user: String?
+    var password: String?
+    private(set) var database: Int?
+
+    var description: String { "\(usesTLS ? "rediss" : "redis")://\(address)" }
+
+    init(address: NetworkAddress, usesTLS: Bool) { (self.address, self.usesTLS) = (address, usesTLS) }
+
+    /// - Parameter role: names the URL in errors, which never quote it because it may contain a password.
+    init(_ text: String, role: String) throws {
+        let invalid = ValidationError("\(role) must have the form redis://[USER:PASSWORD@]HOST[:PORT][/DB]")
+        guard let separator = text.firstRange(of: "://") else { throw invalid }
+        let scheme = text[..<separator.lowerBound].lowercased()
+        var rest = text[separator.upperBound...]
+        var credentials: [Substring] = []
+        if let end = rest.lastIndex(of: "@") {
+            credentials = rest[..<end].split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+            rest = rest[end...].dropFirst()
+        }
+        let (host, path) = (String(rest.prefix { $0 != "/" }), rest.drop { $0 != "/" }.dropFirst())
+        guard ["redis", "rediss"].contains(scheme), path.isEmpty || UInt16(path) != nil,
+            let address = NetworkAddress(host) ?? NetworkAddress(host + ":6379")
+        else { throw invalid }
+        self.init(address: address, usesTLS: scheme == "rediss")
+        database = Int(path)
+        let decoded = credentials.compactMap { String($0).removingPercentEncoding }
+        guard decoded.count == credentials.count else {
+            throw ValidationError("\(role) has an invalid escape in its user or password; write % as %25")
+        }
+        // As in redis-cli, a single word is the password.
+        if decoded.count == 2, !decoded[0].isEmpty { user = decoded[0] }
+        if decoded.last?.isEmpty == false { password = decoded.last }
+    }
+}
+#endif

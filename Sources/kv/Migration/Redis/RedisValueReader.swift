@@ -1,0 +1,100 @@
+#if Redis
+import KVRedisCommands
+
+/// Reads a value from the source page by page, in bounded memory.
+struct RedisValueReader {
+    /// The value needs the larger budget.
+    struct OverBudget: Error {}
+
+    /// Many small values are copied concurrently, and large ones one at a time.
+    enum Budget: Int {
+        case small = 262_144
+        case large = 33_554_432
+    }
+
+    private let source: RedisConnection
+    private let key: Bytes
+    private let type: ValueType
+    private let budget: Budget
+    private let valueLimit: Int
+    private var pageLength: Int
+    /// A scan cursor or the next stream ID; `nil` at the end.
+    private var cursor: Bytes? = Bytes("0")
+    private var offset = 0
+    private var chunks: [RedisElements] = []
+
+    /// - Parameter valueLimit: the longest string or element that the target accepts, in bytes.
+    init(_ source: RedisConnection, key: Bytes, type: ValueType, budget: Budget, valueLimit: Int) {
+        (self.source, self.key, self.type, self.budget, self.valueLimit) = (source, key, type, budget, valueLimit)
+        pageLength = budget == .small ? RedisElements.maximumCount : 8
+    }
+
+    /// The next chunk, which is not empty. A scan may return an element twice.
+    mutating func next() async throws -> RedisElements? {
+        while chunks.isEmpty, let cursor {
+            let reply = try await source.call(command(at: cursor), budget: budget.rawValue)
+            guard reply != RedisReplyParser.oversized else {
+                guard budget == .large else { throw OverBudget() }
+                guard pageLength > 1, type != .string else { throw tooLong }
+                pageLength = max(1, pageLength / 8)
+                continue
+            }
+            let page = RedisElements(type: type, elements: try elements(in: reply), offset: offset)
+            guard page.elements.joined().allSatisfy({ $0.count <= valueLimit }) else { throw tooLong }
+            offset += page.elements.count
+            chunks = page.chunks.reversed()
+            let fitting = RedisElements.maximumBytes * page.elements.count / max(1, page.size)
+            pageLength = max(1, min(fitting, 8 * pageLength, RedisElements.maximumCount))
+        }
+        return chunks.popLast()
+    }
+
+    private var tooLong: RedisConnection.Rejection {
+        let part = type == .string ? "its value" : "one of its elements"
+        return RedisConnection.Rejection(message: "\(part) exceeds the limit of \(valueLimit) bytes (max_value_bytes)")
+    }
+
+    private func command(at cursor: Bytes) -> RedisCommand {
+        let count = [Bytes("COUNT"), Bytes(decimal: pageLength)]
+        return switch type {
+        case .string: RedisCommand("GET", key)
+        case .list: RedisCommand("LRANGE", key, Bytes(decimal: offset), Bytes(decimal: offset + pageLength - 1))
+        case .set: RedisCommand("SSCAN", key, cursor) + count
+        case .hash: RedisCommand("HSCAN", key, cursor) + count
+        case .zset: RedisCommand("ZSCAN", key, cursor) + count
+        case .stream: RedisCommand("XRANGE", key, cursor, Bytes("+")) + count
+        }
+    }
+
+    /// Also advances the cursor.
+    private mutating func elements(in reply: Reply) throws -> [[Bytes]] {
+        switch type {
+        case .string:
+            cursor = nil
+            return reply == .null ? [] : [[try reply.bytes()]]
+        case .list:
+            let values = try reply.items().map { [try $0.bytes()] }
+            if values.count < pageLength { cursor = nil }
+            return values
+        case .stream:
+            let entries = try reply.items().map(RedisElements.streamEntry)
+            cursor = entries.count < pageLength ? nil : try Self.streamID(after: entries.last?.first ?? [])
+            return entries
+        case .set, .hash, .zset:
+            let (next, items) = try reply.pair()
+            cursor = try next.bytes() == Bytes("0") ? nil : try next.bytes()
+            let (parts, width) = (try items.items().map { try $0.bytes() }, type == .set ? 1 : 2)
+            guard parts.count.isMultiple(of: width) else { throw Reply.unexpected }
+            return stride(from: 0, to: parts.count, by: width).map { Array(parts[$0..<$0 + width]) }
+        }
+    }
+
+    /// Exclusive ranges would need Redis 6.2.
+    private static func streamID(after id: Bytes) throws -> Bytes? {
+        let parts = id.text.split(separator: "-").compactMap { UInt64($0) }
+        guard parts.count == 2 else { throw Reply.unexpected }
+        if parts[1] < .max { return Bytes("\(parts[0])-\(parts[1] + 1)") }
+        return parts[0] < .max ? Bytes("\(parts[0] + 1)-0") : nil
+    }
+}
+#endif
