@@ -117,6 +117,9 @@ static const unsigned char quick_js[] = {
 static const unsigned char record_js[] = {
 #embed "../Controller/WebUI/Assets/record.js"
 };
+static const unsigned char redis_js[] = {
+#embed "../Controller/WebUI/Assets/redis.js"
+};
 static const unsigned char route_js[] = {
 #embed "../Controller/WebUI/Assets/route.js"
 };
@@ -189,6 +192,7 @@ static const kv_asset assets[] = {
     ASSET(prefixdelete, js),
     ASSET(quick, js),
     ASSET(record, js),
+    ASSET(redis, js),
     ASSET(route, js),
     ASSET(search, js),
     ASSET(selector, js),

@@ -69,6 +69,9 @@ extension Routes {
                     "/stream", label: "streams", access: operating, inputs: [.get: .lastEventID], respond: streams.state
                 )),
             Route("/", label: "page", access: operating, inputs: [.get: .ifNoneMatch], respond: WebPage.respond),
+            Route(
+                "/redis/describe", label: "page", access: .reading(orChanging: .read), inputs: [.post: .body],
+                respond: DescribeEndpoint.respond),
             .alive, .version, .whoAmI, .description,
             .get("/readyz", access: .nothing) { _ in try JSON.response(StatusDocument(status: "ready")) },
             .get("/metrics") { request in

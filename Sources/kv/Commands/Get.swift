@@ -19,20 +19,35 @@ struct Get: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.client(node: node)
-        let path = try target.target(key, [("node", node), ("consistency", local ? "local" : nil)])
         let format = output.output ?? .raw
         let accept = format == .json ? "application/json" : "application/octet-stream"
-        let answer = try await client.request(.get, path, headers: [("accept", accept)])
+        let answer = try await client.request(.get, path(of: key), headers: [("accept", accept)])
         switch format {
         case .json: answer.printJSON()
-        case .raw: Terminal.write(Output.value(answer.body))
+        case .raw:
+            guard Output.isTerminal,
+                let rows = try await RedisView.rows(key: key, value: answer.body, read: { try await read($0, client) })
+            else { return Terminal.write(Output.value(answer.body)) }
+            Terminal.write(rows.flatMap { Output.row($0.map { Array($0.utf8) }) })
         case .table:
             var table = Table("key", "value", "version", "served by", "leader")
             table.add(
-                key, String(decoding: answer.body, as: UTF8.self),
+                key, RedisView.line(key: key, value: answer.body) ?? String(decoding: answer.body, as: UTF8.self),
                 answer.header("etag").split(separator: "\"").joined(),
                 answer.header("kv-served-by"), answer.header("kv-leader"))
             table.print()
+        }
+    }
+
+    private func path(of key: String) throws -> String {
+        try target.target(key, [("node", node), ("consistency", local ? "local" : nil)])
+    }
+
+    private func read(_ key: String, _ client: CommandClient) async throws -> [UInt8]? {
+        do {
+            return try await client.request(.get, path(of: key), headers: [("accept", "application/octet-stream")]).body
+        } catch let failure as CommandFailure where failure.code == .notFound {
+            return nil
         }
     }
 }

@@ -51,7 +51,8 @@ struct List: AsyncParsableCommand {
             case .table:
                 for entry in page.keys {
                     if values {
-                        table.add(entry.key, entry.value ?? "", entry.version)
+                        let redis = RedisView.line(key: entry.key, value: entry.bytes ?? [])
+                        table.add(entry.key, redis ?? entry.value ?? "", entry.version)
                     } else {
                         table.add(entry.key, entry.version)
                     }
@@ -76,7 +77,8 @@ struct List: AsyncParsableCommand {
     private func printRaw(_ page: KeysDocument) {
         var bytes: [UInt8] = []
         for entry in page.keys {
-            bytes += Output.row([Array(entry.key.utf8)] + (values ? [entry.bytes ?? []] : []))
+            bytes += Output.row(
+                [Array(entry.key.utf8)] + (values ? [Output.field(entry.bytes ?? [], of: entry.key)] : []))
         }
         Terminal.write(bytes)
     }

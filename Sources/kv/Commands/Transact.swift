@@ -91,14 +91,16 @@ struct Transact: AsyncParsableCommand {
         case .json: answer.printJSON()
         case .raw:
             for result in transacted.results {
-                Terminal.write(Output.row([Array(result.key.utf8), Transact.bytes(of: result)]))
+                let value = Output.field(Transact.bytes(of: result), of: result.key)
+                Terminal.write(Output.row([Array(result.key.utf8), value]))
                 if result.status == 404 { Output.note("\(result.key) does not exist") }
             }
         case .table:
             var table = Table("op", "key", "value", "version")
             for result in transacted.results {
+                let value = RedisView.line(key: result.key, value: Transact.bytes(of: result)) ?? result.value
                 table.add(
-                    result.op, result.key, result.value ?? "", result.status == 404 ? "absent" : result.version ?? "")
+                    result.op, result.key, value ?? "", result.status == 404 ? "absent" : result.version ?? "")
             }
             table.print()
         }

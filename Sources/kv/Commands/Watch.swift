@@ -110,7 +110,8 @@ private struct Watching {
         guard let change = Change(event) else {
             return Terminal.complain("cannot parse a change event; check that the server version is compatible")
         }
-        let fields: [[UInt8]?] = [Array(event.name.utf8), Array(change.key.utf8), change.value]
+        let value = change.value.map { Output.field($0, of: change.key) }
+        let fields: [[UInt8]?] = [Array(event.name.utf8), Array(change.key.utf8), value]
         Terminal.write(Output.row(fields.compactMap { $0 }))
     }
 }

@@ -3,7 +3,7 @@ import KVServer
 /// Prints results and messages without letting keys, values or server responses control the terminal. Data that goes to
 /// a pipe or a file is unchanged.
 enum Output {
-    private static let isTerminal = Terminal.Stream.output.isTerminal
+    static let isTerminal = Terminal.Stream.output.isTerminal
 
     /// Prints text for people to standard output.
     static func line(_ text: String) { Terminal.print(escaped(text)) }
@@ -21,6 +21,12 @@ enum Output {
         let shown =
             isTerminal ? fields.map { Array(Terminal.printable(String(decoding: $0, as: UTF8.self)).utf8) } : fields
         return Array(shown.joined(separator: [UInt8(ascii: "\t")])) + [UInt8(ascii: "\n")]
+    }
+
+    /// A value for a row. A terminal gets a description of a Redis record.
+    static func field(_ value: [UInt8], of key: String, isTerminal: Bool = Output.isTerminal) -> [UInt8] {
+        guard isTerminal, let line = RedisView.line(key: key, value: value) else { return value }
+        return Array(line.utf8)
     }
 
     /// A JSON document with a final newline. JSON allows DEL and C1 controls in strings; a terminal gets them as

@@ -13,7 +13,7 @@ PATHS = {
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
     "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
     "/nodes/{name}/hand-over", "/policy", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire",
-    "/nodes", "/partitions", "/map", "/events", "/stream", "/history", "/",
+    "/nodes", "/partitions", "/map", "/events", "/stream", "/history", "/redis/describe", "/",
 }
 """What the servers' code tells apart."""
 JSON = {"Content-Type": "application/json"}
@@ -218,6 +218,10 @@ def cluster(ask):
     ask("PUT", "/policy", 400, "bad_policy", body=b"three", headers=JSON)
     ask("PUT", "/policy", 409, "conflict", body={"replicas": 9})
     ask("PUT", "/policy", 413, "body_too_large", body=b" " * (5 << 10), headers=JSON)
+    records = [{"key": "{jobs}!root", "value": "/2t2cmVkaXMBEQ=="}, {"key": "plain", "value": "/w=="}]
+    ask("POST", "/redis/describe", 200, body={"records": records})
+    ask("POST", "/redis/describe", 400, "bad_parameter", body={"records": records * 101})
+    ask("POST", "/redis/describe", 400, "malformed_json", body={"records": [{"key": "a", "value": "?"}]})
     ask("GET", "/upgrade", 200)
     ask("POST", "/upgrade/finish", 200)
     ask("POST", "/controller/retire", 409)

@@ -40,7 +40,8 @@ import HTTPTypes
                     let isProbe = path == "/livez" || path == "/readyz"
                     let refused = try await cluster.request(method, path).status
                     #expect((refused == 401) != isProbe, "\(method) \(path) \(refused)")
-                    guard method != .get || path == "/recover", path != "/batch", path != "/txn" else { continue }
+                    guard method != .get || path == "/recover", !["/batch", "/txn", "/redis/describe"].contains(path)
+                    else { continue }
                     #expect(try await cluster.request(method, path, [fields["read", default: ("", "")]]).status == 403)
                     let isKey = ["/kv/", "/keys", "/ttl/", "/restore/floor"].contains(where: path.hasPrefix)
                     let written = try await cluster.request(method, path, [fields["write", default: ("", "")]]).status

@@ -9,7 +9,7 @@ import { button, el } from "./dom.js";
  */
 export function conflict({ theirs, mine, onTake, onWrite }) {
   const stored = theirs
-    ? { title: `Theirs (version ${theirs.version})`, text: theirs.encoding ? "(binary value)" : theirs.value }
+    ? { title: `Theirs (version ${theirs.version})`, text: theirs.encoding ? `(${theirs.redis?.summary ?? "binary value"})` : theirs.value }
     : { title: "Theirs (deleted)", text: null };
   const panes = el("div");
   const update = () => panes.replaceChildren(compare(stored, { title: "Yours (not saved)", text: mine() }));

@@ -16,8 +16,8 @@ const pause = 120;
 const automaticCount = 3_000;
 
 function row(entry, folder) {
-  const { key, isPrefix, value, encoding, size, expires_at: expires } = entry;
-  const note = isPrefix ? "prefix" : encoding ? "binary" : value === "" ? "empty" : "";
+  const { key, isPrefix, value, encoding, size, expires_at: expires, redis } = entry;
+  const note = isPrefix ? "prefix" : encoding ? (redis?.summary ?? "binary") : value === "" ? "empty" : "";
   return el(
     "tr",
     { className: isPrefix ? "prefix" : "" },

@@ -1,6 +1,7 @@
 // Asks for the folders and keys below a prefix, page by page.
 
 import { call, withQuery } from "./api.js";
+import { describeEntries } from "./redis.js";
 
 const pageSize = 200;
 const previewBytes = 120;
@@ -40,6 +41,7 @@ export async function nextPage(query, cursor, signal) {
     const body = await page(query, cursor, signal);
     for (const partition of body.incomplete ?? []) missing.add(partition);
     cursor = body.next_cursor;
+    await describeEntries(body.keys, signal);
     const entries = [...body.keys, ...(body.prefixes ?? []).map((key) => ({ key, isPrefix: true }))];
     if (entries.length || !cursor) return { entries: entries.sort(inKeyOrder), cursor, missing: [...missing] };
   }

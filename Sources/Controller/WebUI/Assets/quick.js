@@ -28,7 +28,7 @@ function showRecord(place, record, notice) {
   const { length } = bytesOf(record);
   const value = el("pre", { className: "value", tabIndex: 0, data: { empty: length === 0 } }, printable(record));
   showNotice(place, notice).firstElementChild.after(value);
-  if (length > shownBytes) value.after(el("p", { textContent: "Only the first 64 KiB are shown." }));
+  if (length > shownBytes && !record.redis) value.after(el("p", { textContent: "Only the first 64 KiB are shown." }));
 }
 
 /** A form with a submit button and a result area. `run(action)` clears the result and reports the action's errors. */

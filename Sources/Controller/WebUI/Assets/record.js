@@ -1,6 +1,7 @@
 // Reads and writes one key by way of the nodes that hold it.
 
 import { call, keyPath, Problem, withQuery } from "./api.js";
+import { described } from "./redis.js";
 
 /** How long the first node may be silent until a second one is asked as well. */
 const patience = 500;
@@ -75,11 +76,7 @@ async function readDots(key, node, signal) {
   return { ...result, servedBy: headers.get("KV-Served-By") ?? "" };
 }
 
-/**
- * The latest value {value, encoding, version, expires_at, servedBy}, or null when there is none. If `node` is given,
- * the request goes to that node only; it forwards the read unless it is the leader.
- */
-export async function read(key, place, signal, node = "") {
+async function readStored(key, place, signal, node) {
   if (isDots(key)) return readDots(key, node, signal);
   try {
     const { body, headers } = await ask(keyPath(key), {}, node ? [node] : askable(place), signal);
@@ -93,8 +90,23 @@ export async function read(key, place, signal, node = "") {
   }
 }
 
+/**
+ * The latest value {value, encoding, version, expires_at, servedBy, redis}, or null when there is none. If `node` is
+ * given, the request goes to that node only; it forwards the read unless it is the leader.
+ */
+export async function read(key, place, signal, node = "") {
+  const readKey = (name) => readStored(name, place, signal, node);
+  return described(await readKey(key), readKey, signal);
+}
+
 /** What one node itself holds; may be older than the latest value. */
 export async function readFrom(key, node, signal) {
+  const readKey = (name) => readLocal(name, node, signal);
+  const readPage = (name) => readKey(name).catch((error) => (error.code === "not_found" ? null : Promise.reject(error)));
+  return described(await readKey(key), readPage, signal);
+}
+
+async function readLocal(key, node, signal) {
   const { body } = await call(withQuery(keyPath(key), { consistency: "local", node }), { signal });
   return { ...body, servedBy: node };
 }

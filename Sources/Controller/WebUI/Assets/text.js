@@ -1,5 +1,7 @@
 // Values as people read them: JSON set out in lines, bytes as hex, two texts with their differences.
 
+import { redisText } from "./redis.js";
+
 /** The largest part of a value that is drawn; the rest is there by download. */
 export const shownBytes = 65_536;
 
@@ -71,5 +73,8 @@ export function differences(left, right) {
   return [a, b];
 }
 
-/** The start of a record's value as text, or as a hex dump if it is binary. */
-export const printable = (record) => (record.encoding ? hex(bytesOf(record)) : record.value.slice(0, shownBytes));
+/** The start of a record's value as text: a description if it is a Redis record, and a hex dump if it is binary. */
+export function printable(record) {
+  if (record.redis) return redisText(record.redis);
+  return record.encoding ? hex(bytesOf(record)) : record.value.slice(0, shownBytes);
+}

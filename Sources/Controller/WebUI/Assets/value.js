@@ -1,12 +1,14 @@
-// The panel with a key's value: three ways to read it, and a field to change it.
+// The panel with a key's value: several ways to read it, and a field to change it.
 
 import { button, el, setAttribute, setText } from "./dom.js";
 import { bytes, lasting } from "./format.js";
 import { serverNow } from "./record.js";
+import { redisView } from "./redis.js";
 import { bytesOf, hex, prettyJson, shownBytes } from "./text.js";
 
 /** How each form is made; null when the value has none. */
 const forms = {
+  Redis: (record) => (record.redis ? redisView(record.redis) : null),
   JSON: (record) => (record.encoding ? null : prettyJson(record.value)),
   Text: (record) => (record.encoding ? null : record.value.slice(0, shownBytes)),
   Hex: (record) => hex(bytesOf(record)),
@@ -20,6 +22,7 @@ function download(key, record) {
 
 /** Why a value can't be changed in a field, or an empty text. */
 function locked(record) {
+  if (record?.redis) return "Use a Redis client to change or delete this value.";
   if (record?.encoding) return "Binary values cannot be edited in the console.";
   if (record?.value.includes("\r"))
     return "This value cannot be edited in the console, because the editor would change its CRLF line endings.";
@@ -36,16 +39,13 @@ export function valueView(record) {
   const cut = el("p", { className: "quiet" });
   const choice = el("div", { className: "choice", aria: { role: "group", "aria-label": "Display format" } });
   const choose = (index) => {
-    const [name, text] = made[index];
-    setText(body, text);
+    const [name, content] = made[index];
+    body.replaceChildren(content);
     body.dataset.form = name;
     body.dataset.empty = size === 0;
     [...choice.children].forEach((each, at) => setAttribute(each, "aria-pressed", String(at === index)));
-    cut.hidden = size <= shownBytes || name === "JSON";
-    setText(
-      cut,
-      size > shownBytes && name !== "JSON" ? "Only the first 64 KiB are shown. Download the value to see the rest." : "",
-    );
+    cut.hidden = size <= shownBytes || name === "JSON" || name === "Redis";
+    setText(cut, cut.hidden ? "" : "Only the first 64 KiB are shown. Download the value to see the rest.");
   };
   choice.append(...made.map(([name], index) => button(name, () => choose(index))));
   choose(0);
@@ -77,7 +77,8 @@ export function valueActions({ key, record, maySave, onEdit, onDelete, more = []
     "div",
     { className: "row" },
     maySave && !reason ? button("Edit", onEdit, { id: "edit", className: "primary" }) : null,
-    maySave ? button("Delete", onDelete, { id: "delete" }) : null,
+    // Deleting a collection's head would leave its pages behind, and deleting a page would corrupt it.
+    maySave && !record.redis ? button("Delete", onDelete, { id: "delete" }) : null,
     button("Download", () => download(key, record)),
     // Browsers offer the clipboard to encrypted pages and to those of this machine only. "." and ".." have no address.
     navigator.clipboard && !/^\.\.?$/.test(key) ? copy : null,

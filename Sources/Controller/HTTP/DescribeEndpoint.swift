@@ -1,0 +1,73 @@
+internal import Foundation
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import KVHTTP
+internal import KVProtocols
+internal import NIOCore
+
+#if Redis
+internal import KVRedisCommands
+#endif
+
+/// `POST /redis/describe`: decodes records of Redis databases, so that the console need not know their format. It
+/// reads nothing from the cluster; the caller sends the records that its token has allowed it to read.
+enum DescribeEndpoint {
+    private static let maximumBodyLength = 2 << 20
+    private static let maximumRecords = 200
+
+    private struct Stored: Decodable {
+        let key: String
+        /// `nil` for a page that does not exist.
+        let value: Data?
+    }
+
+    private struct Query: Decodable {
+        let records: [Stored]
+        let pages: [Stored]?
+    }
+
+    private struct Description: Encodable {
+        let summary: String
+        let type: String?
+        let count: Int?
+        let elements: [[String]]
+        let needs: String?
+        let inconsistent: Bool
+    }
+
+    static func respond(_ request: RequestContext) async throws -> Response {
+        try request.allow(.post)
+        _ = try QueryParameters(request.query, known: [])
+        let body = try await request.body.collect(upTo: maximumBodyLength)
+        guard let query = try? JSON.decode(Query.self, from: body) else {
+            throw Problem.badRequest(
+                "malformed_json", #"the body is invalid; send {"records":[{"key":KEY,"value":BASE64}]}"#)
+        }
+        let stored = query.pages ?? []
+        guard query.records.count <= (stored.isEmpty ? maximumRecords : 1), stored.count <= maximumRecords else {
+            throw Problem.badRequest(
+                "bad_parameter", "send at most \(maximumRecords) records, or one with at most \(maximumRecords) pages")
+        }
+        var pages: [Key: [UInt8]?] = [:]
+        for page in stored {
+            do {
+                pages.updateValue(page.value.map(Array.init), forKey: try Key(validating: Array(page.key.utf8)))
+            } catch {
+                throw Problem.badRequest("bad_key", "\(error)")
+            }
+        }
+        return try JSON.response(["records": query.records.map { describe($0, pages) }])
+    }
+
+    private static func describe(_ record: Stored, _ pages: [Key: [UInt8]?]) -> Description? {
+        #if Redis
+        RecordDescription(key: Array(record.key.utf8), value: Array(record.value ?? Data()), pages: pages).map {
+            Description(
+                summary: $0.summary, type: $0.type?.name, count: $0.count, elements: $0.elements,
+                needs: $0.needs?.description, inconsistent: $0.isInconsistent)
+        }
+        #else
+        nil
+        #endif
+    }
+}

@@ -1,0 +1,58 @@
+#if Redis
+import KVProtocols
+import KVRedisCommands
+#endif
+
+/// Shows the records of Redis databases to people. Both functions return `nil` for any other value.
+enum RedisView {
+    #if Redis
+    private static let elementsInLine = 3
+    private static let attempts = 3
+    /// Long elements have records of their own. No more are read after this many bytes.
+    private static let pageBudget = 8 << 20
+
+    /// The type, the count and the first elements that are in the record itself.
+    static func line(key: String, value: [UInt8]) -> String? {
+        guard let description = RecordDescription(key: Array(key.utf8), value: value) else { return nil }
+        let first = description.elements.prefix(elementsInLine).map { $0.joined(separator: " ") }
+        guard !first.isEmpty else { return description.summary }
+        let more = first.count < description.count ?? 0 ? ["…"] : []
+        return "\(description.summary): \((first + more).joined(separator: ", "))"
+    }
+
+    /// The summary, followed by the fields of each of the first elements.
+    /// - Parameter read: returns the value of a key, or `nil` if it does not exist.
+    static func rows(key: String, value: [UInt8], read: (String) async throws -> [UInt8]?) async throws -> [[String]]? {
+        guard var description = try await describe(key, value, read) else { return nil }
+        for _ in 1..<attempts where description.isInconsistent {
+            guard let newer = try await read(key), let next = try await describe(key, newer, read) else { break }
+            description = next
+        }
+        var rows = [[description.summary]] + description.elements
+        if description.isInconsistent {
+            rows.append(["(cannot read more: the collection keeps changing, or is corrupt)"])
+        } else if let count = description.count, count > description.elements.count {
+            rows.append(["… \(count - description.elements.count) more"])
+        }
+        return rows
+    }
+
+    private static func describe(
+        _ key: String, _ value: [UInt8], _ read: (String) async throws -> [UInt8]?
+    ) async throws -> RecordDescription? {
+        var (pages, bytes): ([Key: [UInt8]?], Int) = ([:], 0)
+        while true {
+            let description = RecordDescription(key: Array(key.utf8), value: value, pages: pages)
+            guard let page = description?.needs, bytes < pageBudget else { return description }
+            let found = try await read(page.description)
+            pages.updateValue(found, forKey: page)
+            bytes += found?.count ?? 0
+        }
+    }
+    #else
+    static func line(key: String, value: [UInt8]) -> String? { nil }
+    static func rows(key: String, value: [UInt8], read: (String) async throws -> [UInt8]?) async throws -> [[String]]? {
+        nil
+    }
+    #endif
+}

@@ -1,0 +1,48 @@
+"""Records of a Redis database."""
+
+import tempfile
+from urllib.parse import quote
+
+from harness import resp
+from harness.redis_servers import RedisCluster
+from page import Page
+
+HOSTILE = "<img src=x onerror=window.owned=1>"
+
+
+def test_redis_collections_show_their_type_count_and_first_elements(page):
+    folder = tempfile.mkdtemp(dir=page.cluster.folder)
+    with (
+        RedisCluster(page.cluster.executable, folder, nodes=1, databases=("jobs",)) as cluster,
+        resp.Connection(cluster.redis()) as redis,
+    ):
+        page = Page(page.browser, cluster)
+        jobs = [f"job {number}" for number in range(2000)]
+        assert redis.call("RPUSH", "queue", *jobs) == 2000
+        assert redis.call("HSET", "user", HOSTILE, b"\xff\x00") == 1
+        page.put("{jobs}0/binary", "/w==", encoding="base64")
+
+        page.open("#/all/" + quote("{jobs}"))
+        page.see(".keys", "Redis internal record: part of a large collection")
+        page.open("#/all/" + quote("{jobs}0/", safe=""))
+        page.see(".keys", "user")
+        assert page.texts(".preview") == ["binary", "Redis list, 2000 elements", "Redis hash, 1 field"]
+
+        page.open_key("{jobs}0/queue")
+        page.see(".value", "Showing the first 20.")
+        assert page.texts(".redis td") == jobs[:20]
+        assert not page.shows("#edit, #delete")
+        page.click(".members li button")
+        page.see(".below .value", "job 19")
+
+        page.open_key("{jobs}0/user")
+        assert page.texts(".redis td") == [HOSTILE, "\\xff\\x00"]
+        assert not page.browser.run("window.owned")
+        page.click(".value-place .choice button:last-child")
+        page.see(".value", "kvredis")
+
+        page.open()
+        page.fill("read-key", "{jobs}0/queue")
+        page.click("#read")
+        page.see("#read-result .value", "Redis list, 2000 elements\njob 0\n")
+        page.browser.call("Page.navigate", url="about:blank")
