@@ -63,13 +63,12 @@ class RedisCluster(Cluster):
         return self.listeners[name or self.nodes[0]][database or self.database]
 
     def leader(self, database=None):
-        """The running node that leads the database's partition. Waits for an election."""
-        path = "/replicas?key=" + urllib.parse.quote(f"{{{database or self.database}}}!root")
+        """The running node that leads the database's partition, according to the controller. Waits for an election."""
+        path = "/map?key=" + urllib.parse.quote(f"{{{database or self.database}}}!root")
 
         def find():
-            running = [name for name in self.nodes if self.servers[name].runs and not self.servers[name].is_paused]
-            claims = [name for name in running if self.ask(path, name).get("leader") == name]
-            return claims[0] if len(claims) == 1 else None
+            name = self.ask(path)["leader"]
+            return name if name and self.servers[name].runs and not self.servers[name].is_paused else None
 
         return eventually(find, "the database has a leader")
 
