@@ -219,7 +219,7 @@ let package = Package(
                 "KVNode", "KVSecurity", "KVHTTP", "KVNodeHTTP", "KVController", "KVControllerHTTP", asyncHTTPClient,
                 lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults", "KVService",
                 "KVOperations",
-            ] + ["KVRedisCommands", "KVRedisExecutor", "KVRedisServer"].map(withRedis)),
+            ] + ["KVRedisCommands", "KVRedisExecutor", "KVRedisLua", "KVRedisServer"].map(withRedis)),
 
         // The command
         room("KVSnapshot", "kv/Snapshot", ["KVProtocols"]),
@@ -312,6 +312,7 @@ let package = Package(
                 logging, nioCore, nioEmbedded, nioHTTP1, nioPosix,
             ]),
         tests("KVRedisTests", ["KVRedisCommands", "KVRedisLua", "KVProtocols"]),
+        tests("KVRedisServerTests", ["KVRedisServer", "KVRedisCommands"]),
         tests("KVPlacementTests", ["KVPlacement", "KVProtocols"]),
         tests("KVControllerTests", ["KVDocuments", "KVController", "KVPlacement", "KVProtocols", logging]),
         tests("KVWebUITests", ["KVWebUI"]),

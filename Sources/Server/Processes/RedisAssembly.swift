@@ -12,7 +12,7 @@ import ServiceLifecycle
 #if Redis
 import KVRedisCommands
 import KVRedisExecutor
-//LUA
+import KVRedisLua
 import KVRedisServer
 #endif
 
@@ -23,7 +23,7 @@ struct RedisAssembly {
 
     #if Redis
     static var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)? {
-        var settings = RedisApplication.Settings(makeEngine: { nil })
+        var settings = RedisApplication.Settings(makeEngine: { LuaEngine() })
         // Tiny pages make trees split and merge in short tests. The stored format does not depend on the size.
         if let bytes = ProcessInfo.processInfo.environment["KV_TEST_REDIS_PAGE_BYTES"].flatMap({ Int($0) }) {
             settings.limits.pageBytes = min(max(bytes, 16), 8 << 10)
