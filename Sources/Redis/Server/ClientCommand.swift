@@ -38,12 +38,25 @@ enum ClientCommand {
         case ("list", 4...) where arguments[2].keyword == "id":
             let ids = try arguments[3...].map { Int(try $0.integer(or: CommandError("Invalid client ID"))) }
             return list(Set(ids).sorted(), listener)
+        case ("reply", 3):
+            guard let mode = Session.ReplyMode(rawValue: arguments[2].keyword) else { throw CommandError.syntax }
+            if mode != .skip || session.replyMode != .off { session.replyMode = mode }
+        case ("unblock", 3...4): return try unblock(arguments, listener)
         // Nothing is evicted, so both settings hold.
         case ("no-evict", 3), ("no-touch", 3):
             guard ["on", "off"].contains(arguments[2].keyword) else { throw CommandError.syntax }
         default: throw CommandError.unknownSubcommand(arguments)
         }
         return .ok
+    }
+
+    private static func unblock(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
+        let reason = arguments.count == 4 ? arguments[3].keyword : "timeout"
+        guard ["timeout", "error"].contains(reason) else {
+            throw CommandError("CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
+        }
+        let error = reason == "error" ? CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK") : nil
+        return .count(listener.connections[Int(try arguments[2].integer())]?.unblock(with: error) == true ? 1 : 0)
     }
 
     private static func list(_ ids: [Int], _ listener: Listener) -> Reply {

@@ -31,6 +31,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     var isBlocked: Bool { pipeline?.isBlocked == true }
 
+    func unblock(with error: CommandError?) -> Bool { pipeline?.unblock(with: error) ?? false }
+
     // MARK: Events
 
     func handlerAdded(context: ChannelHandlerContext) {

@@ -19,7 +19,9 @@ final class Pipeline {
     private var actions: ArraySlice<Action> = []
     private var actionBytes = 0
     private var output = Bytes()
-    private var cancel: DatabaseClient.Cancellation?
+    private var handle: DatabaseClient.Handle?
+    /// Replaces the null reply of a command that CLIENT UNBLOCK has interrupted.
+    private var interruption: CommandError?
     private(set) var isWaiting = false
     private(set) var isBlocked = false
     /// The number of actions up to the last request whose result later commands depend on.
@@ -59,8 +61,16 @@ final class Pipeline {
     /// Writes that were submitted still run, as they do when a Redis client disconnects without reading.
     func abandon() {
         onProgress = nil
-        if isBlocked { cancel?() }
-        cancel = nil
+        if isBlocked { handle?.cancel() }
+        handle = nil
+    }
+
+    /// Ends a blocking command as its timeout would. Returns whether there is one.
+    func unblock(with error: CommandError?) -> Bool {
+        guard isBlocked else { return false }
+        interruption = error
+        handle?.interrupt()
+        return true
     }
 
     /// - Parameter isInputDrained: whether all received commands have been added.
@@ -106,21 +116,26 @@ final class Pipeline {
         }
         (isWaiting, isBlocked) = (true, requests[0].isBlocking)
         let startedAt = listener.now
-        cancel = listener.client.submit(requests) { [self] completion in
+        handle = listener.client.submit(requests) { [self] completion in
             listener.note(completion, requests: requests, startedAt: startedAt)
-            (isWaiting, isBlocked, cancel) = (false, false, nil)
+            (isWaiting, isBlocked, handle) = (false, false, nil)
             complete(requests, completion)
             onProgress?()
         }
     }
 
     private func complete(_ requests: [Request], _ completion: Completion) {
+        if let error = interruption.take(),
+            completion == .responses([.reply(Reply.nullArray.encoded(as: requests[0].version))])
+        {
+            return fail(requests[0], with: error.reply.encoded(as: .resp2))
+        }
         switch completion {
         case .responses(let responses):
             for (request, response) in zip(requests, responses) {
                 finishReplies()
                 hasApplied = hasApplied || request.mayWrite
-                finishFirst(with: session.complete(request, with: response))
+                finish(request, with: response)
             }
         case .failed(let failure):
             let error = Self.error(for: failure, hasApplied: hasApplied).reply.encoded(as: .resp2)
@@ -132,8 +147,11 @@ final class Pipeline {
         }
     }
 
-    private func fail(_ request: Request, with error: Bytes) {
-        finishFirst(with: session.complete(request, with: .reply(error)))
+    private func fail(_ request: Request, with error: Bytes) { finish(request, with: .reply(error)) }
+
+    private func finish(_ request: Request, with response: Response) {
+        let reply = session.complete(request, with: response)
+        finishFirst(with: request.isSilent ? [] : reply)
     }
 
     private func finishReplies() {

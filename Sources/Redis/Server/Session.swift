@@ -5,6 +5,11 @@ import KVSecurity
 
 /// The state that a client's commands change. It advances as commands are parsed, ahead of their results.
 final class Session {
+    /// Set by CLIENT REPLY.
+    enum ReplyMode: String {
+        case on, off, skip
+    }
+
     let id: Int
     let createdAt: UInt64
     private(set) var database = 0
@@ -13,6 +18,7 @@ final class Session {
     private(set) var transaction = TransactionState()
     private(set) var topics: SubscriptionState
     var labels = ClientLabels()
+    var replyMode = ReplyMode.on
 
     private let listener: Listener
     private var credentials: Credentials
@@ -32,6 +38,21 @@ final class Session {
     func end() { topics.removeAll() }
 
     func handle(_ arguments: [Bytes]) -> Action {
+        let isSkipped = replyMode == .skip
+        if isSkipped { replyMode = .on }
+        let action = dispatch(arguments)
+        guard isSkipped || replyMode != .on else { return action }
+        switch action {
+        case .request(var request):
+            request.isSilent = true
+            return .request(request)
+        // Confirmations of subscriptions are pushes, which stay on.
+        case .deferred where arguments[0].keyword.hasSuffix("subscribe"): return action
+        case .reply, .deferred: return .reply([])
+        }
+    }
+
+    private func dispatch(_ arguments: [Bytes]) -> Action {
         let call: Request.Call
         do {
             call = try admit(arguments)
@@ -108,9 +129,14 @@ final class Session {
         switch call.command.name {
         case "exec":
             let body = try exchange(&transaction, with: TransactionState()).body { call in
-                do { return try answer(call).encoded(as: version) } catch {
-                    return Self.reply(for: error).encoded(as: version)
-                }
+                do {
+                    guard call.command.name.hasSuffix("unsubscribe") else {
+                        return try answer(call).encoded(as: version)
+                    }
+                    let (confirmations, changed) = try topics.change(call.arguments, version: version)
+                    listener.client.announce(changed)
+                    return confirmations
+                } catch { return Self.reply(for: error).encoded(as: version) }
             }
             return body.map(request) ?? reply(.nullArray)
         case "discard":
@@ -119,7 +145,7 @@ final class Session {
         case "multi": throw CommandError("MULTI calls can not be nested")
         case "watch": throw CommandError("WATCH inside MULTI is not allowed")
         case "quit", "reset": return nil
-        case "auth", "hello", "subscribe", "unsubscribe", "psubscribe", "punsubscribe", "wait", "waitaof":
+        case "auth", "hello", "subscribe", "psubscribe", "wait", "waitaof":
             transaction.fail()
             throw CommandError("Command not allowed inside a transaction")
         default:
@@ -145,7 +171,10 @@ final class Session {
         case "echo": return reply(.bulk(arguments[1]))
         case "ping": return reply(try ping(arguments))
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
-            return try topics.change(arguments, version: version)
+
+            // The confirmations wait for the executor, so that a later PUBLISH at any node sees the change.
+            let (confirmations, changed) = try topics.change(arguments, version: version)
+            return .deferred { [client = listener.client] finish in client.announce(changed) { finish(confirmations) } }
         case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: version)
         default: return call.command.handler == nil ? reply(try answer(call)) : request(.call(call))
         }
@@ -186,7 +215,7 @@ final class Session {
 
     private func reset() -> Action {
         topics.removeAll()
-        (database, version, transaction, labels.name) = (0, .resp2, TransactionState(), nil)
+        (database, version, transaction, labels.name, replyMode) = (0, .resp2, TransactionState(), nil, .on)
         credentials.logOut()
         return reply(.simple("RESET"))
     }

@@ -15,9 +15,8 @@ struct SubscriptionState {
     var count: Int { topics.count }
     var patternCount: Int { topics.keys.count(where: \.isPattern) }
 
-    /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE. The confirmations wait for the executor, so that a later PUBLISH at
-    /// any node sees the change.
-    mutating func change(_ arguments: [Bytes], version: ProtocolVersion) throws -> Action {
+    /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE. Returns the encoded confirmations, and the topics to announce.
+    mutating func change(_ arguments: [Bytes], version: ProtocolVersion) throws -> (Bytes, [Topic]) {
         let name = arguments[0].keyword
         let (isPattern, isAdding) = (name.hasPrefix("p"), !name.hasSuffix("unsubscribe"))
         var named = arguments.dropFirst().map { Topic($0, isPattern: isPattern) }
@@ -26,14 +25,14 @@ struct SubscriptionState {
             named = topics.filter { $0.key.isPattern == isPattern }.sorted { $0.value < $1.value }.map(\.key)
         }
         guard !named.isEmpty else {
-            return .reply(Reply.push([.text(name), .null, .count(count)]).encoded(as: version))
+            return (Reply.push([.text(name), .null, .count(count)]).encoded(as: version), [])
         }
         var (confirmations, changed) = (Bytes(), [Topic]())
         for topic in named {
             if isAdding ? add(topic) : remove(topic) { changed.append(topic) }
             Reply.push([.text(name), .bulk(topic.name), .count(count)]).write(to: &confirmations, as: version)
         }
-        return .deferred { [client] finish in client.announce(changed) { finish(confirmations) } }
+        return (confirmations, changed)
     }
 
     mutating func removeAll() {

@@ -48,6 +48,11 @@ final class BlockedCommands {
         courier.cancelledWaiters.append(id)
     }
 
+    func interrupt(_ id: UInt64) {
+        all[id]?.expiresAt = 0
+        if all[id] != nil { wake(id) }
+    }
+
     func wake(_ id: UInt64) {
         guard let blocked = all[id] else { return courier.cancelledWaiters.append(id) }
         if blocked.attempt == nil { attempt(blocked) } else { blocked.isWoken = true }

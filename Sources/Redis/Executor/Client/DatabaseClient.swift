@@ -20,8 +20,13 @@ package final class DatabaseClient {
         }
     }
 
-    /// Stops waiting for a submission, whose completion is then never called. Its writes may still take effect.
-    package typealias Cancellation = () -> Void
+    /// Controls a submission until its completion.
+    package struct Handle {
+        /// Stops waiting: the completion is never called. Writes may still take effect.
+        package let cancel: () -> Void
+        /// Makes a blocking command time out now.
+        package var interrupt: () -> Void = {}
+    }
 
     /// In milliseconds. Repeating a read is harmless, so a slow one need not end before the client's own timeout.
     private static let readPatience: UInt64 = 30_000
@@ -57,19 +62,20 @@ package final class DatabaseClient {
     /// Runs requests in order, each at most once. To keep program order, a client must wait for the completion before
     /// it submits more. Writes are durable when their responses arrive.
     /// - Parameter requests: one that `travelsAlone`, or any number of others.
-    package func submit(_ requests: [Request], completion: @escaping (Completion) -> Void) -> Cancellation {
+    package func submit(_ requests: [Request], completion: @escaping (Completion) -> Void) -> Handle {
         if requests.count == 1, case .call(let call) = requests[0].body {
             if call.command.flags.contains(.blocking) {
                 let id = blocked.add(requests[0], completion: completion)
-                return { [blocked] in blocked.cancel(id) }
+                return Handle(
+                    cancel: { [blocked] in blocked.cancel(id) }, interrupt: { [blocked] in blocked.interrupt(id) })
             }
             if call.command.flags.contains(.incremental) {
                 let command = IncrementalCommand(requests[0], enqueue: enqueue, completion: completion)
                 command.start()
-                return command.cancel
+                return Handle(cancel: command.cancel)
             }
         }
-        return enqueue(requests, completion).cancel
+        return Handle(cancel: enqueue(requests, completion).cancel)
     }
 
     /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.

@@ -58,6 +58,8 @@ package struct Request: Sendable {
     package var version: ProtocolVersion
     /// Whether the client's token permits writes.
     package var isWritePermitted: Bool
+    /// Whether the client has turned its replies off. Only the listener uses it.
+    package var isSilent = false
     var waiter: Waiter?
     var resumePosition: Bytes?
 
