@@ -14,7 +14,7 @@ package enum CommandTable {
         ("transactions", SessionCommands.transactions),
         ("pubsub", SessionCommands.pubsub),
         ("connection", SessionCommands.connection),
-        ("server", SessionCommands.server + DatabaseCommands.all),
+        ("server", SessionCommands.server + DatabaseCommands.all + MemoryUsageCommand.all),
     ]
 
     private static let byName = Dictionary(groups.flatMap(\.commands).map { ($0.name, $0) }) { first, _ in first }
