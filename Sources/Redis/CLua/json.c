@@ -9,26 +9,26 @@
 
 int luaopen_cjson(lua_State *L);
 
-enum { MAXIMUM_DEPTH = 1000 };
+enum { MAXIMUM_DEPTH = 1000, GRACE_NANOSECONDS = 500 * 1000 * 1000 };
 // The upvalues of the wrappers.
 enum { ORIGINAL = 1, SPARSE_SETTINGS };
 
 static const char shared_library[] = "kv.cjson";
 
-// Like lua_call, but exceeding a limit stops the script only after the call.
-static void call_without_failing(lua_State *L, int arguments) {
+// Like lua_call, but exceeding a limit stops the script only after the call, or at the time `until`.
+static void call_without_failing(lua_State *L, int arguments, uint64_t until) {
     KVLuaSandbox *sandbox = sandbox_of(L);
-    sandbox->must_allocate = true;
+    sandbox->allocate_until = until;
     int status = lua_pcall(L, arguments, LUA_MULTRET, 0);
-    sandbox->must_allocate = false;
+    sandbox->allocate_until = 0;
     kv_lua_check(sandbox);
     if (status != 0) luaL_error(L, "%s", lua_tostring(L, -1));
 }
 
-static int call_uninterrupted(lua_State *L) {
+static int forward(lua_State *L, uint64_t until) {
     lua_pushvalue(L, lua_upvalueindex(ORIGINAL));
     lua_insert(L, 1);
-    call_without_failing(L, lua_gettop(L) - 1);
+    call_without_failing(L, lua_gettop(L) - 1, until);
     return lua_gettop(L);
 }
 
@@ -62,7 +62,7 @@ static void measure(lua_State *L, Estimate *estimate, int depth) {
         luaL_checkstack(L, 3, "too many nested tables");
         lua_Number count = 0, length = 0;
         bool is_array = true;
-        for (lua_pushnil(L); lua_next(L, -2); count++) {
+        for (lua_pushnil(L); next_entry(L); count++) {
             measure(L, estimate, depth + 1);
             lua_Number key = lua_type(L, -1) == LUA_TNUMBER ? lua_tonumber(L, -1) : 0;
             if (key >= 1 && key == floor(key)) {
@@ -87,7 +87,7 @@ static int encode(lua_State *L) {
     lua_settop(L, 1);
     lua_pushvalue(L, 1);
     measure(L, &estimate, 1);
-    return call_uninterrupted(L);
+    return forward(L, UINT64_MAX);
 }
 
 static int decode(lua_State *L) {
@@ -106,12 +106,13 @@ static int decode(lua_State *L) {
         estimate += byte == '[' || byte == '{' ? TABLE : byte == ',' ? ELEMENT : byte == ':' ? ENTRY : 0;
     }
     require_memory(sandbox_of(L), estimate);
-    return call_uninterrupted(L);
+    // Strings whose hashes collide make decoding quadratic. Leaking one buffer is better than blocking the database.
+    return forward(L, sandbox_of(L)->deadline + GRACE_NANOSECONDS);
 }
 
 static int configure(lua_State *L) {
     sandbox_of(L)->has_configured_json = true;
-    return call_uninterrupted(L);
+    return forward(L, UINT64_MAX);
 }
 
 // Has no effect, because a buffer that is kept would not count towards the memory limit.
@@ -135,7 +136,7 @@ int kv_lua_open_json(lua_State *L) {
     };
     // The finalizer of a half-built instance would free an uninitialized buffer.
     lua_pushcfunction(L, luaopen_cjson);
-    call_without_failing(L, 0);
+    call_without_failing(L, 0, UINT64_MAX);
     lua_getfield(L, -1, "encode");
     lua_getfield(L, -2, "encode_sparse_array");
     lua_pushcclosure(L, encode, 2);
@@ -155,7 +156,7 @@ void kv_lua_share_json(lua_State *L) {
 void kv_lua_reset_json(lua_State *L) {
     lua_getfield(L, LUA_REGISTRYINDEX, shared_library);
     kv_lua_open_json(L);
-    for (lua_pushnil(L); lua_next(L, -2);) {
+    for (lua_pushnil(L); next_entry(L);) {
         lua_pushvalue(L, -2);
         lua_insert(L, -2);
         lua_rawset(L, -5);

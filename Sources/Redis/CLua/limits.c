@@ -45,7 +45,7 @@ void *kv_lua_allocate(void *context, void *block, size_t old_size, size_t size) 
         if (!fits && sandbox->stop == KVLuaOutcomeFinished) sandbox->stop = KVLuaOutcomeOutOfMemory;
         sandbox->work += growth;
         bool is_due = !fits || sandbox->work >= WORK_BETWEEN_CHECKS;
-        if (is_due && must_stop(sandbox) && !sandbox->must_allocate) return NULL;
+        if (is_due && must_stop(sandbox) && kv_lua_now() >= sandbox->allocate_until) return NULL;
     }
     void *moved = realloc(block, size);
     if (moved == NULL && size > old_size) {

@@ -72,7 +72,7 @@ static void pack_table(Output *output, int depth) {
     luaL_checkstack(L, 4, "too many nested tables");
     size_t count = 0;
     lua_Number highest = 0;
-    for (lua_pushnil(L); lua_next(L, -2); lua_pop(L, 1), count++) {
+    for (lua_pushnil(L); next_entry(L); lua_pop(L, 1), count++) {
         lua_Number key = lua_type(L, -2) == LUA_TNUMBER ? lua_tonumber(L, -2) : 0;
         highest = fmax(highest, key >= 1 && key == floor(key) ? key : INFINITY);
     }
@@ -85,7 +85,7 @@ static void pack_table(Output *output, int depth) {
         return;
     }
     append_count(output, count, 0x80, 16, 0xDE);
-    for (lua_pushnil(L); lua_next(L, -2);) {
+    for (lua_pushnil(L); next_entry(L);) {
         lua_pushvalue(L, -2);
         pack_value(output, depth + 1);
         pack_value(output, depth + 1);

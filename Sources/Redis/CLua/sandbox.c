@@ -62,7 +62,7 @@ KVLuaSandbox *kv_lua_open(KVLuaHost host) {
 
 void kv_lua_close(KVLuaSandbox *sandbox) {
     // The finalizers of cjson need stack space.
-    sandbox->must_allocate = true;
+    sandbox->allocate_until = UINT64_MAX;
     if (sandbox->lua != NULL) lua_close(sandbox->lua);
     free(sandbox);
 }

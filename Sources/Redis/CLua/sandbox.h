@@ -23,8 +23,8 @@ struct KVLuaSandbox {
     // Work since the clock was last read, in units of roughly a nanosecond.
     size_t work;
     size_t used, ceiling, collect_at;
-    // Set while cjson runs, because it leaks its buffers if an allocation fails.
-    bool must_allocate;
+    // Until this time, allocations succeed despite the limits, because cjson leaks its buffers if one fails.
+    uint64_t allocate_until;
 
     // The state of one script.
     uint64_t random;
@@ -56,6 +56,14 @@ enum { WORK_BETWEEN_CHECKS = 1 << 14 };
 static inline void spend(KVLuaSandbox *sandbox, size_t work) {
     sandbox->work += work;
     if (sandbox->work >= WORK_BETWEEN_CHECKS) kv_lua_check(sandbox);
+}
+
+// Like lua_next for the table below the key. A traversal visits every slot, even if the elements were removed, so the
+// clock is read at its end.
+static inline bool next_entry(lua_State *L) {
+    if (lua_next(L, -2)) return true;
+    kv_lua_check(sandbox_of(L));
+    return false;
 }
 
 // Stops the script unless `size` bytes outside Lua's heap fit into its memory limit.

@@ -115,7 +115,7 @@ static void put_value(Result *result, int depth);
 static void put_entries(Result *result, KVLuaKind kind, int depth) {
     lua_State *L = result->lua;
     size_t count = 0;
-    for (lua_pushnil(L); lua_next(L, -2); count++) {
+    for (lua_pushnil(L); next_entry(L); count++) {
         lua_pushvalue(L, -2);
         put_value(result, depth + 1);
         if (kind == KVLuaKindMap) {

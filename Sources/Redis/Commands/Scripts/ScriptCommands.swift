@@ -46,7 +46,8 @@ enum ScriptCommands {
     /// Compiles the script of an EVAL, and stores it if that is possible.
     private static func define(_ text: Bytes, _ context: CommandContext) throws -> Script {
         let script = try compile(text, context)
-        guard context.mayWrite, text.count <= context.limits.valueBytes else { return script }
+        let isDiskFull = context.keyspace.reclaimsImmediately
+        guard context.mayWrite, !isDiskFull, text.count <= context.limits.valueBytes else { return script }
         let key = try context.keyspace.scriptKey(script.digest)
         if try context.keyspace.records.get(key)?.bytes != text {
             try context.keyspace.records.put(key, RecordSet.Value(text, expiresAt: context.now + lifetime))

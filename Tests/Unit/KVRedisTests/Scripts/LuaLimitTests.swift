@@ -49,6 +49,14 @@ import Testing
         #expect(redis.lua("return 1") == .integer(1))
     }
 
+    @Test func decodingStringsWithEqualHashesIsStopped() {
+        // In a string of 192 bytes, Lua hashes every seventh byte from the end, so it skips these six digits.
+        let padding = String(repeating: "a", count: 185)
+        let json = "[" + (100_000..<220_000).map { "\"\(padding)\($0)a\"," }.joined() + "1]"
+        let reply = MemoryDatabase.withLua(milliseconds: 300)("eval", "cjson.decode(ARGV[1])", 0, json)
+        #expect(reply == .failure("BUSY the script ran for more than 300 ms and was stopped; nothing was changed"))
+    }
+
     @Test func garbageDoesNotCountTowardsTheMemoryLimit() {
         let redis = MemoryDatabase.withLua { $0.memoryBytes = 2_000_000 }
         let script = "local t = {} for i = 1, 1e4 do t[i % 1500] = ('a'):rep(1000) .. i end return #t"

@@ -55,6 +55,15 @@ import Testing
         #expect(redis.records.isEmpty)
     }
 
+    @Test func evalStoresNothingOnAFullDisk() throws {
+        let arguments = ["eval", "return 7", "0"].map { Bytes($0.utf8) }
+        let reply = try redis.commit {
+            $0.keyspace.reclaimsImmediately = true
+            return try $0.call(CommandTable.resolve(arguments), arguments)
+        }
+        #expect(reply == .integer(7) && redis.records.isEmpty)
+    }
+
     @Test func aCorruptScriptIsMissingUntilItIsLoadedAgain() throws {
         redis("script", "load", "return 7")
         try redis.commit {
