@@ -36,6 +36,7 @@ KV_EXECUTABLE=.build/debug/kv Tests/System/Rollback/run
 KV_EXECUTABLE=.build/debug/kv Tests/System/Failover/run
 KV_EXECUTABLE=.build/debug/kv Tests/System/Locks/run
 KV_EXECUTABLE=.build/debug/kv Tests/System/Migration/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Redis/run
 Tests/Bench/smoke --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
 Tests/System/Nemesis/run --self-test
@@ -197,6 +198,13 @@ app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
 	Tests/System/Nemesis/bank-backups $(if $(SEED),--seed $(SEED))
 	Tests/System/Nemesis/locks $(if $(SEED),--seed $(SEED))
 
+.PHONY: redis-long
+redis-long: fault-dependencies ## Test more Redis clients, job queues and Redis under faults [SEED=1]
+	@.ci/install-redis-clients long
+	Tests/System/Redis/run --long $(if $(SEED),--seed $(SEED))
+	Tests/System/Redis/queues $(if $(SEED),--seed $(SEED))
+	Tests/System/Redis/faults $(if $(SEED),--seed $(SEED))
+
 .PHONY: soak
 soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]
 	for round in $$(seq $(ROUNDS)); do Tests/System/Nemesis/run --backend all --seconds 90; done
@@ -249,6 +257,7 @@ dependencies:
 .PHONY: test-dependencies
 test-dependencies: browser-dependencies
 	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3
+	@.ci/install-redis-clients
 
 .PHONY: browser-dependencies
 browser-dependencies:

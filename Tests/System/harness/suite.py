@@ -1,13 +1,14 @@
 """Runs a directory of unittest modules that share one cluster."""
 
 import functools
+import signal
 import sys
 import tempfile
 import unittest
 
 from .cluster import Cluster
 from .configuration import FAST_DETECTION
-from .processes import end_all, exit_on_signals
+from .processes import end_all
 from .program import executable
 
 _directory = tempfile.TemporaryDirectory(prefix="kv-test-")
@@ -22,7 +23,9 @@ def shared_cluster():
 
 
 def main(directory):
-    exit_on_signals()
+    # unittest would report a SystemExit as one test's error, and run the next test.
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
     try:
         unittest.main(None, argv=[sys.argv[0], "discover", "-s", str(directory), *sys.argv[1:]])
     finally:
