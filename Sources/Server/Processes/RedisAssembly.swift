@@ -25,7 +25,7 @@ struct RedisAssembly {
     static var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)? {
         var settings = RedisApplication.Settings(makeEngine: { LuaEngine() })
         // Tiny pages make trees split and merge in short tests. The stored format does not depend on the size.
-        if let bytes = ProcessInfo.processInfo.environment["KV_TEST_REDIS_PAGE_BYTES"].flatMap({ Int($0) }) {
+        if let bytes = ProcessInfo.processInfo.environment["TEST_REDIS_PAGE_BYTES"].flatMap({ Int($0) }) {
             settings.limits.pageBytes = min(max(bytes, 16), 8 << 10)
         }
         return { [settings] in RedisApplication(host: $0, settings: settings, seed: .random(in: .min ... .max)) }

@@ -9,5 +9,5 @@ class DifferentialTests(Case):
 
     def test_small_pages(self):
         for size, seeds in ((64, range(108, 116)), (256, range(116, 120))):
-            cluster = self.start(environment={"KV_TEST_REDIS_PAGE_BYTES": str(size)})
+            cluster = self.start(environment={"TEST_REDIS_PAGE_BYTES": str(size)})
             self.assert_like_redis(cluster.redis(), seeds, 2_000)

@@ -16,7 +16,7 @@ from harness.resp import Connection, Error
 from harness.waiting import eventually
 
 VALUE_BYTES = 1 << 20
-TINY_PAGES = {"KV_TEST_REDIS_PAGE_BYTES": "64"}
+TINY_PAGES = {"TEST_REDIS_PAGE_BYTES": "64"}
 
 first_seed = 0
 _directory = tempfile.TemporaryDirectory(prefix="kv-redis-")
