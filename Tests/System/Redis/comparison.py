@@ -52,6 +52,8 @@ def agree(command, ours, theirs):
         command = command[3:]
     name = name_of(command)
     has_scores = name.startswith(("z", "bz"))
+    if name == "lcs" and isinstance(theirs, Error) and "proto-max-bulk-len" in theirs.text:
+        return True  # The reference has our limit on values, and applies it to this command's table too.
     if isinstance(ours, Error) or isinstance(theirs, Error):
         return same_error(ours, theirs)
     if name in SCANS and isinstance(ours, list) and isinstance(theirs, list):

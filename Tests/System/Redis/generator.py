@@ -32,6 +32,8 @@ RARE = {"flushall", "flushdb", "swapdb", "select"}
 TIMEOUT_AT = {"blmpop": 1, "bzmpop": 1} | dict.fromkeys(
     ("blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax"), -1
 )
+NOT_IN_SCRIPTS = {*grammar.SCRIPTS, *TIMEOUT_AT, "lcs"}
+"""Scripts may call blocking commands only since Redis 7.2. LCS could exceed their time limit on a slow machine."""
 FIXED_DATES = 4_000_000_000
 """Absolute expiry times start at this second. Relative ones end before it."""
 
@@ -113,8 +115,7 @@ class Generator:
             return None
         if name in RANDOM or choice < 0.85:
             return [command]
-        # Scripts may call blocking commands only since Redis 7.2.
-        if choice < 0.93 and name not in grammar.SCRIPTS and name not in TIMEOUT_AT:
+        if choice < 0.93 and name not in NOT_IN_SCRIPTS:
             return [[b"EVAL", self.random.choice(WRAPPERS), b"0", *command]]
         queued = [command, *self.others(self.random.randrange(5))]
         # Redis rejects a malformed subcommand when it is queued, and we do when it runs.

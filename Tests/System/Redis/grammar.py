@@ -73,7 +73,7 @@ KEYS = {
     "unlink": "key [key]",
     "echo": "value",
     "ping": "[value]",
-    "publish": "member value",
+    "publish": "pattern value",
 }
 
 HASHES = {

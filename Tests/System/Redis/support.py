@@ -112,6 +112,8 @@ class SharedCase(Case):
         self.cluster = shared_cluster()
         self.cluster.start()
         self.watch(self.cluster)
+        observers = [self.connect(self.cluster.redis(name)) for name in self.cluster.nodes]
+        eventually(lambda: all(info(each)["blocked_clients"] == "0" for each in observers), "earlier waiters are gone")
         self.node = self.cluster.followers()[0]
         self.address = self.cluster.redis(self.node)
         self.url = "redis://{}:{}".format(*self.address)

@@ -140,6 +140,25 @@ class BackupTests(Case):
             self.assertEqual(restored.call("EVAL", self.ROTATE, 0), last + 1)
 
 
+class DeletionTests(Case):
+    def test_a_database_works_after_its_prefix_was_deleted_and_restored(self):
+        cluster = self.start()
+        redis, path = self.connect(cluster.redis()), os.path.join(cluster.folder, "backup.kvsnap")
+
+        def kv(*arguments):
+            self.output(cluster.executable, *arguments, "--url", cluster.url())
+
+        redis.call("FLUSHALL")
+        fill(redis)
+        kv("snapshot", "save", path)
+        redis.pipeline([["FLUSHALL"], ["SET", "later", 1]])
+        kv("del", "--prefix", "{redis}", "--timeout", "60s")
+        self.assertEqual(redis.call("DBSIZE"), 0)
+        kv("snapshot", "restore", path)
+        self.assertEqual(contents(redis), [MEMBERS] * 4)
+        self.assertEqual(redis.pipeline([["INCR", "later"], ["DBSIZE"]]), [1, 5])
+
+
 class FullDiskTests(Case):
     def test_reads_and_deletes_still_work(self):
         cluster = self.start()

@@ -14,8 +14,13 @@ class BlockingTests(SharedCase):
         for number, waiter in enumerate(waiters[:2]):
             self.redis.call("RPUSH", "jobs", number)
             self.assertEqual(waiter.read(), [b"jobs", b"%d" % number])
-        self.redis.call("RPUSH", "jobs", 2, 3, 4, 5, "spare")
-        self.assertEqual([waiter.read()[1] for waiter in waiters[2:]], [b"2", b"3", b"4", b"5"])
+        # One push serves the oldest waiters. Its elements are in their order only within a node.
+        self.redis.call("RPUSH", "jobs", 2, 3, 4)
+        received = [waiter.read()[1] for waiter in waiters[2:5]]
+        self.assertCountEqual(received, [b"2", b"3", b"4"])
+        self.assertLess(received[0], received[1])
+        self.redis.call("RPUSH", "jobs", 5, "spare")
+        self.assertEqual(waiters[5].read(), [b"jobs", b"5"])
         self.assertEqual(self.redis.call("LRANGE", "jobs", 0, -1), [b"spare"])
 
     def test_waiters_outlast_the_leader(self):
