@@ -115,6 +115,13 @@ struct KeyListingTests {
         #expect(Array(found.joined()) == (0..<100).map { .text("key:\(1_000_000 + $0)") })
     }
 
+    @Test func listingLongKeysStaysWithinTheLimitOnReads() throws {
+        let redis = MemoryDatabase()
+        for number in 0..<50 { redis("SET", String(repeating: "k", count: 500) + String(number), "") }
+        redis.limits.readBytes = 8_000
+        #expect(Set(try pages { redis("SCAN", $0, "COUNT", 1_000) }.joined()).count == 50)
+    }
+
     @Test func dbsizeContinuesLaterOnlyWhenStandalone() throws {
         let store = Store(count: 10_007)
         store.deleted = 3..<9_998

@@ -79,7 +79,9 @@ extension Bytes {
     /// Parses the argument of SELECT or MOVE.
     package func databaseNumber() throws -> Int {
         let number = try integer()
-        guard Int32(exactly: number) != nil else { throw CommandError.notAnInteger }
+        guard Int32(exactly: number) != nil else {
+            throw CommandError("value is out of range, value must between \(Int32.min) and \(Int32.max)")
+        }
         guard (0..<Int64(CommandLimits.databases)).contains(number) else { throw CommandError.databaseOutOfRange }
         return Int(number)
     }

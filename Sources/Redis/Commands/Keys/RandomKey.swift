@@ -13,13 +13,10 @@ struct RandomKey {
 
     static func choose(_ context: CommandContext) throws -> Bytes? {
         let keyspace = context.keyspace
-        var search = RandomKey(records: keyspace.records, space: try keyspace.storedKey([], in: context.database).bytes)
+        var search = RandomKey(records: keyspace.records, space: try keyspace.space(of: context.database))
         let names = try search.candidates(using: &keyspace.random)
         for name in names.shuffled(using: &keyspace.random) {
-            let key =
-                try KeyLayout.unescaped(name.bytes[search.space.count...])
-                ?? keyspace.records.get(name).flatMap { try? Entry.key(in: $0.bytes) }
-            if let key, KeyLayout.stored(key, in: search.space).key == name { return key }
+            if let key = try keyspace.key(at: name, in: search.space) { return key }
         }
         return nil
     }

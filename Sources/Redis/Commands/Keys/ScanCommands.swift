@@ -63,7 +63,7 @@ enum ScanCommands {
 
     /// The position from which `Keyspace.scan` continues after the key.
     private static func position(of key: Bytes, _ context: CommandContext) throws -> Bytes {
-        let space = try context.keyspace.storedKey([], in: context.database).bytes
+        let space = try context.keyspace.space(of: context.database)
         return Array(try context.keyspace.storedKey(key, in: context.database).bytes.dropFirst(space.count))
     }
 

@@ -92,16 +92,25 @@ package final class Keyspace {
         let plain = prefix.prefix(256).prefix { $0 &- 1 < 0x7F && $0 != UInt8(ascii: "%") }
         let start = after.flatMap { try? Key(validating: space + $0) }
         let page = try records.scan(prefix: space + plain, after: start, limit: limit)
-        let keys = try page.keys.compactMap { name -> Bytes? in
-            let key = try KeyLayout.unescaped(name.bytes[space.count...]) ?? cutKey(at: name)
-            // A record written over HTTP may have a name that no Redis key maps to.
-            return key.flatMap { KeyLayout.stored($0, in: space).key == name ? $0 : nil }
+        var (keys, reach) = ([Bytes](), page.reach)
+        let allowance = records.readBytes + records.limits.readBytes / 8
+        for name in page.keys {
+            if let key = try key(at: name, in: space) { keys.append(key) }
+            // A cut key is read with its value, so a full page could exceed the limit on reads.
+            if records.readBytes > allowance {
+                reach = name
+                break
+            }
         }
-        return (keys, page.reach.map { Array($0.bytes.dropFirst(space.count)) })
+        return (keys, reach.map { Array($0.bytes.dropFirst(space.count)) })
     }
 
-    private func cutKey(at name: Key) throws -> Bytes? {
-        try records.get(name).flatMap { try? Entry.key(in: $0.bytes) }
+    /// The Redis key of a record. A record written over HTTP may have a name that no Redis key maps to.
+    func key(at name: Key, in space: Bytes) throws -> Bytes? {
+        let key =
+            try KeyLayout.unescaped(name.bytes[space.count...])
+            ?? records.get(name).flatMap { try? Entry.key(in: $0.bytes) }
+        return key.flatMap { KeyLayout.stored($0, in: space).key == name ? $0 : nil }
     }
 
     private func name(of key: Bytes, in database: Int) throws -> (key: Key, isCut: Bool) {
@@ -200,7 +209,8 @@ package final class Keyspace {
         return root
     }
 
-    private func space(of database: Int) throws -> Bytes {
+    /// The prefix of the stored keys of a database.
+    func space(of database: Int) throws -> Bytes {
         if let prefix = cachedRoot?.prefixes[database] { return prefix }
         let prefix = layout.space(try root().spaces[database])
         cachedRoot?.prefixes[database] = prefix
