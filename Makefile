@@ -37,6 +37,7 @@ KV_EXECUTABLE=.build/debug/kv Tests/System/Failover/run
 KV_EXECUTABLE=.build/debug/kv Tests/System/Locks/run
 KV_EXECUTABLE=.build/debug/kv Tests/System/Migration/run
 KV_EXECUTABLE=.build/debug/kv Tests/System/Redis/run
+KV_EXECUTABLE=.build/debug/kv Tests/System/Redis/queues huey --seed 1
 Tests/Bench/smoke --self-test
 KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
 Tests/System/Nemesis/run --self-test
