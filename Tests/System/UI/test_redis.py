@@ -45,4 +45,8 @@ def test_redis_collections_show_their_type_count_and_first_elements(page):
         page.fill("read-key", "{jobs}0/queue")
         page.click("#read")
         page.see("#read-result .value", "Redis list, 2000 elements\njob 0\n")
+        page.fill("write-key", "{jobs}0/queue")
+        page.click("#write")
+        page.see("#write-result", "already has a value")
+        assert not page.shows("#overwrite")
         page.browser.call("Page.navigate", url="about:blank")

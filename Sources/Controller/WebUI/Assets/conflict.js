@@ -8,8 +8,9 @@ import { button, el } from "./dom.js";
  * Returns {place, update}; call `update` when that text changes.
  */
 export function conflict({ theirs, mine, onTake, onWrite }) {
+  const binary = `(${theirs?.redis?.summary ?? "binary value"})`;
   const stored = theirs
-    ? { title: `Theirs (version ${theirs.version})`, text: theirs.encoding ? `(${theirs.redis?.summary ?? "binary value"})` : theirs.value }
+    ? { title: `Theirs (version ${theirs.version})`, text: theirs.encoding ? binary : theirs.value }
     : { title: "Theirs (deleted)", text: null };
   const panes = el("div");
   const update = () => panes.replaceChildren(compare(stored, { title: "Yours (not saved)", text: mine() }));

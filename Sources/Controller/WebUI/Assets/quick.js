@@ -73,10 +73,11 @@ function writePanel(signal, onWritten) {
     } catch (error) {
       const current = error.code === "condition_failed" && (await read(key, null, signal));
       if (!current) throw error;
+      const overwrite = button("Overwrite", () => run(() => save(key, current)), { id: "overwrite" });
       showRecord(result, current, {
         tone: "warn",
         title: `Not written: ${visible(key)} already has a value`,
-        actions: [button("Overwrite", () => run(() => save(key, current)), { id: "overwrite" }), openKey(key)],
+        actions: current.redis ? [openKey(key)] : [overwrite, openKey(key)],
       });
     }
   }
