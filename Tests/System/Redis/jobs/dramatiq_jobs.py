@@ -7,4 +7,4 @@ dramatiq.set_broker(broker)
 actor = dramatiq.actor(job_support.record_run)
 
 if __name__ == "__main__":
-    job_support.main(actor.send, lambda: broker.do_qsize("default") + broker.do_qsize("default.DQ"))
+    job_support.main(actor.send, lambda: broker.do_qsize("default"))
