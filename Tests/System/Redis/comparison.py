@@ -8,6 +8,8 @@ SCANS = {"scan": 1, "sscan": 1, "hscan": 2, "zscan": 2}
 """The number of items that make up an element."""
 TIMES = {"ttl": 1, "expiretime": 1, "pttl": 1_000, "pexpiretime": 1_000}
 """Units per second."""
+OPEN_ENDED = ("ERR Unsupported option ", "ERR string exceeds maximum allowed size ")
+"""The rest of these errors differs: we quote at most 128 bytes of an argument, and name our own setting."""
 TOLERANCE = 1_000
 """The two servers run a command at most this many seconds apart. Generated times differ by ten times as much."""
 
@@ -73,13 +75,9 @@ def agree(command, ours, theirs):
 
 
 def same_error(ours, theirs):
-    """Our errors quote at most 128 bytes of an argument, as UTF-8."""
     if not isinstance(ours, Error) or not isinstance(theirs, Error):
         return False
-    is_quoting = theirs.text.startswith("ERR Unsupported option ") and (
-        len(theirs.text) > 128 or not theirs.text.isascii()
-    )
-    return ours.text.split()[:3] == theirs.text.split()[:3] if is_quoting else ours == theirs
+    return ours == theirs or any(ours.text.startswith(start) and theirs.text.startswith(start) for start in OPEN_ENDED)
 
 
 def is_sample(command, ours, theirs, population):

@@ -9,6 +9,15 @@ def chunks(count):
     return [range(start, start + 500) for start in range(0, count, 500)]
 
 
+def collections():
+    """With tiny pages, each needs more records than a transaction may write."""
+    for chunk in chunks(6_000):
+        members = [f"{number:060}" for number in chunk]
+        yield from (["SADD", "set", *members], ["RPUSH", "list", *members])
+        yield ["ZADD", "zset", *(word for member in members for word in (0, member))]
+        yield from (["XADD", "stream", "1-*", "field", member] for member in members)
+
+
 class SizeTests(Case):
     def check(self, cluster, commands):
         steps = [[[str(word).encode() for word in command]] for command in commands]
@@ -22,17 +31,15 @@ class SizeTests(Case):
         writes = [["MSET", *(f"key{n}" for n in chunk for _ in range(2))] for chunk in chunks(12_000)]
         self.check(self.start(), [*writes, ["KEYS", "key*7"], ["DBSIZE"]])
 
-    def test_results_of_more_pages_than_a_transaction_may_write(self):
-        commands = []
-        for chunk in chunks(6_000):
-            members = [f"{number:060}" for number in chunk]
-            commands += [["SADD", "set", *members], ["RPUSH", "list", *members]]
-        results = (
-            "SUNIONSTORE union set absent",
-            "ZUNIONSTORE zset 1 set",
-            "SORT list DESC STORE sorted",
-            "COPY list copy",
-            "LTRIM list 10 20",
-            "ZREMRANGEBYRANK zset 5 -5",
-        )
-        self.check(self.start(environment=TINY_PAGES), [*commands, *map(str.split, results)])
+    def test_removing_more_pages_than_a_transaction_may_write(self):
+        removals = ("LTRIM list 10 20", "ZREMRANGEBYRANK zset 5 -5", "SPOP set 6000", "XTRIM stream MAXLEN 3")
+        self.check(self.start(environment=TINY_PAGES), [*collections(), *map(str.split, removals)])
+
+    def test_a_result_with_too_many_pages_changes_nothing(self):
+        cluster = self.start(environment=TINY_PAGES)
+        redis = self.connect(cluster.redis())
+        redis.pipeline([*collections(), ["SET", "result", "old"]])
+        pages = count_records(cluster, "!p/")
+        for command in ("SUNIONSTORE result set", "ZUNIONSTORE result 1 zset", "COPY list result REPLACE"):
+            self.assert_error(redis.call(*command.split()), "ERR", "nothing was changed")
+        self.assertEqual([redis.call("GET", "result"), count_records(cluster, "!p/")], [b"old", pages])
