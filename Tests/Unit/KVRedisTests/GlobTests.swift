@@ -9,3 +9,9 @@ import Testing
 func globMatches(pattern: String, text: String, expected: Bool) {
     #expect(Glob(Array(pattern.utf8)).matches(Array(text.utf8)) == expected)
 }
+
+@Test(arguments: [(1_000, true), (1_001, false)])
+func globLimitsItsStarsAsRedisDoes(stars: Int, expected: Bool) {
+    let pattern = Glob(Array((String(repeating: "**x", count: stars) + "*").utf8))
+    #expect(pattern.matches(Bytes(repeating: UInt8(ascii: "x"), count: 1_500)) == expected)
+}

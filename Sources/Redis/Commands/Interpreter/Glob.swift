@@ -1,5 +1,8 @@
 /// A pattern of KEYS, SCAN or PSUBSCRIBE: `*`, `?`, `[a-z]`, `[^a]` and backslash escapes.
 package struct Glob: Hashable, Sendable {
+    /// As in Redis, a pattern with more runs of `*` before its end matches nothing.
+    private static let maximumStars = 1_000
+
     private let pattern: Bytes
 
     package init(_ pattern: Bytes) { self.pattern = pattern }
@@ -9,12 +12,14 @@ package struct Glob: Hashable, Sendable {
 
     /// O(pattern length × text length) at worst, without recursion.
     package func matches(_ text: Bytes) -> Bool {
-        var (position, index) = (0, 0)
+        var (position, index, stars) = (0, 0, 0)
         var lastStar: (position: Int, index: Int)?
         while index < text.count {
             if position < pattern.count, pattern[position] == UInt8(ascii: "*") {
                 position += 1
                 if position == pattern.count { return true }
+                if pattern[position] != UInt8(ascii: "*") { stars += 1 }
+                if stars > Self.maximumStars { return false }
                 lastStar = (position, index)
             } else if position < pattern.count, let next = match(text[index], at: position) {
                 (position, index) = (next, index + 1)
