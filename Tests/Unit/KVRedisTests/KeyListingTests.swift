@@ -157,13 +157,19 @@ struct KeyListingTests {
         #expect(Set(keys.map { $0[leadingDigit] }).count == 10)
     }
 
+    @Test func randomkeyRarelyReturnsAKeyThatIsABranchOfItsOwn() throws {
+        let store = Store(count: 131) { $0 == 0 ? "p" : "p\($0 <= 65 ? "a" : "b")\(100 + $0)" }
+        let draws = try (0..<600).count { _ in try store.run("RANDOMKEY").0 == .text("p") }
+        #expect((1..<30).contains(draws))
+    }
+
     @Test func randomkeyReachesEveryBranch() throws {
         let branches = ["é", "ê", "\u{D7FF}", "\u{10FFFF}"]
-        let store = Store(count: 801) { $0 == 0 ? "p" : "p\(branches[($0 - 1) / 200])\(100 + ($0 - 1) % 200)" }
-        let found = try (0..<80).map { _ in
+        let store = Store(count: 800) { "p\(branches[$0 / 200])\(100 + $0 % 200)" }
+        let found = try (0..<40).map { _ in
             guard case .bulk(let key) = try store.run("RANDOMKEY").0 else { throw MalformedBytes() }
             return String(key.text.prefix(2))
         }
-        #expect(Set(found) == Set(["p"] + branches.map { "p" + $0 }))
+        #expect(Set(found) == Set(branches.map { "p" + $0 }))
     }
 }

@@ -1,8 +1,8 @@
 import KVProtocols
 
 /// RANDOMKEY on a store that can only scan forwards. It treats the stored keys as a trie and follows random branches
-/// until the remaining keys fit in one page. Branches are equally likely whatever their size, so the choice is uniform
-/// only in a database of one page.
+/// until the remaining keys fit in one page. All branches of a page or more are equally likely, so the choice is not
+/// uniform in a large database.
 struct RandomKey {
     private static let pageSize = 128
     private static let maximumScans = 1_024
@@ -28,21 +28,30 @@ struct RandomKey {
             throw CommandError("too many deleted keys are waiting to be purged; try again later")
         }
         var depth = space.count
-        while true {
-            let prefix = Array(first.bytes.prefix(depth))
-            let page = try scan(after: first, limit: Self.pageSize - 1)
-            let group = [first] + page.keys.prefix { $0.hasPrefix(prefix) }
-            guard remainingScans > 0, page.reach?.hasPrefix(prefix) == true else { return group }
+        var group = try group(from: first, depth: depth)
+        while !group.isComplete, remainingScans > 0 {
             var branches = [first]
             while branches.count == 1, remainingScans > 0, depth <= first.bytes.count {
                 branches = try self.branches(from: first, depth: depth)
                 depth += 1
             }
-            guard remainingScans > 0, let branch = branches.randomElement(using: &random) else { return group }
-            // A key that ends at the fork is a branch of its own.
-            guard branch.bytes.count >= depth else { return [branch] }
-            first = branch
+            // A small branch is accepted in proportion to its size, or a few unusual keys would get most of the draws.
+            while remainingScans > 0 {
+                first = branches.randomElement(using: &random) ?? first
+                group = try self.group(from: first, depth: depth)
+                let weight = group.isComplete ? group.keys.count : Self.pageSize
+                if branches.count == 1 || Int.random(in: 0..<Self.pageSize, using: &random) < weight { break }
+            }
         }
+        return group.keys
+    }
+
+    /// One page of the keys that share `depth` bytes with `first`. A shorter key is a branch of its own.
+    private mutating func group(from first: Key, depth: Int) throws -> (keys: [Key], isComplete: Bool) {
+        guard first.bytes.count >= depth else { return ([first], true) }
+        let prefix = Array(first.bytes.prefix(depth))
+        let page = try scan(after: first, limit: Self.pageSize - 1)
+        return ([first] + page.keys.prefix { $0.hasPrefix(prefix) }, page.reach?.hasPrefix(prefix) != true)
     }
 
     /// Among the keys that share `depth` bytes with `first`, the lowest for each value of the next byte.
