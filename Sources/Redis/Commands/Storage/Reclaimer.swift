@@ -60,6 +60,8 @@ package struct Reclaimer {
         case .space: return try !keyspace.root().spaces.contains(task.id)
         case .scripts: return try keyspace.root().scriptGeneration != task.id
         case .tree:
+            // Such a tree was given up before any head referred to it.
+            if task.owner.isEmpty { return true }
             guard let owner = try? Key(validating: task.owner), owner.hasPrefix(keyspace.layout.prefix) else {
                 return false
             }

@@ -31,6 +31,7 @@ package final class DatabaseClient {
     /// In milliseconds. Repeating a read is harmless, so a slow one need not end before the client's own timeout.
     private static let readPatience: UInt64 = 30_000
     private static let pollPause: UInt64 = 20
+    private static let rememberedSessions = 64
 
     package let subscriptions = Subscriptions()
     /// The database's listeners, as of the last poll; empty if that failed.
@@ -41,6 +42,8 @@ package final class DatabaseClient {
     private let blocked: BlockedCommands
     private var session: UInt64 = 0
     private var receivedEvents: UInt64 = 0
+    /// A poll may return to a deposed leader, which still has the events that were never acknowledged to it.
+    private var earlierSessions: [(id: UInt64, receivedEvents: UInt64)] = []
     /// `nil` while a poll is outstanding.
     private var nextPoll: UInt64? = 0
     /// Topics to report after the next successful poll.
@@ -132,13 +135,16 @@ package final class DatabaseClient {
 
     private func receive(_ news: PollReply) {
         if news.session != session {
+            earlierSessions = earlierSessions.suffix(Self.rememberedSessions - 1) + [(session, receivedEvents)]
             session = news.session
+            receivedEvents = earlierSessions.last { $0.id == news.session }?.receivedEvents ?? 0
             blocked.begin(session: session)
             unannounced = Set(subscriptions.topics)
         }
         announce(Array(exchange(&unannounced, with: [])))
-        receivedEvents = news.offset + UInt64(news.events.count)
-        for event in news.events {
+        let known = Int(clamping: receivedEvents - min(receivedEvents, news.offset))
+        receivedEvents = max(receivedEvents, news.offset + UInt64(news.events.count))
+        for event in news.events.dropFirst(known) {
             switch event {
             case .wake(let waiter): blocked.wake(waiter)
             case .message(let channel, let message): subscriptions.deliver(message, channel: channel)

@@ -98,7 +98,7 @@ final class Lane {
         guard !submissions.isEmpty else { return nil }
         lastNumber += 1
         batches += 1
-        let mode: Batch.Mode = isForWrites ? hasAbandonedBatch ? .repeated : .writes : .reads
+        let mode: Batch.Mode = isForWrites ? hasAbandonedBatch ? .fencing : .writes : .reads
         return Flight(submissions: submissions, number: lastNumber, sentAt: courier.host.wall, mode: mode)
     }
 
@@ -122,13 +122,13 @@ final class Lane {
         switch reply {
         case .response(let bytes):
             guard let responses = try? Response.list(from: bytes) else { return retryUnknown(current) }
-            if current.mode == .repeated { hasAbandonedBatch = false }
+            if current.mode.needsRecord { hasAbandonedBatch = false }
             deliver(responses[...], to: current.submissions)
         case .unknown:
             retryUnknown(current)
         case .refused where current.mayBeApplied, .unsupported where current.mayBeApplied:
             retryUnknown(current)
-        case .refused(.full) where current.mode == .writes || current.mode == .repeated:
+        case .refused(.full) where current.mode == .writes || current.mode == .fencing:
             flight = Flight(
                 submissions: current.submissions, number: current.number, sentAt: current.sentAt, mode: .deletes)
         case .refused(.full):

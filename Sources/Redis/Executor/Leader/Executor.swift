@@ -139,11 +139,7 @@ final class Executor {
     }
 
     private func begin() {
-        // A transaction on a full disk succeeds only if all of its batches delete.
-        let deletes = queue.first { $0.batch.mode != .reads }?.batch.mode == .deletes
-        let isTaken: (PendingBatch) -> Bool = { $0.batch.mode != .reads && ($0.batch.mode == .deletes) == deletes }
-        let batches = pendingReads + queue.filter(isTaken)
-        queue.removeAll { $0.batch.mode == .reads || isTaken($0) }
+        let batches = takeBatches()
         let (keyspace, source) = makeKeyspace()
         let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
         running = group
@@ -162,7 +158,18 @@ final class Executor {
         offload(source, work) { [self] in submit(group, $0) }
     }
 
-    private var pendingReads: [PendingBatch] { queue.filter { $0.batch.mode == .reads } }
+    private func takeBatches() -> [PendingBatch] {
+        // Reads run first, so a steady supply of them would keep a postponed write waiting forever.
+        let hasPostponed = queue.contains(where: \.isPostponed)
+        // A transaction on a full disk succeeds only if all of its batches delete.
+        let deletes = queue.first { $0.batch.mode != .reads && $0.isPostponed == hasPostponed }?.batch.mode == .deletes
+        let isTaken: (PendingBatch) -> Bool = {
+            $0.isPostponed == hasPostponed && ($0.batch.mode == .reads || ($0.batch.mode == .deletes) == deletes)
+        }
+        let taken = queue.filter(isTaken)
+        queue.removeAll(where: isTaken)
+        return taken.filter { $0.batch.mode == .reads } + taken.filter { $0.batch.mode != .reads }
+    }
 
     private func submit(_ group: GroupCommit, _ result: Result<Transaction?, any Error>) {
         switch result {
@@ -180,11 +187,13 @@ final class Executor {
         case .success(nil), .failure:
             for pending in group.batches { pending.reply(.refused(.failed)) }
         }
+        wake(group.changedTargets.map { ($0, 1) })
         running = nil
     }
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
         var again = Array(group.batches[group.replies.count...])
+        for index in again.indices { again[index].isPostponed = true }
         let ran = group.batches[..<group.replies.count]
         if case .transacted(true, _) = outcome {
             // Reads are answered after the writes of the same group commit are durable, and ordered before them.
@@ -207,7 +216,11 @@ final class Executor {
             default: pending.reply(.unknown)
             }
         }
-        if case .unknown = outcome { incompleteSince = host.now }
+        if case .unknown = outcome {
+            incompleteSince = host.now
+            // If it takes effect, its batches are answered from their deduplication records, which wakes no waiter.
+            wake(group.readiness)
+        }
         queue.insert(contentsOf: again, at: 0)
     }
 

@@ -9,6 +9,8 @@ struct PendingBatch {
     let reply: (ApplicationReply) -> Void
     /// How often a record that it read has turned out to be stale.
     var conflicts = 0
+    /// A group commit was full before it reached this batch.
+    var isPostponed = false
 }
 
 /// Runs batches one after another on the leader's replica, and turns them into one transaction. That compares every
@@ -92,10 +94,10 @@ final class GroupCommit {
             if record.number > batch.number { return .unknown }
             if DeduplicationRecord.mayHaveExpired(batch, now: keyspace.records.now) { return .unknown }
         }
-        var (output, needsRecord) = (Bytes(), batch.mode == .repeated)
+        var (output, needsRecord) = (Bytes(), batch.mode.needsRecord)
         for (index, request) in batch.requests.enumerated() {
             guard index == 0 || output.count < Self.targetBytes && !isFull else { break }
-            let (response, hasEffect) = try runner.run(request, from: sender, mode: batch.mode)
+            let (response, hasEffect) = try runner.run(request, from: sender, in: batch)
             hasRunRequest = true
             // A long reply is not worth storing: the read runs again, at the start of the next batch.
             if needsRecord, !hasEffect, response.bytes > Self.targetBytes { break }

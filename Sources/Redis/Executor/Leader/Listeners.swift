@@ -10,6 +10,8 @@ final class Listeners {
         var address: ListenerAddress?
         var topics: [Topic: Int] = [:]
         var patterns: [Bytes: Glob] = [:]
+        /// The number of the last batch that changed the topics.
+        var lastReport: UInt64 = 0
         /// Unacknowledged events, and the number of those before them.
         var events: [Event] = []
         var acknowledged: UInt64 = 0
@@ -52,8 +54,12 @@ final class Listeners {
 
     // MARK: Subscriptions
 
-    func subscribe(_ sender: UInt64, to topic: Topic, clients: Int, now: UInt64) {
-        set(topic, clients: clients, in: session(of: sender, now: now))
+    /// A late attempt of an older batch must not undo a newer report.
+    func subscribe(_ sender: UInt64, _ changes: [(topic: Topic, clients: Int)], batch: UInt64, now: UInt64) {
+        let session = session(of: sender, now: now)
+        guard batch >= session.lastReport else { return }
+        session.lastReport = batch
+        for (topic, clients) in changes { set(topic, clients: clients, in: session) }
     }
 
     private func set(_ topic: Topic, clients: Int, in session: Session) {

@@ -19,23 +19,26 @@ struct RequestRunner {
     }
 
     /// - Returns: also whether running the request again would have another effect.
-    mutating func run(_ request: Request, from sender: UInt64, mode: Batch.Mode) throws -> (Response, hasEffect: Bool) {
+    mutating func run(_ request: Request, from sender: UInt64, in batch: Batch) throws -> (Response, hasEffect: Bool) {
         let records = keyspace.records
         records.beginUnit()
         let context = CommandContext(
             keyspace: keyspace, environment: environment, database: request.database, version: request.version)
-        context.mayWrite = request.isWritePermitted && mode != .reads
+        context.mayWrite = request.isWritePermitted && batch.mode != .reads
         let failure: CommandError
         do {
-            let response = try respond(to: request, from: sender, context)
+            let response = try respond(to: request, from: sender, in: batch, context)
             let hasEffect = records.hasUnitWritten || !context.publications.isEmpty
-            try check(response, hasEffect: hasEffect, mode: mode)
+            try check(response, hasEffect: hasEffect, mode: batch.mode)
             publications += context.publications
             return (response, hasEffect)
         } catch let abort as CommandAbort {
             failure = abort.error
         } catch let error as CommandError {
             failure = error
+        } catch is MalformedBytes {
+            // Escaping would commit a part of the batch without its deduplication record.
+            failure = CommandError("a stored record is corrupt; delete the key or restore it from a backup")
         }
         records.rollBackUnit()
         keyspace.forgetRoot()
@@ -49,8 +52,8 @@ struct RequestRunner {
         throw CommandAbort.overLimit("\(hasEffect ? "writes and " : "")returns more than \(limit) bytes")
     }
 
-    private mutating func respond(to request: Request, from sender: UInt64, _ context: CommandContext) throws
-        -> Response
+    private mutating func respond(to request: Request, from sender: UInt64, in batch: Batch, _ context: CommandContext)
+        throws -> Response
     {
         switch request.body {
         case .answered(let reply):
@@ -67,9 +70,7 @@ struct RequestRunner {
             return .versions(
                 try keys.map { try keyspace.records.version(of: keyspace.storedKey($0, in: request.database)) })
         case .subscribe(let changes):
-            for (topic, clients) in changes {
-                environment.listeners.subscribe(sender, to: topic, clients: clients, now: now)
-            }
+            environment.listeners.subscribe(sender, changes, batch: batch.number, now: now)
             return .reply([])
         }
     }

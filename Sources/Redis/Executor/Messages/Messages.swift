@@ -6,10 +6,14 @@ struct Batch: Sendable {
         case reads = 0
         /// Leaves a deduplication record if it writes.
         case writes = 1
-        /// Leaves one in any case, so that an earlier attempt or batch cannot take effect afterwards.
+        /// A further attempt. It leaves one in any case, so that an earlier attempt cannot take effect afterwards.
         case repeated = 2
         /// For a full disk, which has no space for a deduplication record. It is never resent.
         case deletes = 3
+        /// The first attempt after an abandoned batch. It also leaves one in any case, but never depends on one.
+        case fencing = 4
+
+        var needsRecord: Bool { self == .repeated || self == .fencing }
     }
 
     var mode: Mode

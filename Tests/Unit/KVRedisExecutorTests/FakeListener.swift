@@ -1,0 +1,107 @@
+import KVOperations
+import KVRedisCommands
+
+@testable import KVRedisExecutor
+
+/// A `DatabaseClient` whose messages a test can lose, delay and reject.
+final class FakeListener: ClientHost {
+    enum Fate {
+        case delivered
+        case responseLost
+        /// The outcome is unknown, and the message waits in `delayed`.
+        case delayed
+        case answered(ApplicationReply)
+    }
+
+    final class Result {
+        /// The replies, with spaces for line ends, or the failure. `nil` while the client waits.
+        var text: String?
+        var handle: DatabaseClient.Handle?
+
+        func cancel() { handle?.cancel() }
+    }
+
+    static let timeout: UInt64 = 500
+
+    /// The fates of the next batches, and then of all others.
+    var nextFates: [Fate] = []
+    var fate = Fate.delivered
+    var pollFate = Fate.delivered
+    var delayed: [Bytes] = []
+    private(set) var client: DatabaseClient!
+    private(set) var batches: [Batch] = []
+    private unowned let partition: FakePartition
+    private var replies: [() -> Void] = []
+
+    init(_ partition: FakePartition, sender: UInt64, valueBytes: Int) {
+        self.partition = partition
+        let settings = DatabaseClient.Settings(
+            database: "test", sender: sender, address: "host:1", timeout: Self.timeout, valueBytes: valueBytes)
+        client = DatabaseClient(host: self, settings: settings)
+    }
+
+    func step() {
+        for reply in exchange(&replies, with: []) { reply() }
+        client.advance()
+    }
+
+    /// Submits a pipeline, without letting time pass.
+    @discardableResult
+    func start(_ commands: String...) -> Result { start(commands) }
+
+    func start(_ commands: [String]) -> Result {
+        let result = Result()
+        result.handle = client.submit(commands.map { Request(.call(Request.Call(words: $0))) }) {
+            switch $0 {
+            case .failed(let failure): result.text = "\(failure)"
+            case .responses(let responses):
+                let replies = responses.flatMap { if case .reply(let bytes) = $0 { bytes } else { Bytes() } }
+                let lines = replies.split { $0 == 10 || $0 == 13 }
+                result.text = String(decoding: Bytes(lines.joined(separator: [32])), as: UTF8.self)
+            }
+        }
+        return result
+    }
+
+    @discardableResult
+    func run(_ commands: String...) -> String? {
+        let result = start(commands)
+        partition.run(for: 2 * Self.timeout) { result.text != nil }
+        return result.text
+    }
+
+    func deliverDelayed() {
+        for message in exchange(&delayed, with: []) {
+            partition.application.receive(message, isLocal: false) { _ in }
+            partition.run()
+        }
+    }
+
+    // MARK: ClientHost
+
+    var now: UInt64 { partition.now }
+    var wall: UInt64 { partition.trueWall }
+
+    func schedule(after milliseconds: UInt64) {}
+
+    func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
+        var fate = pollFate
+        if case .batch(let batch) = try! ListenerMessage(decoding: message).body {
+            batches.append(batch)
+            fate = nextFates.isEmpty ? self.fate : nextFates.removeFirst()
+        }
+        let finish: (ApplicationReply) -> Void = { [weak self] reply in self?.replies.append { completion(reply) } }
+        switch fate {
+        case .delivered: partition.application.receive(message, isLocal: false, reply: finish)
+        case .responseLost: partition.application.receive(message, isLocal: false) { _ in finish(.unknown) }
+        case .answered(let reply): finish(reply)
+        case .delayed:
+            delayed.append(message)
+            finish(.unknown)
+        }
+    }
+}
+
+extension Request.Call {
+    init(words: String) { try! self.init(words.utf8.split(separator: 32).map(Array.init)) }
+}

@@ -1,0 +1,105 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+@testable import KVRedisExecutor
+
+/// A partition in memory, with its leader's application and its listeners. Time passes only in `run`.
+final class FakePartition: ApplicationHost, PartitionReader {
+    static let layout = KeyLayout(database: "test")!
+
+    var records: [Key: Record] = [:]
+    var isFull = false
+    /// The next transaction that writes takes effect, but has an unknown outcome.
+    var losesNextOutcome = false
+    /// Added to the leader's wall clock, in milliseconds.
+    var clockOffset: UInt64 = 0
+    private(set) var now: UInt64 = 1_000
+    private(set) var application: RedisApplication!
+    private(set) var listeners: [FakeListener] = []
+    private var operations: [(operation: Operation, completion: (Outcome) -> Void)] = []
+    private var sequence: UInt64 = 0
+
+    init() { elect() }
+
+    var trueWall: UInt64 { 1_700_000_000_000 + now }
+
+    /// Starts a new leadership, and returns the old one without stopping it.
+    @discardableResult
+    func elect(_ successor: RedisApplication? = nil) -> RedisApplication? {
+        var settings = RedisApplication.Settings { nil }
+        settings.limits.pageBytes = 64
+        sequence += 1
+        return exchange(
+            &application, with: successor ?? RedisApplication(host: self, settings: settings, seed: sequence))
+    }
+
+    func failOver() { elect()?.stop() }
+
+    func addListener(valueBytes: Int = 1 << 20) -> FakeListener {
+        listeners.append(FakeListener(self, sender: 0xA0 + UInt64(listeners.count), valueBytes: valueBytes))
+        return listeners[listeners.count - 1]
+    }
+
+    /// Each step takes five milliseconds, and completes the operations of the previous one.
+    func run(for milliseconds: UInt64 = 100, until isDone: () -> Bool = { false }) {
+        for _ in 0..<milliseconds / 5 where !isDone() {
+            now += 5
+            for (operation, completion) in exchange(&operations, with: []) { completion(perform(operation)) }
+            application.advance()
+            for listener in listeners { listener.step() }
+        }
+    }
+
+    /// The stored keys that start with `{test}` and this text.
+    func stored(_ prefix: String) -> [Key] {
+        records.keys.filter { $0.hasPrefix(Self.layout.prefix + prefix.utf8) }.sorted()
+    }
+
+    func store(_ value: Bytes, at key: Key, expiresAt: UInt64 = 0) {
+        sequence += 1
+        let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: sequence)
+        records[key] = Record(key: key, version: version, value: value, expiresAt: expiresAt)
+    }
+
+    private func perform(_ operation: Operation) -> Outcome {
+        guard case .transaction(let transaction) = operation else { return .passed }
+        if isFull, !operation.freesSpace { return .refused(.full) }
+        for key in transaction.keys where (1...wall).contains(records[key]?.expiresAt ?? 0) { records[key] = nil }
+        guard transaction.tests.allSatisfy({ $0.holds(for: records[$0.key]) }) else { return .transacted(false, []) }
+        for case .put(let key, let value, let expiry, _) in transaction.then {
+            store(value, at: key, expiresAt: expiry)
+        }
+        for case .delete(let key, _) in transaction.then { records[key] = nil }
+        let isLost = transaction.isWrite && exchange(&losesNextOutcome, with: false)
+        return isLost ? .unknown(acked: 1, required: 2) : .transacted(true, [])
+    }
+
+    // MARK: ApplicationHost
+
+    var wall: UInt64 { trueWall + clockOffset }
+    var reader: any PartitionReader { self }
+    var areReadsSlow: Bool { false }
+
+    func holds(_ key: Key) -> Bool { key.hasPrefix(Self.layout.prefix) }
+
+    func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
+        operations.append((operation, completion))
+    }
+
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
+        work(self)
+        completion()
+    }
+
+    // MARK: PartitionReader
+
+    var milliseconds: UInt64 { now }
+
+    func read(_ keys: [Key]) -> [Record?] { keys.map { records[$0] } }
+
+    func keys(prefix: [UInt8], after: Key?, limit: Int) -> (keys: [Key], reach: Key?)? {
+        let keys = records.keys.filter { key in key.hasPrefix(prefix) && after.map { $0 < key } ?? true }.sorted()
+        return (Array(keys.prefix(limit)), keys.count > limit ? keys[limit - 1] : nil)
+    }
+}
