@@ -9,7 +9,9 @@ private let environment = ProcessInfo.processInfo.environment
     @Test func fixedSeedsPassAndExerciseEverything() {
         var counts: [String: Int] = [:]
         for (index, profile) in ClusterProfile.allCases.enumerated() {
-            for seed in 100 * index..<100 * index + (profile.hasControlPorts || profile == .rollback ? 6 : 16) {
+            for seed in 100 * index..<100 * index
+                + (profile.hasControlPorts || profile == .rollback || profile.hasRedis ? 6 : 16)
+            {
                 counts.merge(run(UInt64(seed), profile).counts, uniquingKeysWith: +)
             }
         }
@@ -23,7 +25,7 @@ private let environment = ProcessInfo.processInfo.environment
 
     #if os(Linux)
     /// The second process has a different hash seed, so its dictionaries have a different order.
-    @Test(arguments: [ClusterProfile.swarm, .prefetch, .membership, .takeovers])
+    @Test(arguments: [ClusterProfile.swarm, .prefetch, .membership, .takeovers, .redis])
     func aSeedRepeatsInAnotherProcess(profile: ClusterProfile) throws {
         let (child, pipe) = (Process(), Pipe())
         child.executableURL = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()

@@ -37,6 +37,8 @@ final class Drive: @unchecked Sendable {
 
     var flushedValues: [[UInt8]] { flushedRecords.values.joined().compactMap(\.value) }
 
+    var keys: [Key] { backend.state.withLock { $0.content.records.values.flatMap(\.keys) }.sorted() }
+
     func writeLatency() -> UInt64 {
         time.remaining(until: faults.hungWrites)
             + time.random.around(time.now < faults.slowWrites ? 200_000 : scenario.syncLatency)

@@ -1,7 +1,10 @@
 import KVController
 import KVProtocols
+import KVRedisCommands
+import KVReplication
 import Synchronization
 
+@testable import KVNode
 @testable import KVSimulatedStorage
 @testable import KVSimulator
 
@@ -21,8 +24,9 @@ final class FaultInjector {
     }
 
     func start() {
+        time.isInjectingFaults = true
         after(time.random.below(2 * cluster.scenario.faultInterval)) { [self] in
-            let (fault, host) = (time.random.pick(cluster.scenario.faults), time.random.pick(cluster.hosts))
+            let (fault, host) = (time.random.pick(cluster.scenario.faults), pickHost())
             if !host.isLost, inject(fault, at: host) {
                 time.count(fault)
                 time.trace("fault: \(fault) at \(host.name)")
@@ -34,6 +38,7 @@ final class FaultInjector {
     /// Ends all temporary faults.
     func stop() {
         (isActive, cluster.clients.afterNextWrite) = (false, nil)
+        time.isInjectingFaults = false
         cluster.controller.beforeNextCommit = nil
         cluster.network.heal()
         cluster.controller.setDiskFull(false)
@@ -43,6 +48,15 @@ final class FaultInjector {
             if doomed.contains(where: { $0 === host.process }) { host.crash(downFor: 0) }
             host.start()
         }
+    }
+
+    private func pickHost() -> NodeHost {
+        let host = time.random.pick(cluster.hosts)
+        guard cluster.scenario.redis != nil, time.random.chance(cluster.scenario.profile == .redis ? 0.3 : 0.7) else {
+            return host
+        }
+        let partition = RedisScenario.layout.root.partition(of: cluster.scenario.partitions)
+        return cluster.hosts.first { $0.process?.core.replicas[partition]?.machine.isLeading == true } ?? host
     }
 
     private func after(_ delay: UInt64, _ action: @escaping () -> Void) {
@@ -106,7 +120,8 @@ final class FaultInjector {
             doomed.append(process)
         case .garbledRecord, .droppedRecord, .revertedRecord:
             let victim = damaged ?? host
-            guard victim.drive.corrupt(time.random.pick(cluster.scenario.keys), fault) else { return false }
+            let keys = cluster.scenario.redis == nil ? cluster.scenario.keys : victim.drive.keys
+            guard !keys.isEmpty, victim.drive.corrupt(time.random.pick(keys), fault) else { return false }
             damaged = victim
         }
         return true

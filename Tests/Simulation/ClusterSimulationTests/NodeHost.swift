@@ -9,6 +9,7 @@ final class NodeHost: @unchecked Sendable {
     let name: String
     private(set) var drive: Drive
     private(set) var process: NodeProcess?
+    private(set) var listener: RedisListener?
     private(set) var isLost = false
     private let scenario: Scenario
     private let controller: ControllerHost
@@ -33,11 +34,19 @@ final class NodeHost: @unchecked Sendable {
         if scenario.keys.count > 10 { settings.machine.rangeKeys = 1 }
         settings.verifiesReads = scenario.verifiesReads
         if scenario.controlNames.contains(name) { settings.controlAddress = "\(name):3" }
+        if scenario.redis != nil {
+            settings.makeApplication = { [unowned self] in
+                scenario.redis!.makeApplication($0, process: process!, time: time)
+            }
+        }
         do {
             let process = try NodeProcess(settings, scenario: scenario, drive: drive, network: network, time: time)
             self.process = process
             process.discardData = { [weak self] in self?.wipe(downFor: 0) }
             controller.attach(process)
+            listener = scenario.redis.map {
+                RedisListener(process, scenario: $0, partitions: scenario.partitions, time: time)
+            }
             HeartbeatLoop(process: process, controller: controller, network: network, time: time).start()
         } catch let error as StorageError where error.code == .full {
             time.after(300_000, start)
@@ -48,6 +57,7 @@ final class NodeHost: @unchecked Sendable {
 
     func crash(losesPower: Bool = false, downFor duration: UInt64) {
         time.trace("\(name) stops for \(duration / 1_000) ms")
+        listener = nil
         if let process = process.take() {
             controller.detach(process)
             process.kill(losesPower: losesPower)

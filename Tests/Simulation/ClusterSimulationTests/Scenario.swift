@@ -21,12 +21,15 @@ enum ClusterProfile: String, CaseIterable {
     case embedded, takeovers, founding, retirement, recovery, controllerLoss
     /// Ends with a `RollbackFault`.
     case rollback
+    /// Redis clients, under a subset of the faults of `swarm`, or under faults that hit their database's leader.
+    case redis, redisFailovers
 
-    var hasControlPorts: Bool { self != .rollback && Self.allCases.drop { $0 != .embedded }.contains(self) }
+    var hasControlPorts: Bool { Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self) }
+    var hasRedis: Bool { self == .redis || self == .redisFailovers }
 
     var faults: [ClusterFault] {
         switch self {
-        case .swarm: ClusterFault.general
+        case .swarm, .redis: ClusterFault.general
         case .embedded:
             ClusterFault.general.filter {
                 ![.controllerCrash, .controllerDiskFull, .controllerUnreachable].contains($0)
@@ -40,6 +43,7 @@ enum ClusterProfile: String, CaseIterable {
         case .controllerLoss: [.controllerLoss, .crash, .linkReset]
         case .crashes: [.crash, .powerCut, .blackout, .gracefulRestart, .slowWrites]
         case .rollback: [.crash, .powerCut, .linkReset]
+        case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
         case .restarts: [.crashLoop]
         case .network: [.oneWayPartition, .isolation, .linkReset]
         case .controller: [.controllerCrash, .controllerDiskFull, .controllerUnreachable, .drain, .crash, .wipe]
@@ -70,6 +74,7 @@ struct Scenario {
     let pageLimit: Int
     let flushOperations: Int
     let verifiesReads: Bool
+    let redis: RedisScenario?
 
     init(_ profile: ClusterProfile, random: inout KVSimulator.Random) {
         self.profile = profile
@@ -77,7 +82,8 @@ struct Scenario {
         partitions = random.pick([1, 2, 2, 4])
         keys = (0..<random.pick([6, 10, 16])).map { Key(unchecked: Array("k\($0)".utf8)) }.sorted()
         faults =
-            [.swarm, .embedded].contains(profile) ? Array(random.shuffled(profile.faults).prefix(7)) : profile.faults
+            [.swarm, .embedded, .redis].contains(profile)
+            ? Array(random.shuffled(profile.faults).prefix(7)) : profile.faults
         faultInterval = random.pick([400_000, 900_000])
         networkLatency = random.pick([200, 1_000, 5_000])
         syncLatency = random.pick([500, 4_000, 20_000])
@@ -87,6 +93,7 @@ struct Scenario {
         flushOperations = random.pick([3, 512])
         // Verification can mask a stale read, so it is sometimes off where the fault model allows that.
         verifiesReads = faults.contains(.droppedRecord) || faults.contains(.revertedRecord) || random.chance(0.6)
+        redis = profile.hasRedis ? RedisScenario(random: &random) : nil
     }
 
     /// With two control ports the system partition has one replica, which can be lost without losing any key.

@@ -46,8 +46,10 @@ final class SimulatedCluster {
 
         let injector = FaultInjector(self)
         injector.start()
+        let redis = scenario.redis.map { _ in RedisClients(self) }
+        redis?.start()
         time.every(90_000) { [self] in
-            guard injector.isActive else { return }
+            guard injector.isActive, redis == nil else { return }
             for _ in 0..<time.random.pick([1, 1, 2, 5]) {
                 time.after(time.random.below(4 * scenario.networkLatency)) { [self] in
                     clients.sendRandomRequest(to: time.random.pick(hosts))
@@ -62,7 +64,11 @@ final class SimulatedCluster {
             removeLostNode()
             if scenario.profile.hasControlPorts { injector.embedded.finishCommands(draining: injector.draining) }
             if scenario.profile.hasControlPorts, controller.map?.system == nil { return "there is no system partition" }
-            return missingResponse ?? problem(draining: injector.draining)
+            return missingResponse ?? redis?.unfinishedWork ?? problem(draining: injector.draining)
+        }
+        if let redis, time.violations.isEmpty {
+            redis.check()
+            require { redis.garbage ?? problem(draining: injector.draining) }
         }
         if profile == .rollback {
             RollbackFault(self).run()
@@ -147,7 +153,9 @@ final class SimulatedCluster {
         }
         let expected = records(leader)
         if expected.values.contains(where: \.isTombstone) { return "has tombstones" }
-        if expected.values.contains(where: { $0.expiresAt != 0 }) { return "has keys that must expire" }
+        // Deduplication records last a day.
+        let soon = 1...time.wallMilliseconds + 3_600_000
+        if expected.values.contains(where: { soon.contains($0.expiresAt) }) { return "has keys that must expire" }
         for process in processes {
             let isMember = membership.contains(process.core.cluster.me)
             // Records that corruption brings back outside of a replica are never read.

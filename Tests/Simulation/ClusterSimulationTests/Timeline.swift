@@ -7,6 +7,7 @@
 final class Timeline: @unchecked Sendable {
     var random: KVSimulator.Random
     var hash = RunHash()
+    var isInjectingFaults = false
     private(set) var now: UInt64 = 0
     private(set) var events = 0
     private(set) var violations: [Violation] = []
@@ -75,4 +76,6 @@ enum Activity: String, CaseIterable {
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
     case rollbacks
     case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
+    case redisResponses, redisRejections, redisUncertain, redisResends, redisConflicts, redisPartialBatches
+    case redisAbortedTransactions, redisWakeUps, redisMessages
 }

@@ -1,0 +1,95 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+import KVRedisExecutor
+
+@testable import KVSimulator
+
+/// The Redis settings of a run, drawn from the seed.
+struct RedisScenario {
+    static let database = "sim"
+    static let layout = KeyLayout(database: database)!
+
+    /// In milliseconds. The shortest makes listeners abandon batches.
+    let timeout: UInt64
+    let pageBytes: Int
+    /// How often a message is lost or late, or a commit's outcome unknown, in addition to the cluster's faults.
+    let mishapRate: Double
+    /// Whether offloaded work takes time, as it does on a worker thread.
+    let hasWorker: Bool
+    /// Whether group commits often use up their time, and so run only a part of a batch.
+    let isHurried: Bool
+
+    init(random: inout KVSimulator.Random) {
+        timeout = random.pick([100, 400, 1_500])
+        pageBytes = random.pick([48, 128])
+        mishapRate = random.pick([0, 0.05, 0.2, 0.2])
+        hasWorker = random.chance(0.7)
+        isHurried = random.chance(0.5)
+    }
+
+    func isMishap(_ time: Timeline) -> Bool { time.isInjectingFaults && time.random.chance(mishapRate) }
+
+    func makeApplication(
+        _ host: any ApplicationHost, process: NodeProcess, time: Timeline
+    ) -> any PartitionApplication {
+        var settings = RedisApplication.Settings { nil }
+        settings.limits.pageBytes = pageBytes
+        return RedisApplication(
+            host: UnreliableHost(host, scenario: self, process: process, time: time), settings: settings,
+            seed: time.random.next())
+    }
+}
+
+/// Wraps a leadership, and does what `ApplicationHost` permits but the simulated core rarely or never does.
+private final class UnreliableHost: ApplicationHost, PartitionReader {
+    private let base: any ApplicationHost
+    private let scenario: RedisScenario
+    private let process: NodeProcess
+    private let time: Timeline
+    private var extraMilliseconds: UInt64 = 0
+
+    init(_ base: any ApplicationHost, scenario: RedisScenario, process: NodeProcess, time: Timeline) {
+        (self.base, self.scenario, self.process, self.time) = (base, scenario, process, time)
+    }
+
+    var now: UInt64 { base.now }
+    var wall: UInt64 { base.wall }
+    var reader: any PartitionReader { self }
+    var areReadsSlow: Bool { base.areReadsSlow }
+
+    func holds(_ key: Key) -> Bool { base.holds(key) }
+
+    func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
+        base.submit(operation) { [self] outcome in
+            if case .transacted(false, _) = outcome { time.count(.redisConflicts) }
+            let hasTimedOut = operation.isWrite && scenario.isMishap(time) && time.random.chance(0.3)
+            completion(hasTimedOut ? .unknown(acked: 1, required: 2) : outcome)
+        }
+    }
+
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
+        guard scenario.hasWorker else { return base.offload({ [self] _ in work(self) }, then: completion) }
+        later { [self] in
+            work(self)
+            later(completion)
+        }
+    }
+
+    private func later(_ action: @escaping () -> Void) {
+        process.after(time.duration(1, 1, 1, 20)) { [process] in process.perform { if $0 != nil { action() } } }
+    }
+
+    // MARK: PartitionReader
+
+    var milliseconds: UInt64 {
+        if scenario.isHurried, time.random.chance(0.2) { extraMilliseconds += 100 }
+        return base.reader.milliseconds + extraMilliseconds
+    }
+
+    func read(_ keys: [Key]) throws -> [Record?] { try base.reader.read(keys) }
+
+    func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {
+        try base.reader.keys(prefix: prefix, after: after, limit: limit)
+    }
+}
