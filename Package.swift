@@ -313,6 +313,7 @@ let package = Package(
             ]),
         tests("KVRedisTests", ["KVRedisCommands", "KVRedisLua", "KVProtocols"]),
         tests("KVRedisServerTests", ["KVRedisServer", "KVRedisCommands"]),
+        tests("KVRedisExecutorTests", ["KVRedisExecutor", "KVRedisCommands", "KVOperations", "KVProtocols"]),
         tests("KVPlacementTests", ["KVPlacement", "KVProtocols"]),
         tests("KVControllerTests", ["KVDocuments", "KVController", "KVPlacement", "KVProtocols", logging]),
         tests("KVWebUITests", ["KVWebUI"]),
@@ -346,7 +347,7 @@ let package = Package(
             "ClusterSimulationTests",
             [
                 "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVTransport",
-                "KVSimulator", "KVSimulatedStorage", logging,
+                "KVSimulator", "KVSimulatedStorage", "KVOperations", "KVRedisCommands", "KVRedisExecutor", logging,
             ], kind: "Simulation"),
         tests("KVClusterTests", ["kv", "KVServer", "KVClient", "KVDocuments", "KVProtocols"], kind: "System"),
     ],
