@@ -76,7 +76,8 @@ import Testing
         ("rawget(_G, 'missing'), rawget(math, 'huge')", "nil,inf"),
         ("cjson.decode('{\"a\":[1,null]}')", #"{"a":[1,null]}"#),
         (
-            "(function(t) table.sort(t) table.insert(t, 2, 9) table.insert(t, 7) return table.remove(t, 1), t end){3, 1, 2}",
+            "(function(t) table.sort(t) table.insert(t, 2, 9) table.insert(t, 7) "
+                + "return table.remove(t, 1), t end){3, 1, 2}",
             "1,[9,2,3,7]"
         ),
     ])
