@@ -17,6 +17,7 @@ INLINE = (
     b'set k ""\r\nstrlen k\r\n',
     b'set k "unbalanced\r\n',
     b'set k "a"b\r\n',
+    b'rpush l "2\\x00x" "\\x00" 1\r\nsort l\r\n',
     b"nosuchcommand a b\r\n",
 )
 FRAMED = (

@@ -79,12 +79,12 @@ enum SortedSetRange {
 }
 
 extension Bytes {
-    /// A number as C's `strtod` reads it, which Redis uses for score ranges and SORT. Leading spaces are skipped, an
-    /// empty string is zero, and an overflow is infinite.
+    /// A number as C's `strtod` reads it, which Redis uses for score ranges and SORT. Leading spaces are skipped, a
+    /// NUL ends the text, an empty text is zero, and an overflow is infinite.
     var asLenientDouble: Double? {
-        guard !isEmpty else { return 0 }
-        let digits = Array(drop { $0 == 0x20 || (0x09...0x0D).contains($0) })
-        guard digits.count <= 5_120, !digits.contains(0), let number = Double(digits.text) else { return nil }
+        guard let first, first != 0 else { return 0 }
+        let digits = Array(prefix { $0 != 0 }.drop { $0 == 0x20 || (0x09...0x0D).contains($0) })
+        guard digits.count <= 5_120, let number = Double(digits.text) else { return nil }
         return number.isNaN ? nil : number
     }
 }
