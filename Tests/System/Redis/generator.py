@@ -82,6 +82,8 @@ def is_comparable(command):
         return all(word.isdigit() or word.isalpha() for word in words[1 if name == "scan" else 2 :][:1])
     if name in ("zrank", "zrevrank"):
         return len(words) < 4  # WITHSCORE is new in Redis 7.2.
+    if name == "lpos":
+        return b"%d" % -(2**63) not in words  # Redis 7.2 rejects this rank.
     if name in RANDOM:
         return all((number(word) or 0) > -1_000 for word in words[2:])
     if name.startswith("sort") and b"BY" in words[:-1]:

@@ -11,7 +11,7 @@ from harness import configuration
 from harness.program import ROOT
 from harness.resp import Connection
 from harness.waiting import eventually, problem_of
-from support import TINY_PAGES, Case, SharedCase, count_records, new_cluster
+from support import TINY_PAGES, VALUE_BYTES, Case, SharedCase, count_records, new_cluster
 
 MEMBERS = [b"member-%04d-" % number + b"x" * 40 for number in range(300)]
 
@@ -114,6 +114,8 @@ class BackupTests(Case):
         source, target = self.start(environment=TINY_PAGES), self.start(backend="sqlite")
         redis, done = self.connect(source.redis()), threading.Event()
         fill(redis)
+        # These sort between the pages and the heads, so that the backup fetches the two with different requests.
+        redis.pipeline(["SET", f"a{number}", bytes(VALUE_BYTES)] for number in range(4))
 
         def rotate():
             with Connection(source.redis()) as connection:
