@@ -4,7 +4,14 @@ import KVSystem
 
 /// Copies the databases of a running Redis server through a Redis listener of the cluster.
 struct RedisImporter {
-    private typealias Copies = ThrowingTaskGroup<(key: Bytes, result: RedisKeyCopier.Result?), any Error>
+    /// Not a tuple: Swift 6.3 optimizes away the first element of `do { return (a, try await b) } catch { ... }`.
+    private struct SmallCopy: Sendable {
+        let key: Bytes
+        /// `nil` if the value needs the large budget.
+        let result: RedisKeyCopier.Result?
+    }
+
+    private typealias Copies = ThrowingTaskGroup<SmallCopy, any Error>
 
     private static let concurrentKeys = 256
     private static let scanLength = Bytes("256")
@@ -62,7 +69,7 @@ struct RedisImporter {
         try await source.call(RedisCommand("SELECT", Bytes(decimal: database))).requireSuccess()
         try await target.call(RedisCommand("SELECT", Bytes(decimal: destination))).requireSuccess()
         if !copier.isDryRun { try await requireDistinctDatabases() }
-        try await withThrowingTaskGroup(of: (key: Bytes, result: RedisKeyCopier.Result?).self) { copies in
+        try await withThrowingTaskGroup(of: SmallCopy.self) { copies in
             var (cursor, running) = (Bytes("0"), 0)
             repeat {
                 let scan = RedisCommand("SCAN", cursor, Bytes("COUNT"), Self.scanLength)
@@ -70,16 +77,19 @@ struct RedisImporter {
                 cursor = try next.bytes()
                 for key in try keys.items().map({ try $0.bytes() }) {
                     if running < Self.concurrentKeys { running += 1 } else { try await finishOne(&copies, database) }
-                    copies.addTask { [copier] in
-                        do { return (key, try await copier.copy(key, budget: .small)) } catch is RedisValueReader
-                            .OverBudget
-                        {
-                            return (key, nil)
-                        }
-                    }
+                    copies.addTask { [copier] in try await Self.copyIfSmall(key, with: copier) }
                 }
             } while cursor != Bytes("0")
             while !copies.isEmpty { try await finishOne(&copies, database) }
+        }
+    }
+
+    private static func copyIfSmall(_ key: Bytes, with copier: RedisKeyCopier) async throws -> SmallCopy {
+        do {
+            let result = try await copier.copy(key, budget: .small)
+            return SmallCopy(key: key, result: result)
+        } catch is RedisValueReader.OverBudget {
+            return SmallCopy(key: key, result: nil)
         }
     }
 
@@ -97,8 +107,9 @@ struct RedisImporter {
     }
 
     private func finishOne(_ copies: inout Copies, _ database: Int) async throws {
-        guard let (key, small) = try await copies.next() else { return }
-        let result = if let small { small } else { try await copier.copy(key, budget: .large) }
+        guard let small = try await copies.next() else { return }
+        let key = small.key
+        let result = if let result = small.result { result } else { try await copier.copy(key, budget: .large) }
         var name: String { ImportReport.quoted(key) + (database == 0 ? "" : " in database \(database)") }
         if let warning = result.warning { report.warn(name, warning) }
         var outcome = ImportOutcome()
