@@ -40,7 +40,14 @@ final class Lane {
     private static let attemptTimeout: UInt64 = 5_000
     private static let retryPause: UInt64 = 10
 
+    /// Clients that were just answered usually send again, and the syncs of a small group commit cost more than its
+    /// commands. So after a batch of this size, the next one waits briefly for them.
+    private static let gatheringLoad = 8...128
+    private static let gatheringMilliseconds: UInt64 = 2
+
     private let courier: Courier
+    /// The queue length and the time at which that wait ends.
+    private var gathering = (count: 0, until: UInt64(0))
     private let isForWrites: Bool
     private var queue: [Submission] = []
     private var flight: Flight?
@@ -64,6 +71,9 @@ final class Lane {
     func advance(now: UInt64) {
         guard !isIdle else { return }
         if now >= checkedAt + Self.retryPause { expire(now: now) }
+        if flight == nil, queue.count < gathering.count, now < gathering.until {
+            return courier.host.schedule(after: gathering.until - now)
+        }
         if now >= pausedUntil {
             if flight == nil { flight = makeFlight() }
             if flight?.isOutstanding == false { send() }
@@ -164,6 +174,9 @@ final class Lane {
             reached += 1
         }
         queue.insert(contentsOf: submissions[reached...], at: 0)
+        if isForWrites, Self.gatheringLoad.contains(reached), responses.count <= Self.gatheringLoad.upperBound {
+            gathering = ((queue.count + reached) * 7 / 8, courier.host.now + Self.gatheringMilliseconds)
+        }
         for (submission, result) in zip(submissions, results) { submission.finish(.responses(result)) }
     }
 }
