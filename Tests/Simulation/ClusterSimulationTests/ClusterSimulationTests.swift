@@ -9,9 +9,8 @@ private let environment = ProcessInfo.processInfo.environment
     @Test func fixedSeedsPassAndExerciseEverything() {
         var counts: [String: Int] = [:]
         for (index, profile) in ClusterProfile.allCases.enumerated() {
-            for seed in 100 * index..<100 * index
-                + (profile.hasControlPorts || profile == .rollback || profile.hasRedis ? 6 : 16)
-            {
+            let count = profile.hasControlPorts || profile == .rollback ? 6 : profile.hasRedis ? 12 : 16
+            for seed in 100 * index..<100 * index + count {
                 counts.merge(run(UInt64(seed), profile).counts, uniquingKeysWith: +)
             }
         }

@@ -48,6 +48,22 @@ import Testing
         #expect(result.text == "unavailable")
     }
 
+    @Test func aListingWaitsForACompleteReplica() {
+        let listener = partition.addListener()
+        listener.run("SET a 1")
+        partition.isIncomplete = true
+        partition.failOver()
+        let rejected = listener.start("KEYS *")
+        partition.run(for: 1_100)
+        #expect(rejected.text?.hasPrefix("-ERR keys cannot be listed") == true)
+        partition.failOver()
+        let delayed = listener.start("KEYS *")
+        partition.run()
+        partition.isIncomplete = false
+        partition.run()
+        #expect(delayed.text == "*1 $1 a")
+    }
+
     @Test func aLowClusterLevelFailsImmediately() {
         let listener = partition.addListener()
         listener.fate = .answered(.unsupported)

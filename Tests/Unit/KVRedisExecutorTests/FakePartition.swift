@@ -10,6 +10,8 @@ final class FakePartition: ApplicationHost, PartitionReader {
 
     var records: [Key: Record] = [:]
     var isFull = false
+    /// The replica lacks keys, as after an election: listings are empty, and barriers do not pass.
+    var isIncomplete = false
     /// The next transaction that writes takes effect, but has an unknown outcome.
     var losesNextOutcome = false
     /// Added to the leader's wall clock, in milliseconds.
@@ -63,7 +65,9 @@ final class FakePartition: ApplicationHost, PartitionReader {
     }
 
     private func perform(_ operation: Operation) -> Outcome {
-        guard case .transaction(let transaction) = operation else { return .passed }
+        guard case .transaction(let transaction) = operation else {
+            return isIncomplete ? .refused(.electing) : .passed
+        }
         if isFull, !operation.freesSpace { return .refused(.full) }
         for key in transaction.keys where (1...wall).contains(records[key]?.expiresAt ?? 0) { records[key] = nil }
         guard transaction.tests.allSatisfy({ $0.holds(for: records[$0.key]) }) else { return .transacted(false, []) }
@@ -99,6 +103,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     func read(_ keys: [Key]) -> [Record?] { keys.map { records[$0] } }
 
     func keys(prefix: [UInt8], after: Key?, limit: Int) -> (keys: [Key], reach: Key?)? {
+        if isIncomplete { return ([], nil) }
         let keys = records.keys.filter { key in key.hasPrefix(prefix) && after.map { $0 < key } ?? true }.sorted()
         return (Array(keys.prefix(limit)), keys.count > limit ? keys[limit - 1] : nil)
     }

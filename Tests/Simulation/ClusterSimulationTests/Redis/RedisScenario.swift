@@ -13,7 +13,7 @@ struct RedisScenario {
     /// In milliseconds. The shortest makes listeners abandon batches.
     let timeout: UInt64
     let pageBytes: Int
-    /// How often a message is lost or late, or a commit's outcome unknown, in addition to the cluster's faults.
+    /// How often a message is lost or late, a read stale, or a commit's outcome unknown, apart from other faults.
     let mishapRate: Double
     /// Whether offloaded work takes time, as it does on a worker thread.
     let hasWorker: Bool
@@ -48,6 +48,7 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     private let process: NodeProcess
     private let time: Timeline
     private var extraMilliseconds: UInt64 = 0
+    private var lastReads: [Key: Record] = [:]
 
     init(_ base: any ApplicationHost, scenario: RedisScenario, process: NodeProcess, time: Timeline) {
         (self.base, self.scenario, self.process, self.time) = (base, scenario, process, time)
@@ -87,7 +88,13 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
         return base.reader.milliseconds + extraMilliseconds
     }
 
-    func read(_ keys: [Key]) throws -> [Record?] { try base.reader.read(keys) }
+    /// A replica is stale only briefly after an election, so this sometimes repeats the key's previous result.
+    func read(_ keys: [Key]) throws -> [Record?] {
+        zip(keys, try base.reader.read(keys)).map { key, record in
+            let previous = exchange(&lastReads[key], with: record)
+            return previous != record && scenario.isMishap(time) ? previous : record
+        }
+    }
 
     func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {
         try base.reader.keys(prefix: prefix, after: after, limit: limit)
