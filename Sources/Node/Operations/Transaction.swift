@@ -45,7 +45,7 @@ public struct Transaction: Hashable, Sendable {
     }
 
     /// Whether either branch writes.
-    @inlinable public var isWrite: Bool { (then + otherwise).contains(where: \.isWrite) }
+    @inlinable public var isWrite: Bool { then.contains(where: \.isWrite) || otherwise.contains(where: \.isWrite) }
 
     /// Whether every write of both branches is a delete.
     @usableFromInline var onlyDeletes: Bool {

@@ -89,13 +89,30 @@ struct OverlayPartition: Sendable {
     /// comparisons. The numbers come from the bytes after the prefix that all keys share, as keys of one kind often do.
     func sorted() -> [(key: OverlayKey, value: OverlayEntry)] {
         let unordered = Array(entries)
-        guard let first = unordered.first?.key.key else { return [] }
-        var shared = first.bytes.count
-        for entry in unordered { shared = OverlayKey.sharedLength(first, entry.key.key, limit: shared) }
-        var order = unordered.indices.map { (number: unordered[$0].key.number(from: shared), index: $0) }
-        order.sort { left, right in
-            if left.number != right.number { return left.number < right.number }
-            return OverlayKey.compare(unordered[left.index].key.key, unordered[right.index].key.key) < 0
+        var order = unordered.indices.map { (number: UInt64(0), index: $0) }
+        // Keys of several kinds share a shorter prefix than each kind does, so ties are sorted again by later bytes.
+        var runs = order.count > 1 ? [order.indices] : []
+        while let run = runs.popLast() {
+            let first = unordered[order[run.lowerBound].index].key.key
+            var shared = first.bytes.count
+            for entry in order[run] {
+                shared = OverlayKey.sharedLength(first, unordered[entry.index].key.key, limit: shared)
+            }
+            for position in run { order[position].number = unordered[order[position].index].key.number(from: shared) }
+            order[run].sort { $0.number < $1.number }
+            var start = run.lowerBound
+            while start < run.upperBound {
+                var end = start + 1
+                while end < run.upperBound, order[end].number == order[start].number { end += 1 }
+                if end - start > 16, end - start < run.count {
+                    runs.append(start..<end)
+                } else if end - start > 1 {
+                    order[start..<end].sort {
+                        OverlayKey.compare(unordered[$0.index].key.key, unordered[$1.index].key.key) < 0
+                    }
+                }
+                start = end
+            }
         }
         return order.map { unordered[$0.index] }
     }

@@ -25,4 +25,16 @@ import Testing
             #expect(sorted == keys.sorted { $0.lexicographicallyPrecedes($1) })
         }
     }
+
+    @Test func `keys of several kinds with long prefixes come in order`() {
+        var random = Randomness(12)
+        let prefixes = ["{a}!p/0123456789abcdef/", "{a}!p/0123456789abcdee/", "{a}0/key:00000000", "{a}0/", "b"]
+        var partition = OverlayPartition()
+        var keys = Set((0..<40).map { Array("{a}0/key".utf8) + [UInt8](repeating: 0, count: $0) })
+        for index in 0..<3_000 {
+            keys.insert(Array("\(prefixes[index % 5])\(Int.random(in: 0..<100_000, using: &random))".utf8))
+        }
+        for bytes in keys { partition.entries[OverlayKey(Key(unchecked: bytes))] = .purged }
+        #expect(partition.sorted().map(\.key.key.bytes) == keys.sorted { $0.lexicographicallyPrecedes($1) })
+    }
 }
