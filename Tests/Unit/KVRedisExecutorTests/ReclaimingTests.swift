@@ -32,9 +32,21 @@ import Testing
         #expect(garbage == [])
     }
 
+    @Test func anIdleReclaimerNoticesNewTasks() {
+        listener.run("RPUSH other \(Self.elements)")
+        partition.run(for: 3_000)
+        listener.run("PEXPIRE other 5000")
+        listener.run("DEL list")
+        partition.run(for: 3_000)
+        #expect(partition.stored("!r/").count == 1)
+        partition.run(for: 4_000)
+        #expect(garbage == [])
+    }
+
     @Test func pagesThatAreRestoredBeforeTheirHeadAreKept() {
         let head = partition.stored("0/")[0]
         let record = partition.records.removeValue(forKey: head)
+        partition.failOver()
         partition.run(for: 3_000)
         partition.records[head] = record
         expectWholeList()
@@ -52,23 +64,35 @@ import Testing
         expectWholeList()
     }
 
-    @Test func aRestoredTaskWaitsForALaterExpiry() {
+    private func shiftExpiry(by milliseconds: UInt64) {
+        partition.records[partition.stored("0/")[0]]?.expiresAt += milliseconds
+    }
+
+    @Test func aTaskWaitsForAnExpiryThatARestoreHasShifted() {
         listener.run("PEXPIRE list 500")
-        let tasks = partition.records.filter { partition.stored("!r/").contains($0.key) }
-        listener.run("PEXPIRE list 4000")
-        for key in partition.stored("!r/") { partition.records[key] = nil }
-        partition.records.merge(tasks) { $1 }
+        shiftExpiry(by: 3_500)
         partition.run(for: 3_000)
         expectWholeList()
         partition.run(for: 3_000)
         #expect(garbage == [])
     }
 
+    @Test func aRestoredCollectionThatIsRenamedAndPersistedOutlivesItsExpiry() {
+        listener.run("RENAME list restored")
+        listener.run("PEXPIRE restored 2000")
+        shiftExpiry(by: 5)
+        listener.run("RENAME restored list")
+        #expect(listener.run("PERSIST list") == ":1")
+        partition.run(for: 5_000)
+        expectWholeList()
+        #expect(partition.stored("!r/") == [])
+    }
+
     @Test func aTreeThatNeverHadAHeadIsReclaimed() {
         let (task, kept) = (ReclaimTask(.tree, id: 7), garbage)
         partition.store([1], at: FakePartition.layout.page(1, of: 7))
         partition.store(task.stored.bytes, at: task.key(in: FakePartition.layout))
-        partition.run(for: 3_000)
+        partition.run(for: 62_000)
         #expect(garbage == kept)
     }
 

@@ -98,7 +98,7 @@ struct StoredFormatTests {
         var entry = Entry(type: .hash, payload: [9])
         (entry.count, entry.tree, entry.pageCount) = (300, 5, 2)
         try redis.commit { try $0.put([0x6B], entry) }
-        let stored = header + [4, 0, 0xAC, 2, 5, 2, 9]
+        let stored = header + [4, 0, 0xAC, 2, 5, 2, 0, 9]
         #expect(try value(at: "{test}0/k") == stored)
         #expect(try Entry(stored: .init(stored)) == entry)
         for length in 8..<stored.count - 1 {

@@ -59,6 +59,9 @@ package struct Entry: Hashable, Sendable {
     package var tree: UInt64 = 0
     /// The number of records under that ID.
     package var pageCount = 0
+    /// The due time that names the reclaim task for the collection's expiry; 0 if it has none. It cannot be derived from
+    /// `expiresAt`, which a restore shifts slightly.
+    var expiryTask: UInt64 = 0
 
     package init(type: ValueType = .string, payload: Bytes, expiresAt: UInt64 = 0) {
         (self.type, self.payload, self.expiresAt) = (type, payload, expiresAt)
@@ -73,6 +76,7 @@ package struct Entry: Hashable, Sendable {
         self.type = type
         try reader.skip(reader.length())
         if type != .string { (count, tree, pageCount) = (try reader.count(), try reader.varint(), try reader.count()) }
+        if pageCount > 0 { expiryTask = try reader.varint() }
         payload = try reader.take(reader.remaining)
     }
 
@@ -95,6 +99,7 @@ package struct Entry: Hashable, Sendable {
             bytes.appendCount(count)
             bytes.appendVarint(tree)
             bytes.appendCount(pageCount)
+            if pageCount > 0 { bytes.appendVarint(expiryTask) }
         }
         bytes += payload
         return RecordSet.Value(bytes, expiresAt: expiresAt)

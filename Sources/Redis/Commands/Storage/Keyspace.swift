@@ -11,8 +11,8 @@ package final class Keyspace {
     package let stamp: UInt64
     /// For a full disk, which accepts only deletes: a deleted collection's pages are deleted with it.
     package var reclaimsImmediately = false
-    /// Whether a reclaim task was written that is due now.
-    package private(set) var hasGarbage = false
+    /// When the first of the reclaim tasks that were written is due, in milliseconds since 1970.
+    package private(set) var earliestTask: UInt64?
     /// The collections that were written, for which clients may be waiting.
     package private(set) var storedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
@@ -44,6 +44,8 @@ package final class Keyspace {
         let (name, isCut) = try name(of: key, in: database)
         if entry.type == .string { try checkLength(entry.payload.count) }
         let old = try head(at: name)
+        var entry = entry
+        entry.expiryTask = entry.expiresAt
         let isEmpty = entry.count == 0 && entry.type != .string && entry.type != .stream
         let isKept = !isEmpty && (entry.expiresAt == 0 || entry.expiresAt > records.now)
         try moveExpiryTask(of: name, from: old, to: isKept ? entry : nil)
@@ -153,8 +155,8 @@ package final class Keyspace {
     /// The store deletes an expired head without running a command, so a task has to wait for that moment.
     private func moveExpiryTask(of name: Key, from old: Entry?, to new: Entry?) throws {
         let task: (Entry?) -> ReclaimTask? = { entry in
-            guard let entry, entry.pageCount > 0, entry.expiresAt != 0 else { return nil }
-            return ReclaimTask(.tree, id: entry.tree, due: entry.expiresAt, owner: name.bytes)
+            guard let entry, entry.pageCount > 0, entry.expiryTask != 0 else { return nil }
+            return ReclaimTask(.tree, id: entry.tree, due: entry.expiryTask, owner: name.bytes)
         }
         let (before, after) = (task(old), task(new))
         guard before != after else { return }
@@ -164,7 +166,7 @@ package final class Keyspace {
 
     func schedule(_ task: ReclaimTask) throws {
         try records.put(task.key(in: layout), task.stored)
-        if task.due <= records.now { hasGarbage = true }
+        earliestTask = min(earliestTask ?? .max, task.due)
     }
 
     // MARK: The root

@@ -41,6 +41,10 @@ struct ReclaimTask: Hashable {
         return Key(unchecked: layout.reclaimQueue + name.utf8)
     }
 
+    static func due(of key: Key, in layout: KeyLayout) -> UInt64? {
+        UInt64(String(decoding: key.bytes.dropFirst(layout.reclaimQueue.count).prefix(16), as: UTF8.self), radix: 16)
+    }
+
     /// The prefix of the records to delete.
     func prefix(in layout: KeyLayout) -> Bytes {
         switch kind {

@@ -12,11 +12,18 @@ package struct Reclaimer {
     /// The task in progress, and the key up to which its records are deleted.
     private var progress: (task: Key, reach: Key)?
 
+    /// When the next task may be due, in milliseconds since 1970, after a step that has left no work.
+    package private(set) var nextDue: UInt64?
+
     package init() {}
+
+    /// Whether the next step begins with the first task.
+    package var isAtStart: Bool { lastTask == nil }
 
     /// Returns whether more work is due. If the writes are not committed, discard this value too.
     package mutating func step(in keyspace: Keyspace) throws -> Bool {
         let (records, layout) = (keyspace.records, keyspace.layout)
+        if isAtStart { nextDue = nil }
         let page = try records.scan(prefix: layout.reclaimQueue, after: lastTask, limit: Self.stepScans)
         let firstFuture = ReclaimTask(.tree, id: 0, due: records.now + 1).key(in: layout)
         for key in page.keys where key < firstFuture {
@@ -24,20 +31,29 @@ package struct Reclaimer {
             lastTask = key
         }
         lastTask = page.reach.flatMap { $0 < firstFuture ? $0 : nil }
+        let next = page.keys.first { $0 >= firstFuture } ?? page.reach
+        if lastTask == nil, let due = next.flatMap({ ReclaimTask.due(of: $0, in: layout) }) {
+            nextDue = min(nextDue ?? .max, due)
+        }
         // Deleting a space adds tasks for its collections.
-        return lastTask != nil || keyspace.hasGarbage
+        return lastTask != nil || keyspace.earliestTask.map { $0 <= records.now } == true
     }
 
     private func isFull(_ records: RecordSet) -> Bool {
         records.namedRecords >= 2 * Self.stepRecords || records.readBytes >= Self.stepBytes
     }
 
-    /// Returns whether the task is finished.
+    /// Returns whether the pass can move on to the next task.
     private mutating func work(on key: Key, in keyspace: Keyspace) throws -> Bool {
         let records = keyspace.records
         // A record that is not a task may be a user's, or of a later format.
         guard let stored = try records.get(key), let task = try? ReclaimTask(stored: stored.bytes) else { return true }
-        if try isGarbage(task, in: keyspace) {
+        switch try judge(task, in: keyspace) {
+        case .obsolete: break
+        case .early(let expiry):
+            nextDue = min(nextDue ?? .max, expiry)
+            return true
+        case .garbage:
             let after = progress?.task == key ? progress?.reach : nil
             let page = try records.scan(prefix: task.prefix(in: keyspace.layout), after: after, limit: Self.stepRecords)
             try records.prefetch(page.keys, upTo: Self.stepBytes)
@@ -53,23 +69,26 @@ package struct Reclaimer {
         return true
     }
 
-    /// A restore can bring back the owner of a task's records, and another leader's clock may not have reached its
-    /// expiry.
-    private func isGarbage(_ task: ReclaimTask, in keyspace: Keyspace) throws -> Bool {
+    private enum Verdict {
+        case garbage
+        case obsolete
+        /// The collection has not expired yet.
+        case early(until: UInt64)
+    }
+
+    /// A restore can bring back the owner of a task's records, or shift its expiry.
+    private func judge(_ task: ReclaimTask, in keyspace: Keyspace) throws -> Verdict {
         switch task.kind {
-        case .space: return try !keyspace.root().spaces.contains(task.id)
-        case .scripts: return try keyspace.root().scriptGeneration != task.id
+        case .space: return try keyspace.root().spaces.contains(task.id) ? .obsolete : .garbage
+        case .scripts: return try keyspace.root().scriptGeneration == task.id ? .obsolete : .garbage
         case .tree:
             // Such a tree was given up before any head referred to it.
-            if task.owner.isEmpty { return true }
+            if task.owner.isEmpty { return .garbage }
             guard let owner = try? Key(validating: task.owner), owner.hasPrefix(keyspace.layout.prefix) else {
-                return false
+                return .obsolete
             }
-            guard let head = try keyspace.head(at: owner), head.tree == task.id else { return true }
-            if head.expiresAt > task.due {
-                try keyspace.schedule(ReclaimTask(.tree, id: task.id, due: head.expiresAt, owner: task.owner))
-            }
-            return false
+            guard let head = try keyspace.head(at: owner), head.tree == task.id else { return .garbage }
+            return head.expiresAt != 0 && head.expiryTask == task.due ? .early(until: head.expiresAt) : .obsolete
         }
     }
 }

@@ -192,6 +192,7 @@ final class Executor {
     }
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
+        reclaiming.expectTasks(of: group.keyspace, now: host.now, wall: host.wall)
         var again = Array(group.batches[group.replies.count...])
         for index in again.indices { again[index].isPostponed = true }
         let ran = group.batches[..<group.replies.count]
@@ -200,7 +201,6 @@ final class Executor {
             for (pending, reply) in zip(ran, group.replies) { pending.reply(reply) }
             for (channel, message) in group.publications { environment.listeners.publish(message, to: channel) }
             wake(group.readiness)
-            if group.keyspace.hasGarbage { reclaiming.hurry(now: host.now) }
             return queue.insert(contentsOf: again, at: 0)
         }
         // The waiters that this attempt took out of line may not come back.
@@ -241,11 +241,16 @@ final class Executor {
         } completion: { [self] result in
             // After a failure the step is repeated, from the position before it.
             guard case .success(let transaction) = result else { return }
-            guard let transaction else { return reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now) }
+            guard let transaction else {
+                return reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall)
+            }
             state = .committing
             host.submit(.transaction(transaction)) { [self] outcome in
                 state = .idle
-                if case .transacted(true, _) = outcome { reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now) }
+                reclaiming.expectTasks(of: keyspace, now: host.now, wall: host.wall)
+                if case .transacted(true, _) = outcome {
+                    reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall)
+                }
             }
         }
     }

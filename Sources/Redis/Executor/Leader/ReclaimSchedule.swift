@@ -2,30 +2,40 @@ import KVRedisCommands
 
 /// Paces the reclaimer, whose steps delay clients. Times are in milliseconds.
 struct ReclaimSchedule {
-    private static let idleInterval: UInt64 = 1_000
+    /// Even an empty scan sorts the partition's unflushed writes. It finds only the tasks that a restore has written.
+    private static let idleInterval: UInt64 = 60_000
+    /// After a failure, and between the checks of tasks that become due one after another.
+    private static let retryPause: UInt64 = 1_000
     /// With the size of a step, this stays below the rate at which tombstones are purged.
     private static let shortestPause: UInt64 = 50
 
     private var reclaimer = Reclaimer()
     private var dueAt: UInt64 = 0
     private var begunAt: UInt64 = 0
-    private var isBusy = false
+    /// When a new task is due. A pass that is in progress may be past its key.
+    private var expectedAt = UInt64.max
+    /// No step starts before this.
+    private var pausedUntil: UInt64 = 0
 
-    func isDue(now: UInt64) -> Bool { now >= dueAt }
+    func isDue(now: UInt64) -> Bool { now >= max(min(dueAt, expectedAt), pausedUntil) }
 
-    /// New garbage is waiting.
-    mutating func hurry(now: UInt64) {
-        if !isBusy { dueAt = min(dueAt, now + Self.shortestPause) }
+    /// Notes the tasks that a transaction may have written.
+    mutating func expectTasks(of keyspace: Keyspace, now: UInt64, wall: UInt64) {
+        guard let due = keyspace.earliestTask else { return }
+        expectedAt = min(expectedAt, now + min(max(due - min(due, wall), Self.shortestPause), Self.idleInterval))
     }
 
     mutating func begin(now: UInt64) -> Reclaimer {
-        (begunAt, dueAt, isBusy) = (now, now + Self.idleInterval, false)
+        (begunAt, pausedUntil) = (now, now + Self.retryPause)
+        if reclaimer.isAtStart, now >= expectedAt { (dueAt, expectedAt) = (now, .max) }
         return reclaimer
     }
 
     /// Call once the step's deletes are committed.
-    mutating func finish(_ advanced: Reclaimer, hasMore: Bool, now: UInt64) {
-        (reclaimer, isBusy) = (advanced, hasMore)
-        dueAt = now + max(hasMore ? Self.shortestPause : Self.idleInterval, 4 * (now - begunAt))
+    mutating func finish(_ advanced: Reclaimer, hasMore: Bool, now: UInt64, wall: UInt64) {
+        reclaimer = advanced
+        pausedUntil = now + max(hasMore ? Self.shortestPause : Self.retryPause, 4 * (now - begunAt))
+        let delay = advanced.nextDue.map { min($0 - min($0, wall), Self.idleInterval) } ?? Self.idleInterval
+        dueAt = hasMore ? now : now + delay
     }
 }
