@@ -3,8 +3,8 @@ package import KVRedisCommands
 
 /// Runs one request, and applies all of its writes or none.
 struct RequestRunner {
-    /// The reply to a request that writes is stored in a deduplication record.
-    static let storedReplyBytes = 8 << 20
+    /// The reply to a request that writes is stored in a deduplication record. A pop of the longest element must fit.
+    static let storedReplyBytes = 9 << 20
 
     let keyspace: Keyspace
     let environment: Environment
