@@ -64,6 +64,13 @@ import Testing
         #expect(delayed.text == "*1 $1 a")
     }
 
+    @Test func attemptsThatFailQuicklyDoNotExtendTheTimeout() {
+        let listener = partition.addListener()
+        listener.nextFates = [.responseLost, .answered(.refused(.electing)), .delayed]
+        #expect(listener.run("INCR a") == ":1")
+        #expect(listener.timeouts == [5_000, 5_000, 5_000, 5_000])
+    }
+
     @Test func aLowClusterLevelFailsImmediately() {
         let listener = partition.addListener()
         listener.fate = .answered(.unsupported)

@@ -30,6 +30,7 @@ final class FakeListener: ClientHost {
     var delayed: [Bytes] = []
     private(set) var client: DatabaseClient!
     private(set) var batches: [Batch] = []
+    private(set) var timeouts: [UInt64] = []
     private unowned let partition: FakePartition
     private var replies: [() -> Void] = []
 
@@ -88,6 +89,7 @@ final class FakeListener: ClientHost {
         var fate = pollFate
         if case .batch(let batch) = try! ListenerMessage(decoding: message).body {
             batches.append(batch)
+            timeouts.append(timeout)
             fate = nextFates.isEmpty ? self.fate : nextFates.removeFirst()
         }
         let finish: (ApplicationReply) -> Void = { [weak self] reply in self?.replies.append { completion(reply) } }

@@ -28,7 +28,8 @@ final class Lane {
         let number: UInt64
         let sentAt: UInt64
         var mode: Batch.Mode
-        var attempts: UInt64 = 0
+        /// The attempts that timed out. Only these extend the timeout, for which a lost response stalls the lane.
+        var timeouts: UInt64 = 0
         var isOutstanding = false
         /// Whether an attempt has ended with an unknown outcome.
         var mayBeApplied = false
@@ -114,7 +115,6 @@ final class Lane {
 
     private func send() {
         guard var current = flight else { return }
-        current.attempts += 1
         current.isOutstanding = true
         flight = current
         let requests = current.submissions.flatMap { submission in
@@ -123,7 +123,11 @@ final class Lane {
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt, valueBytes: courier.settings.valueBytes,
             requests: requests)
-        courier.send(.batch(batch), timeout: Self.attemptTimeout * min(current.attempts, 6)) { [self] in receive($0) }
+        let (timeout, startedAt) = (Self.attemptTimeout * min(current.timeouts + 1, 6), courier.host.now)
+        courier.send(.batch(batch), timeout: timeout) { [self] in
+            if courier.host.now >= startedAt + timeout { flight?.timeouts += 1 }
+            receive($0)
+        }
     }
 
     private func receive(_ reply: ApplicationReply) {
