@@ -59,8 +59,8 @@ package struct Entry: Hashable, Sendable {
     package var tree: UInt64 = 0
     /// The number of records under that ID.
     package var pageCount = 0
-    /// The due time that names the reclaim task for the collection's expiry; 0 if it has none. It cannot be derived from
-    /// `expiresAt`, which a restore shifts slightly.
+    /// The due time that names the reclaim task for the collection's expiry; 0 if it has none. It cannot be derived
+    /// from `expiresAt`, which a restore shifts slightly.
     var expiryTask: UInt64 = 0
 
     package init(type: ValueType = .string, payload: Bytes, expiresAt: UInt64 = 0) {

@@ -3,7 +3,8 @@ package import KVProtocols
 /// The leader's copy of the partition. It may be stale, so nothing read from it is trusted until a transaction has
 /// compared it. Errors pass through the interpreter unchanged.
 package protocol RecordSource: AnyObject {
-    /// The records of the first keys: at least one, and all unless they are large. Tombstones and expired records may be included.
+    /// The records of the first keys: at least one, and all unless they are large. Tombstones and expired records
+    /// may be included.
     func read(_ keys: [Key]) throws -> [Record?]
     /// The next live keys with a prefix, ascending, at most `limit`. `reach` is the last key examined, or `nil` at the
     /// end. A page may be empty although more keys follow.
