@@ -160,6 +160,9 @@ struct BareConnection {
                 for try await part in inbound { answer += Array(part.readableBytesView) }
             } catch is IOError {
                 return answer
+            } catch ChannelError.ioOnClosedChannel {
+                // The node may close the connection after the first frame.
+                return answer
             }
             return answer
         }
