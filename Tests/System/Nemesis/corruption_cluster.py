@@ -10,9 +10,9 @@ import time
 import urllib.parse
 
 from cluster import NODES, Cluster
-from contestants import Nothing
 from harness import processes
 from harness.http import get_json, request
+from tools import Nothing
 
 RESTART_SECONDS = 0.5
 

@@ -27,6 +27,12 @@ class Control:
             file.write(struct.pack("=q", value))
 
 
+class Nothing:
+    """Tools of a run that injects nothing but kills."""
+
+    shim = None
+
+
 class Tools:
     """`shim` is a library to preload, or None; `small_disks` whether they can be had. `missing` says why not."""
 

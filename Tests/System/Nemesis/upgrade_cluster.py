@@ -7,9 +7,9 @@ from collections.abc import Callable
 from typing import Any
 
 from cluster import CONTROLLER, NODES, Cluster
-from contestants import Nothing
 from harness.http import get_json, has_status
 from harness.program import say
+from tools import Nothing
 
 START_SECONDS, HEAL_SECONDS, COMMAND_SECONDS = 60, 120, 90
 FIRST_LEVEL = 5
