@@ -8,6 +8,9 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
     .enableUpcomingFeature("MemberImportVisibility"),
+    // In async functions, Swift 6.3's dead store elimination can remove a store that only one later path overwrites.
+    // This cost keeps it within one basic block. Tests/System/Compiler has a program that shows the bug.
+    .unsafeFlags(["-Xllvm", "-dse-memoryssa-otherbb-cost=1000"], .when(platforms: [.linux], configuration: .release)),
 ]
 
 func room(
@@ -353,3 +356,21 @@ let package = Package(
     ],
     swiftLanguageModes: [.v6]
 )
+
+// `make unit` keeps one test target and its dependencies, because SwiftPM always builds and links all test targets.
+// The list of packages stays, so that Package.resolved does not change.
+if let only = Context.environment["ONLY_TESTS"] {
+    var kept: Set<String> = []
+    var pending = [only]
+    while let name = pending.popLast() {
+        guard kept.insert(name).inserted else { continue }
+        for dependency in package.targets.first(where: { $0.name == name })?.dependencies ?? [] {
+            switch dependency {
+            case .byNameItem(let name, _), .targetItem(let name, _): pending.append(name)
+            default: break
+            }
+        }
+    }
+    package.targets.removeAll { !kept.contains($0.name) }
+    package.products = []
+}

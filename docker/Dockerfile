@@ -22,6 +22,7 @@ RUN --mount=type=cache,id=kvstore-build,target=/build,sharing=locked \
     SWIFT_DETERMINISTIC_HASHING=1 swift build --product kv --scratch-path /build \
         -c release -debug-info-format none --static-swift-stdlib \
         -Xswiftc -cross-module-optimization -Xswiftc -enforce-exclusivity=unchecked \
+        -Xswiftc -Xllvm -Xswiftc -dse-memoryssa-otherbb-cost=1000 \
     && install -D -m 0755 /build/release/kv /result/kv \
     && strip --strip-debug /result/kv
 

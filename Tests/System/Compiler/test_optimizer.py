@@ -1,0 +1,51 @@
+"""Every optimized build must compile dropped_store.swift correctly."""
+
+import json
+import pathlib
+import re
+import tempfile
+import unittest
+
+from harness.processes import output
+from harness.program import ROOT
+
+SAMPLE = pathlib.Path(__file__).with_name("dropped_store.swift")
+SUM = str(sum(range(1, 101)))
+
+
+def compiler_options(text):
+    return re.findall(r"-Xswiftc (\S+)", text.replace("\\\n", " "))
+
+
+def release_options():
+    return compiler_options(output(["make", "-C", ROOT, "--dry-run", "build"]))
+
+
+class OptimizerTests(unittest.TestCase):
+    def result(self, options):
+        with tempfile.TemporaryDirectory() as directory:
+            output(["swiftc", "-parse-as-library", "-O", *options, str(SAMPLE), "-o", f"{directory}/sample"])
+            return output([f"{directory}/sample"]).strip()
+
+    def test_the_release_options_keep_the_store(self):
+        self.assertEqual(self.result(release_options()), SUM)
+
+    def test_the_manifest_protects_packages_that_depend_on_ours(self):
+        with tempfile.TemporaryDirectory() as scratch:
+            command = ["swift", "package", "--package-path", ROOT, "--scratch-path", scratch, "dump-package"]
+            targets = json.loads(output(command))["targets"]
+        flags = set()
+        for target in targets:
+            if target.get("path", "").startswith("Sources/") and any(pathlib.Path(ROOT, target["path"]).rglob("*.swift")):
+                settings = [setting["kind"].get("unsafeFlags", {}).get("_0", []) for setting in target["settings"]]
+                flags.add(tuple(flag for setting in settings for flag in setting))
+        self.assertEqual([self.result(options) for options in flags], [SUM])
+
+    def test_the_image_has_the_release_options(self):
+        self.assertEqual(compiler_options(pathlib.Path(ROOT, "docker/Dockerfile").read_text()), release_options())
+
+    def test_optimized_mutants_keep_the_store(self):
+        lists = pathlib.Path(ROOT, "Tests/Simulation/Mutants").glob("*.toml")
+        builds = [re.search(r'^build = \["(.*)"\]', path.read_text(), re.MULTILINE)[1] for path in lists]
+        optimized = [line for line in builds if re.search(r"-c release|-Xswiftc -O\b", line)]
+        self.assertEqual({self.result(compiler_options(line)) for line in optimized}, {SUM})
