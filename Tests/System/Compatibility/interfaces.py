@@ -92,7 +92,9 @@ class Schemas:
 
 
 def http(tree):
-    return openapi_facts(json.loads((tree / "Sources/Server/HTTP/Assets/openapi.json").read_text()))
+    # The directory differs between releases.
+    (document,) = tree.glob("Sources/**/openapi.json")
+    return openapi_facts(json.loads(document.read_text()))
 
 
 def openapi_facts(document):
@@ -120,7 +122,11 @@ def openapi_facts(document):
 def settings(tree):
     schema = json.loads((tree / "configs/cluster.schema.json").read_text())
     yield from Schemas(schema).facts(schema, "$", is_input=True)
-    yield from re.findall(r"`(KV_[A-Z_]+[A-Z])`", (tree / "docs/settings.md").read_text())
+    # The page that lists the environment variables differs between releases. The first release has neither.
+    for page in (tree / "docs/settings.md", tree / "docs/configuration.md"):
+        if page.exists():
+            yield from re.findall(r"`(KV_[A-Z_]+[A-Z])`", page.read_text())
+            break
 
 
 def python(tree):

@@ -1,12 +1,16 @@
 """Changes a small interface of each kind, and checks exactly which changes are reported."""
 
+import contextlib
+import io
 import json
 import pathlib
 import subprocess
 import tempfile
 import types
 import unittest
+from unittest import mock
 
+import baselines
 import interfaces
 import swift_api
 from facts import breaking_changes
@@ -107,3 +111,33 @@ class CompatibilityTests(unittest.TestCase):
         self.assertIn(
             "removed or changed: Library.Outcome", breaking_changes(released, swift_facts("import Moved", SWIFT))
         )
+
+
+class BaselineTests(unittest.TestCase):
+    def setUp(self):
+        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.first, self.second = directory / "first", directory / "second"
+        baselines.record(self.first, {"cli": lambda: ["get", "del"]})
+        baselines.record(self.second, {"cli": lambda: ["get"], "http": lambda: ["GET /kv"]})
+
+    def compare(self, *commands):
+        self.cli = mock.Mock(return_value=commands)
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            is_broken = baselines.compare([self.first, self.second], {"cli": self.cli, "http": lambda: ["GET /kv"]})
+        return is_broken, output.getvalue().splitlines()
+
+    def test_a_missing_interface_is_reported_and_facts_are_extracted_once(self):
+        is_broken, lines = self.compare("get", "del")
+        self.assertFalse(is_broken)
+        self.assertIn("first http: not compared, because the baseline lacks this interface", lines)
+        self.assertIn("second http: 1 facts compared, breaking changes: 0", lines)
+        self.cli.assert_called_once()
+
+    def test_a_break_of_one_release_fails_unless_its_baseline_accepts_it(self):
+        change = "removed or changed: del"
+        (self.second / "accepted.txt").write_text(change)
+        is_broken, lines = self.compare("get")
+        self.assertTrue(is_broken)
+        self.assertIn(change, lines)
+        (self.first / "accepted.txt").write_text(change)
+        self.assertFalse(self.compare("get")[0])
