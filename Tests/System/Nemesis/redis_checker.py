@@ -1,4 +1,4 @@
-"""Checks histories of Redis counters, pipelines, transfers and locks. Each function yields its violations."""
+"""Checks histories of Redis counters, pipelines, transfers, locks and additions. Each function yields violations."""
 
 import bisect
 import collections
@@ -74,6 +74,21 @@ def check_bank(calls, opening, ledger):
             yield f"wrong balances: the ledger gives {states[length : length + 1]}: {call}"
         if length < longest.before(call.start):
             yield f"stale: {call}"
+
+
+def check_additions(calls, stored):
+    """Each `add` has a unique element as its argument, and nothing is removed. `stored` lists the final elements."""
+    counts = collections.Counter(stored)
+    for call in calls:
+        count = counts.pop(call.argument, 0)
+        if count > 1:
+            yield f"duplicate: {call}"
+        elif count and call.outcome == REJECTED:
+            yield f"rejected but applied: {call}"
+        elif not count and call.outcome == ACKNOWLEDGED:
+            yield f"lost: {call}"
+    for element in counts:
+        yield f"invented: {element}"
 
 
 def check_lock(calls, lease):

@@ -1,6 +1,9 @@
 """Runs the Redis workloads' clients, spread over all nodes, and checks their histories."""
 
 import collections
+import dataclasses
+import json
+import pathlib
 import random
 import threading
 import time
@@ -75,6 +78,12 @@ class RedisLoad:
 
     def calls(self, workload):
         return [call for owner, _, client in self.clients if owner is workload for call in client.calls]
+
+    def save(self, directory):
+        """Writes each workload's history to NAME.jsonl."""
+        for workload in self.workloads:
+            lines = (json.dumps(dataclasses.asdict(call), default=repr) + "\n" for call in self.calls(workload))
+            pathlib.Path(directory, f"{workload.name}.jsonl").write_text("".join(lines))
 
     def check(self):
         """Prints a summary and returns the violations."""

@@ -7,7 +7,7 @@ import itertools
 import time
 
 from harness import resp
-from redis_checker import check_bank, check_counter, check_lock, check_pipelines
+from redis_checker import check_additions, check_bank, check_counter, check_lock, check_pipelines
 from redis_client import outcome
 from redis_history import ACKNOWLEDGED, REJECTED, Call
 from redis_queue_checker import check_queue
@@ -201,6 +201,38 @@ class Queue(Workload):
     def check(self, calls, read):
         remaining, moved = (read_list(read, key)[::-1] for key in (self.name, f"{self.name}:moved"))
         return check_queue(self.initial + calls, remaining, moved)
+
+
+class Additions(Workload):
+    """Adds unique elements to a hash, a set, a sorted set and a stream. Every acknowledged one must still be there."""
+
+    name = "additions"
+
+    def __init__(self):
+        self.roles = [self.add] * 2
+
+    def add(self, client):
+        token, value = client.token(), client.rng.randrange(1 << 30)
+        key, command = client.rng.choice(
+            (
+                ("hash", ("HSET", "hash", token, value)),
+                ("set", ("SADD", "set", f"{token} {value}")),
+                ("zset", ("ZADD", "zset", value, token)),
+                ("stream", ("XADD", "stream", "*", token, value)),
+            )
+        )
+        client.perform("add", (key, token, value), command)
+
+    def check(self, calls, read):
+        fields, scores = read("HGETALL", "hash"), read("ZRANGE", "zset", 0, -1, "WITHSCORES")
+        pairs = {
+            "hash": zip(fields[::2], fields[1::2], strict=True),
+            "set": (member.split() for member in read("SMEMBERS", "set")),
+            "zset": zip(scores[::2], scores[1::2], strict=True),
+            "stream": (entry for _, entry in read("XRANGE", "stream", "-", "+")),
+        }
+        stored = [(key, token.decode(), int(value)) for key in pairs for token, value in pairs[key]]
+        return check_additions(calls, stored)
 
 
 def read_list(read, key):

@@ -2,7 +2,7 @@
 
 import unittest
 
-from redis_checker import check_bank, check_counter, check_lock, check_pipelines
+from redis_checker import check_additions, check_bank, check_counter, check_lock, check_pipelines
 from redis_history import ACKNOWLEDGED, REJECTED, UNCERTAIN, Call
 from redis_queue_checker import check_queue
 
@@ -14,6 +14,22 @@ def call(kind, start, argument=None, result=None, outcome=ACKNOWLEDGED, seconds=
 class CheckerTests(unittest.TestCase):
     def expect(self, violations, *kinds):
         self.assertEqual({text.partition(":")[0] for text in violations}, set(kinds))
+
+
+class AdditionTests(CheckerTests):
+    def check(self, stored):
+        outcomes = {"a": ACKNOWLEDGED, "u": UNCERTAIN, "r": REJECTED}
+        return check_additions([call("add", 1, name, outcome=outcome) for name, outcome in outcomes.items()], stored)
+
+    def test_an_uncertain_addition_may_be_missing(self):
+        self.expect(self.check("a"))
+        self.expect(self.check("ua"))
+
+    def test_violations(self):
+        self.expect(self.check("u"), "lost")
+        self.expect(self.check("auu"), "duplicate")
+        self.expect(self.check("ar"), "rejected but applied")
+        self.expect(self.check("az"), "invented")
 
 
 class CounterTests(CheckerTests):

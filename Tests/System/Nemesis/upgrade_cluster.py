@@ -1,13 +1,17 @@
 """A cluster whose servers change between an older program and this one, with one configuration file throughout."""
 
 import os
+import re
 import subprocess
 import threading
 from collections.abc import Callable
 from typing import Any
 
 from cluster import CONTROLLER, NODES, Cluster
+from embedded import Embedded
 from harness.http import get_json, has_status
+from harness.ports import host_port
+from harness.processes import output
 from harness.program import say
 from tools import Nothing
 
@@ -16,13 +20,28 @@ FIRST_LEVEL = 5
 """The level of the first release, which has no /upgrade route."""
 
 
+def newest_level(program: str) -> int | None:
+    """The highest cluster level that a binary supports. Releases before level 8 do not print it."""
+    match = re.search(r"cluster level (\d+)", output([program, "version"]))
+    return int(match[1]) if match else None
+
+
 class Releases(Cluster):
     """Everybody runs `old` at first."""
 
     def __init__(self, old: str, new: str, folder: str, backend: str, net: Any) -> None:
         self.old, self.new = old, new
         super().__init__(old, folder, backend, net, Nothing(), False, [])
-        self.programs = dict.fromkeys((CONTROLLER, *self.present), old)
+        self.programs = dict.fromkeys((*self.separate, *self.present), old)
+
+    @property
+    def admin(self) -> tuple[str, int]:
+        """The address of the admin API."""
+        return self.http[CONTROLLER]
+
+    def order(self, is_rollback: bool) -> list[str]:
+        """The controller is upgraded first and rolled back last: `kv upgrade next` is its command."""
+        return [*self.present, CONTROLLER] if is_rollback else [CONTROLLER, *self.present]
 
     def configuration(self) -> dict[str, Any]:
         """Times are those of configs/*.json: who upgrades changes nothing for it."""
@@ -33,7 +52,7 @@ class Releases(Cluster):
 
     def command(self, *arguments: str, patience: float = COMMAND_SECONDS) -> subprocess.CompletedProcess[str]:
         """Runs the new program's `kv` against the controller."""
-        host, port = self.http[CONTROLLER]
+        host, port = self.admin
         return subprocess.run(
             [self.new, *arguments, "--url", f"http://{host}:{port}"], capture_output=True, text=True, timeout=patience
         )
@@ -109,6 +128,28 @@ class Releases(Cluster):
         return texts
 
 
+class EmbeddedReleases(Releases, Embedded):
+    """The controller runs inside the nodes, and each node has a Redis listener."""
+
+    def prepare_folders(self) -> None:
+        self.redis = {name: (self.net.addresses[name], self.port(6379)) for name in self.present}
+        super().prepare_folders()
+
+    def server_settings(self, name: str) -> dict[str, Any]:
+        listeners = {"redis": [{"listen": host_port(self.redis[name])}]} if name in self.redis else {}
+        return super().server_settings(name) | listeners
+
+    @property
+    def admin(self) -> tuple[str, int]:
+        return self.consoles[self.present[0]]
+
+    def order(self, is_rollback: bool) -> list[str]:
+        """The active controller's node is first, so that a node of the other release has to take over."""
+        active = self.ask("/health")["active"]
+        say(f"the controller runs on {active}")
+        return sorted(self.present, key=lambda name: name != active)
+
+
 class Listener:
     """Notes what the controller says of the cluster's health while it is changed, in order, without repetitions."""
 
@@ -121,7 +162,7 @@ class Listener:
     def run(self) -> None:
         while not self.stopping.wait(0.25):
             try:
-                health = get_json(self.cluster.http[CONTROLLER], "/health")
+                health = get_json(self.cluster.admin, "/health")
             except OSError:
                 continue
             if health["verdict"] != "ok":
@@ -135,4 +176,4 @@ class Listener:
             say(f"{step}: {verdict}, {times} times: {reasons}")
 
 
-__all__ = ["CONTROLLER", "NODES", "Listener", "Releases"]
+__all__ = ["CONTROLLER", "NODES", "EmbeddedReleases", "Listener", "Releases", "newest_level"]
