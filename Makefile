@@ -10,39 +10,8 @@ SOURCES := Sources Tests Package.swift
 # time. It is for the compiler's driver alone: tests and servers run with random hashing, as users do.
 BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
-UI_TEST := PATH="$(CURDIR)/.build/browser/bin:$$PATH" Tests/System/UI/run
-
-# One test after the other: many of them block a thread on a disk, and on a small machine those would starve the ones that
-# wait for each other. Clusters of processes run by themselves, two at a time.
-define RUN_TESTS
-.ci/check-python
-Tests/Simulation/Model/run
-Tests/Simulation/Mutants/run --list | tail -n 3
-.ci/repeat-failures swift test --skip-build --no-parallel --skip KVClusterTests
-.ci/repeat-failures swift test --skip-build --filter KVClusterTests
-KV_EXECUTABLE=.build/debug/kv Tests/System/API/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Embedded/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Backup/run
-Tests/System/Docs/settings
-KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run --self-test
-KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Docs/readme
-KV_EXECUTABLE=.build/debug/kv Tests/System/Packages/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Joining/run
-Tests/System/Compatibility/run --self-test
-KV_EXECUTABLE=.build/debug/kv $(UI_TEST)
-KV_EXECUTABLE=.build/debug/kv Tests/System/PythonClient/run --seconds 20
-KV_EXECUTABLE=.build/debug/kv Tests/System/Rollback/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Failover/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Locks/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Migration/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Redis/run
-KV_EXECUTABLE=.build/debug/kv Tests/System/Redis/queues huey --seed 1
-Tests/Bench/smoke --self-test
-KV_EXECUTABLE=.build/debug/kv Tests/Bench/smoke --build debug
-Tests/System/Nemesis/run --self-test
-KV_EXECUTABLE=.build/debug/kv Tests/System/Nemesis/run --seed 11 --seconds 60 --backend lmdb --links proxy
-endef
+# Debug information and the index only serve debuggers and editors, and slow the build down.
+DEBUG := -debug-info-format none --disable-index-store
 
 SEEDS ?= 0...4999
 JOBS ?= 2
@@ -68,8 +37,9 @@ help: ## List the targets
 # generic over other modules' types is specialised. That nobody reads what somebody else is changing is checked where
 # the tests run, in debug builds. docs/performance.md has what it brings; docker/Dockerfile compiles with the same optimisations.
 # Without line numbers, which only debuggers read, it compiles faster and has half the size.
+# The LLVM option prevents a miscompile. Package.swift explains it and sets it for our modules; here it covers dependencies too.
 RELEASE := -c release -debug-info-format none -Xswiftc -cross-module-optimization \
-    -Xswiftc -enforce-exclusivity=unchecked
+    -Xswiftc -enforce-exclusivity=unchecked -Xswiftc -Xllvm -Xswiftc -dse-memoryssa-otherbb-cost=1000
 ifeq ($(shell uname),Linux)
 RELEASE += --static-swift-stdlib
 endif
@@ -126,25 +96,48 @@ $(PLUGINS)/libkv_rocksdb.so: Sources/Backends/PluginExamples/rocksdb/kv_rocksdb.
 	$(CXX) -std=c++17 $(PLUGIN_FLAGS) -o $@ $< -lrocksdb -pthread
 
 .PHONY: test
-test: test-dependencies ## Build and run the test suite
-	$(BUILD) --build-tests
-	$(RUN_TESTS)
+test: test-dependencies debug-build ## Build and run the unit tests and a short test of real processes
+	KV_EXECUTABLE=.build/debug/kv Tests/run short
+
+.PHONY: test-all
+test-all: all-test-dependencies debug-build release-tools ## Run every test except the long ones, with processes on the release binary
+	KV_EXECUTABLE=.build/release/kv Tests/run all
+
+.PHONY: test-long
+test-long: fault-dependencies debug-build release-tools ## Run the long jobs, which take hours [ONLY='mutants upgrade'] [SEED=1]
+	KV_EXECUTABLE=.build/release/kv Tests/run $(or $(ONLY),long) $(if $(SEED),--seed $(SEED))
+
+# It has its own build directory, because a different set of targets would invalidate the main build's plan.
+.PHONY: unit
+unit: test-dependencies ## Build and run one test target: make unit T=KVStorageTests [F=PATTERN]
+	$(if $(T),,$(error Name a test target, as in `make unit T=KVStorageTests`. They are the directories in Tests/Unit))
+	ONLY_TESTS='$(T)' $(BUILD) $(DEBUG) --build-tests --scratch-path .build/unit 2>&1 | sed -u '/is not used by any target/d'
+	Tests/run '$(T)' --products .build/unit/debug $(if $(F),-k '$(F)')
 
 .PHONY: debug-build
-debug-build: dependencies
-	$(BUILD) --build-tests
+debug-build: dependencies ## Build the debug binary and all Swift tests
+	$(BUILD) $(DEBUG) --build-tests
+
+# The failover tests expect the client driver next to kv.
+.PHONY: release-tools
+release-tools: build
+	$(BUILD) $(RELEASE) --product kv-client-driver
+
+.PHONY: release-simulator
+release-simulator:
+	$(BUILD) $(RELEASE) --product kv-sim
 
 .PHONY: ui-test
 ui-test: browser-dependencies $(if $(KV_EXECUTABLE),,debug-build) ## Test the web console in Chromium
-	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/debug/kv)' $(UI_TEST)
+	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/debug/kv)' Tests/run console
 
 .PHONY: proof
 proof: fault-dependencies ## Run simulation and fault injection with new seeds, in ten parts [PART=0]
 	Tests/System/Proof/run $(PART)
 
 .PHONY: check
-check: lint no-warnings ## Lint, build without warnings and run the test suite
-	$(MAKE) test
+check: lint ## Lint, then run `make test` and fail on compiler warnings
+	.ci/build-without-warnings $(MAKE) test
 
 .PHONY: no-warnings
 no-warnings: dependencies ## Rebuild this package's modules and fail on any warning
@@ -167,8 +160,7 @@ bench-smoke: dependencies ## Check for regressions in the CPU cost of puts and g
 	Tests/Bench/smoke
 
 .PHONY: sim
-sim: ## Run the deterministic simulator [SEEDS=0...4999] [JOBS=2] [PROFILE=swarm]
-	$(BUILD) $(RELEASE) --product kv-sim
+sim: release-simulator ## Run the deterministic simulator [SEEDS=0...4999] [JOBS=2] [PROFILE=swarm]
 	.build/release/kv-sim run --seeds '$(SEEDS)' --jobs $(JOBS) $(if $(PROFILE),--profile $(PROFILE))
 
 .PHONY: sim-cluster
@@ -192,7 +184,7 @@ nemesis: fault-dependencies ## Inject faults into real clusters; network partiti
 .PHONY: ha-faults
 ha-faults: fault-dependencies ## Inject faults into clusters with an embedded controller [SEED=1]
 	Tests/System/Nemesis/run --embedded --seconds 90 $(if $(SEED),--seed $(SEED))
-	Tests/System/Embedded/run --long
+	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/run embedded embedded-faults
 
 .PHONY: app-faults
 app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
@@ -200,9 +192,9 @@ app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
 	Tests/System/Nemesis/locks $(if $(SEED),--seed $(SEED))
 
 .PHONY: redis-long
-redis-long: fault-dependencies ## Test more Redis clients, job queues and Redis under faults [SEED=1]
+redis-long: fault-dependencies $(if $(KV_EXECUTABLE),,build) ## Test more Redis clients, job queues and Redis under faults [SEED=1]
 	@.ci/install-redis-clients long
-	Tests/System/Redis/run --long $(if $(SEED),--seed $(SEED))
+	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/run redis-clients $(if $(SEED),--seed $(SEED))
 	Tests/System/Redis/queues $(if $(SEED),--seed $(SEED))
 	Tests/System/Redis/faults $(if $(SEED),--seed $(SEED))
 
@@ -218,29 +210,31 @@ corruption: fault-dependencies ## Corrupt a running node's files under load, on 
 availability: fault-dependencies ## Measure failover time and compare it with etcd's
 	Tests/System/Nemesis/availability
 
-# The last release. Its debug binary is built once and kept, unless RELEASED_KV names an existing binary.
-# For the release before it: make upgrade-test RELEASED=f6fa3a7
-RELEASED := 7e3bfc3
-RELEASED_KV ?= .build/releases/$(RELEASED)/kv
+# The releases to upgrade from, newest first. Each binary is built once and kept, unless RELEASED_KV names an existing one.
+# For one release: make upgrade-test RELEASED=f6fa3a7
+RELEASED := 64eeeae 7e3bfc3 f6fa3a7
+RELEASED_KV ?= $(RELEASED:%=.build/releases/%/kv)
 
-.build/releases/$(RELEASED)/kv:
-	git cat-file -e '$(RELEASED)^{commit}' || git fetch --unshallow
-	rm -rf $(@D)
-	mkdir -p $(@D)/source
-	git archive $(RELEASED) | tar -x -C $(@D)/source
-	if [ -f Package.resolved ]; then cp Package.resolved $(@D)/source; fi
-	$(BUILD) -debug-info-format none --product kv --package-path $(@D)/source
-	mv $(@D)/source/.build/debug/kv $@
-	rm -rf $(@D)/source
+# All releases share one build directory, so that their dependencies are compiled once.
+.build/releases/%/kv:
+	git cat-file -e '$*^{commit}' || git fetch --unshallow
+	rm -rf .build/releases/source
+	mkdir -p $(@D) .build/releases/source
+	git archive $* | tar -x -C .build/releases/source
+	if [ -f Package.resolved ]; then cp Package.resolved .build/releases/source; fi
+	KV_COMMIT=$* $(BUILD) $(RELEASE) --product kv --package-path .build/releases/source --scratch-path .build/releases/build
+	cp .build/releases/build/release/kv $@
 
 .PHONY: upgrade-test
-upgrade-test: fault-dependencies $(RELEASED_KV) ## Test a rolling upgrade from the last release, and a rollback [RELEASED_KV=BINARY]
-	Tests/System/Nemesis/upgrade --old $(RELEASED_KV)
-	RELEASED_KV=$(RELEASED_KV) KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/System/Backup/run -k ReleaseTests
+upgrade-test: fault-dependencies $(RELEASED_KV) ## Test rolling upgrades from the earlier releases, and rollbacks [RELEASED_KV=BINARY]
+	for old in $(RELEASED_KV); do \
+	    Tests/System/Nemesis/upgrade --old $$old; \
+	    RELEASED_KV=$$old KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/run backup -k ReleaseTests; \
+	done
 
 .PHONY: api-check
-api-check: debug-build ## Compare the CLI, HTTP API, settings and libraries with the last release
-	Tests/System/Compatibility/run Tests/Releases/api-$(RELEASED)
+api-check: debug-build ## Compare the CLI, HTTP API, settings and libraries with the earlier releases
+	Tests/System/Compatibility/run
 
 .PHONY: format
 format: python-dependencies ## Format all Swift and Python files
@@ -256,8 +250,13 @@ dependencies:
 	@.ci/install-dependencies
 
 .PHONY: test-dependencies
-test-dependencies: browser-dependencies
+test-dependencies:
+	@.ci/install-dependencies links certificates shell
+
+.PHONY: all-test-dependencies
+all-test-dependencies:
 	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3
+	@.ci/install-browser
 	@.ci/install-redis-clients
 
 .PHONY: browser-dependencies

@@ -36,7 +36,9 @@ class OptimizerTests(unittest.TestCase):
             targets = json.loads(output(command))["targets"]
         flags = set()
         for target in targets:
-            if target.get("path", "").startswith("Sources/") and any(pathlib.Path(ROOT, target["path"]).rglob("*.swift")):
+            if target.get("path", "").startswith("Sources/") and any(
+                pathlib.Path(ROOT, target["path"]).rglob("*.swift")
+            ):
                 settings = [setting["kind"].get("unsafeFlags", {}).get("_0", []) for setting in target["settings"]]
                 flags.add(tuple(flag for setting in settings for flag in setting))
         self.assertEqual([self.result(options) for options in flags], [SUM])

@@ -13,8 +13,8 @@ import textwrap
 from collections.abc import Sequence
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent.parent
-PAGE_SECONDS = 60
-"""No page takes a third of it; a command that never ends must not hold everybody up."""
+PAGE_SECONDS = 300
+"""Stops a command that hangs. Pages take far less, even next to other suites."""
 MARK = "\x1e"
 """Separates commands in what a page's shell prints; no program prints it by itself."""
 PLACE = "/srv/kv"

@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import random
 import threading
 import time
@@ -12,7 +13,7 @@ from harness.waiting import eventually
 from kvstore import Change, Client, Conflict, Get, NotApplied, OutcomeUnknown, Reset, Unavailable
 from store import Store
 
-seconds = 40
+seconds = int(os.environ.get("TEST_SECONDS", 20))
 """How long nodes are killed."""
 COUNTERS = [f"counter/{number}" for number in range(4)]
 LISTS = [f"list/{number}" for number in range(12)]

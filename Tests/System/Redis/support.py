@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import os
 import tempfile
 import unittest
 import urllib.parse
@@ -18,7 +19,7 @@ from harness.waiting import eventually
 VALUE_BYTES = 1 << 20
 TINY_PAGES = {"TEST_REDIS_PAGE_BYTES": "64"}
 
-first_seed = 0
+first_seed = int(os.environ.get("TEST_SEED", 0))
 _directory = tempfile.TemporaryDirectory(prefix="kv-redis-")
 
 

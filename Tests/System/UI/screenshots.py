@@ -1,12 +1,23 @@
-"""Takes the manual's screenshots of a cluster under load. Use a release binary on an idle machine."""
+#!/usr/bin/env python3
+"""Retakes ui.png and key.png of a cluster under load. Use a release binary on an idle machine.
+
+    KV_EXECUTABLE=.build/release/kv Tests/System/UI/screenshots.py [DIRECTORY]
+
+The default directory is docs."""
 
 import json
 import os
 import subprocess
+import sys
 import time
 
+sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+
+from console import DEMO, open_console
 from harness import processes
 from harness.ports import host_port
+from harness.program import ROOT
+from page import Page
 
 WIDTH = 1280
 RATE = 4000
@@ -55,3 +66,9 @@ def take(page, folder):
     page.see("#detail", "Re-replicating")
     save(page, os.path.join(folder, "ui.png"))
     processes.end(load)
+
+
+if __name__ == "__main__":
+    processes.exit_on_signals()
+    with open_console(DEMO) as (browser, cluster):
+        take(Page(browser, cluster), sys.argv[1] if sys.argv[1:] else os.path.join(ROOT, "docs"))

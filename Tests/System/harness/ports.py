@@ -1,11 +1,14 @@
 """Free ports on the loopback interface."""
 
+import os
 import random
 import socket
 
 LOOPBACK = "127.0.0.1"
 # Below the ephemeral range, so that no outgoing connection takes a port while its server restarts.
-PORTS = range(20_000, 32_000)
+# Tests/run gives each suite its own part of the range.
+_first, _last = map(int, os.environ.get("TEST_PORTS", "20000-31999").split("-"))
+PORTS = range(_first, _last + 1)
 _allocated = set()
 
 

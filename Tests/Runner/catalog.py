@@ -1,0 +1,144 @@
+"""Every suite, and the groups that the make targets and the CI steps run.
+
+The order matters: suites start in it, so the longest come first."""
+
+import shlex
+
+from suites import ROOT, Options, Program, Python, Suite, Swift
+
+GROUPS = {
+    "short": "`make test`: the group `unit` and a short run on real processes",
+    "unit": "unit tests, and conformance and comparison of the built-in backends",
+    "extended": "example plugins, deliberately broken backends, and the simulators' full seed counts",
+    "tools": "the protocol model, and tests of the test tools; they need no build",
+    "system": "real processes",
+    "all": "`make test-all`: the groups unit, extended, tools and system",
+    "seeds": "both simulators and the nemesis, with the seeds that --seed selects",
+    "long": "`make test-long`",
+    "faults": "slow Python suites that the long jobs run",
+}
+PARTS_OF_ALL = {"unit", "extended", "tools", "system"}
+SHORT = {"TEST_SHORT": "1"}
+"""Leaves out the example plugins, and runs one seed per profile of the cluster simulator."""
+SIMULATION = "ClusterSimulationTests"
+BROKEN = "BrokenEngineTests/"
+CLUSTER_SMOKE = "CrashTests/|RecordedFolderTests/"
+
+
+def system(name: str, directory: str, groups: str = "system", **more) -> Python:
+    return Python(name=name, groups=groups, directory=f"Tests/System/{directory}", **more)
+
+
+def seeded(name: str, groups: str, line: str, **more) -> Program:
+    """Without --seed, $seed comes from the clock."""
+    choice = 'seed=${TEST_SEED:-$(($(date +%s) * 10))}; echo "seed $seed"'
+    return Program(name=name, groups=groups, line=f"{choice}; {line}", **more)
+
+
+def long(name: str, line: str) -> Program:
+    return seeded(name, "long", line, runs_alone=True, minutes=150)
+
+
+def cluster_seeds(count: int) -> str:
+    command = Swift(name="", groups="", target=SIMULATION, only=".*/selectedSeeds").command(Options())
+    return f"KV_SIM_SEEDS=$seed...$((seed + {count - 1})) {shlex.join(command)}"
+
+
+def backends(name: str, groups: str, **more) -> Swift:
+    return Swift(name=name, groups=groups, target="KVBackendsTests", **more)
+
+
+def cluster(name: str, groups: str, **more) -> Swift:
+    return Swift(name=name, groups=groups, target="KVClusterTests", is_serial=False, **more)
+
+
+EXTENDED = [
+    backends("plugin-conformance", "extended", only="ConformanceTests/"),
+    backends("plugin-backends", "extended", omit=f"ConformanceTests/|{BROKEN}"),
+    backends("broken-backends", "extended", only=BROKEN),
+    Swift(name="cluster-simulation", groups="extended", target=SIMULATION),
+]
+UNIT = [
+    backends("conformance", "unit short", only="ConformanceTests/", environment=SHORT),
+    backends("backends", "unit short", omit=f"ConformanceTests/|{BROKEN}", environment=SHORT),
+    Swift(name="cluster-simulation-short", groups="unit short", target=SIMULATION, environment=SHORT),
+    *(
+        Swift(name=path.name, groups="unit short", target=path.name)
+        for path in sorted((ROOT / "Tests/Unit").iterdir())
+        if path.is_dir() and path.name != "KVBackendsTests"
+    ),
+]
+SYSTEM = [
+    cluster("cluster", "system", omit=CLUSTER_SMOKE),
+    system("redis", "Redis", python="redis-clients"),
+    system("failover", "Failover"),
+    system("python-client", "PythonClient"),
+    system("migration", "Migration"),
+    system("backup", "Backup"),
+    system("locks", "Locks"),
+    # Chromium aborts even loopback requests when one of its machine's network interfaces changes.
+    system("console", "UI", only="test_console.py", has_own_network=True),
+    Program(name="docs", groups="system", line="Tests/System/Docs/run --self-test; Tests/System/Docs/run"),
+    Program(
+        name="nemesis-seed-11",
+        groups="system",
+        line="Tests/System/Nemesis/run --seed 11 --seconds 60 --backend lmdb --links proxy",
+    ),
+    system("embedded", "Embedded", only="test_operation.py"),
+    system("joining", "Joining"),
+    Program(name="rollback", groups="system", line="Tests/System/Rollback/run"),
+    system("packages", "Packages"),
+    Program(name="http-api", groups="system", line="Tests/System/API/run"),
+    Program(name="job-queue", groups="system", line="Tests/System/Redis/queues huey --seed 1"),
+    cluster("crashes-and-old-data", "system short", only=CLUSTER_SMOKE),
+    Program(name="readme", groups="system short", line="Tests/System/Docs/readme"),
+    Program(
+        name="killed-nodes",
+        groups="system short",
+        line="Tests/System/Nemesis/run --seed 12 --seconds 20 --backend mixed --links direct --faults kill",
+    ),
+    Program(name="doc-links", groups="tools short", line="Tests/System/Docs/links"),
+    system("optimizer", "Compiler", "system short"),
+    Program(name="cpu-cost", groups="system", line="Tests/Bench/smoke --build release", runs_alone=True),
+]
+TOOLS = [
+    Program(name="model", groups="tools", line="Tests/Simulation/Model/run"),
+    system("nemesis-checkers", "Nemesis", "tools"),
+    system("api-comparison", "Compatibility", "tools"),
+    Python(name="runner", groups="tools", directory="Tests/Runner"),
+    Python(name="benchmark-tools", groups="tools", directory="Tests/Bench"),
+    Python(name="mutation-tools", groups="tools", directory="Tests/Simulation/Mutants"),
+    Program(name="mutant-list", groups="tools", line="Tests/Simulation/Mutants/run --list"),
+    Program(name="settings-tables", groups="tools", line="Tests/System/Docs/settings"),
+    Program(name="cpu-cost-check", groups="tools", line="Tests/Bench/smoke --self-test"),
+]
+SEEDS = [
+    seeded("new-cluster-seeds", "seeds", cluster_seeds(150)),
+    seeded("new-seeds", "seeds", ".build/release/kv-sim run --seeds $seed...$((seed + 4999))"),
+    seeded("new-nemesis-seed", "seeds", "Tests/System/Nemesis/run --seed $seed --seconds 90 --backend mixed"),
+]
+LONG = [
+    long("mutants", "make mutants"),
+    long("upgrade", "make upgrade-test"),
+    *(long(target, f"make {target} SEED=$seed") for target in ("nemesis", "ha-faults", "app-faults", "redis-long")),
+    long("cluster-seeds-long", cluster_seeds(3000)),
+    *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),
+    system("embedded-faults", "Embedded", "faults", omit="test_operation.py", minutes=60),
+    system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),
+]
+SUITES: list[Suite] = [*EXTENDED, *UNIT, *SYSTEM, *TOOLS, *SEEDS, *LONG]
+
+
+def select(names: list[str]) -> list[Suite]:
+    """The suites with these names or in these groups. A Swift target stands for its part of `make test`, if it has one.
+
+    Raises KeyError for an unknown name."""
+    chosen = []
+    for name in names:
+        groups = PARTS_OF_ALL if name == "all" else {name}
+        found = [suite for suite in SUITES if suite.name == name or groups & set(suite.groups.split())]
+        of_target = [suite for suite in SUITES if isinstance(suite, Swift) and suite.target == name]
+        chosen += found or [suite for suite in of_target if suite in UNIT] or of_target
+        if not found + of_target:
+            raise KeyError(name)
+    return [suite for suite in SUITES if suite in chosen]

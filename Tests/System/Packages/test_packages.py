@@ -1,0 +1,145 @@
+"""Builds the Debian package, the tarball and the Python package, and checks them in temporary directories.
+
+Nothing is installed on the machine. Requires the tools from `make package-dependencies`.
+"""
+
+import configparser
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+PACKAGING = ROOT / "Sources/Packaging"
+CLIENT = "Sources/Clients/Python"
+PYTHON = ROOT / ".build/python/bin/python"
+KV = pathlib.Path(os.environ["KV_EXECUTABLE"]).resolve()
+# kv rejects unknown KV_ variables, and a commit hook's GIT_ variables would redirect git to the real repository.
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("KV_", "GIT_"))}
+
+PICKLE_CHECK = """
+import kvstore, pickle
+entry = kvstore.Entry("key", b"value", "1.2.3")
+assert b"ckvstore\\nEntry\\n" in pickle.dumps(entry, 0)
+assert pickle.loads(pickle.dumps(entry)) == entry
+from_version_0_1 = b"\\x80\\x02ckvstore\\nIncrement\\n)\\x81](Vn\\nK\\x02eb."
+assert pickle.loads(from_version_0_1) == kvstore.Increment("n", 2)
+for error in kvstore.Conflict("text", "1.2.3"), kvstore.OutcomeUnknown("text", code="timeout"):
+    copy = pickle.loads(pickle.dumps(error))
+    assert (type(copy), copy.args, vars(copy)) == (type(error), error.args, vars(error))
+"""
+
+
+def run(*command, cwd=None, status=0, **variables):
+    """Returns the command's output. The strict umask exposes files whose mode the packaging does not set."""
+    result = subprocess.run(command, cwd=cwd, env=ENVIRONMENT | variables, umask=0o077, capture_output=True, text=True)
+    if result.returncode != status:
+        raise AssertionError(f"{command} exited with {result.returncode}:\n{result.stdout}{result.stderr}")
+    return result.stdout.strip()
+
+
+class PackageCase(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kv-packages-")))
+        self.version = run(PACKAGING / "version", KV)
+
+
+class ServerTests(PackageCase):
+    def check_tree(self, tree, prefix, licence):
+        self.assertEqual(run(tree / "bin/kv", "version", cwd="/"), run(KV, "version"))
+        self.assertEqual([path for path in tree.rglob("*") if path.stat().st_mode & 0o777 not in (0o644, 0o755)], [])
+        self.assertIn("Apache License", (tree / "share/doc/kvstore" / licence).read_text())
+        for name in ("share/man/man1/kv.1.gz", "share/doc/kvstore/docs/http.md", "include/kv_backend.h"):
+            self.assertGreater((tree / name).stat().st_size, 0)
+        for name in ("kv-node@", "kv-controller"):
+            unit = configparser.ConfigParser(interpolation=None)
+            unit.read_string((tree / f"lib/systemd/system/{name}.service").read_text())
+            self.assertEqual(unit["Unit"]["StartLimitIntervalSec"], "0")
+            self.assertEqual(unit["Service"]["ExecStart"].split()[0], f"{prefix}/bin/kv")
+
+    def run_maintainer_script(self, root, name, action):
+        """Runs a script against `root` with mock systemd commands, and returns their arguments."""
+        script = re.sub(r" (?=/(run|etc|var)/)", f" {root}", (root / "DEBIAN" / name).read_text())
+        mocks = 'systemctl() { echo "$@"; }; deb-systemd-invoke() { echo "$@"; }\n'
+        return run("bash", "-c", mocks + script, name, action)
+
+    def check_removal(self, root):
+        self.assertEqual(self.run_maintainer_script(root, "prerm", "remove"), "")
+        (root / "run/systemd/system").mkdir(parents=True)
+        self.assertEqual(self.run_maintainer_script(root, "prerm", "upgrade"), "")
+        stopped = self.run_maintainer_script(root, "prerm", "remove")
+        self.assertEqual(stopped, "stop kv-node@*.service kv-controller.service")
+        enabled = root / "etc/systemd/system/multi-user.target.wants"
+        files = [enabled / "kv-node@worker1.service", enabled / "ssh.service", root / "var/lib/kv/data"]
+        for file in files:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.touch()
+        for action, remaining in (("remove", files), ("purge", files[1:])):
+            self.assertEqual(self.run_maintainer_script(root, "postrm", action), "daemon-reload")
+            self.assertEqual([file for file in files if file.exists()], remaining)
+
+    @unittest.skipUnless(shutil.which("dpkg"), "requires a Debian-based system")
+    def test_debian_package(self):
+        run(PACKAGING / "deb", KV, self.directory, DPKG_DEB_COMPRESSOR_TYPE="none")
+        [package] = self.directory.glob(f"kvstore_{self.version}_*.deb")
+        dependencies = run("dpkg-deb", "--field", package, "Depends")
+        for library in ("libc6", "libgcc-s1", "liblmdb0", "libsqlite3-0", "zlib1g"):
+            self.assertIn(f"{library} (>= ", dependencies)
+        root = self.directory / "root"
+        run("dpkg-deb", "--raw-extract", package, root)
+        self.check_tree(root / "usr", "/usr", "copyright")
+        self.assertTrue((root / "usr/share/doc/kvstore/changelog.gz").exists())
+        self.check_removal(root)
+
+    def test_tarball(self):
+        run(PACKAGING / "tarball", KV, self.directory)
+        [archive] = self.directory.glob(f"kvstore-{self.version}-linux-*.tar.gz")
+        run("tar", "-xpf", archive, cwd=self.directory)
+        self.check_tree(self.directory / archive.name.removesuffix(".tar.gz"), "/usr/local", "LICENSE")
+
+
+class PythonTests(PackageCase):
+    def pip(self, command, *arguments):
+        run(PYTHON, "-m", "pip", command, "--no-index", "--no-build-isolation", "--no-cache-dir", *arguments)
+
+    def install(self, source, name):
+        """Returns the contents of the installed files, except pip's record of their origin."""
+        target = self.directory / name
+        self.pip("install", "--no-compile", "--target", target, source)
+        files = [path for path in target.rglob("*") if path.name not in ("RECORD", "direct_url.json")]
+        return {str(path.relative_to(target)): path.read_bytes() for path in files if path.is_file()}
+
+    def repository_url(self):
+        """Commits the working copy to a new repository, so that uncommitted changes are tested too."""
+        copy = self.directory / "repository"
+        shutil.copytree(ROOT / CLIENT, copy / CLIENT, symlinks=True)
+        for name in ("pyproject.toml", "LICENSE", ".gitignore"):
+            shutil.copy(ROOT / name, copy)
+        git = ("git", "-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false")
+        for arguments in (["init"], ["add", "."], ["commit", "--message", "Add the client"]):
+            run(*git, *arguments, cwd=copy)
+        return f"git+{copy.as_uri()}"
+
+    def test_wheel_and_git_urls_install_the_same_typed_package(self):
+        self.pip("wheel", "--wheel-dir", self.directory, ROOT / CLIENT)
+        [wheel] = self.directory.glob("kvstore-*-py3-none-any.whl")
+        files, url = self.install(wheel, "wheel"), self.repository_url()
+        self.assertTrue(any(name.endswith("/LICENSE") for name in files))
+        self.assertEqual(self.install(url, "root"), files)
+        self.assertEqual(self.install(f"{url}#subdirectory={CLIENT}", "subdirectory"), files)
+
+        installed = {"cwd": self.directory, "PYTHONPATH": str(self.directory / "wheel")}
+        run(sys.executable, "-c", PICKLE_CHECK, **installed)
+        misuse = "import kvstore; kvstore.Client('host:1').put('key', 'text', ttl=kvstore.LONGEST_TTL)"
+        errors = run(PYTHON, "-m", "mypy", "--strict", "-c", misuse, status=1, **installed)
+        self.assertEqual(re.findall(r"error: .*\[(.*)\]", errors), ["arg-type"])
+
+    def test_client_and_openapi_have_the_version_of_the_binary(self):
+        client = run(sys.executable, "-B", "-c", "import kvstore; print(kvstore.__version__)", cwd=ROOT / CLIENT)
+        api = json.loads((ROOT / "Sources/Server/HTTP/Assets/openapi.json").read_text())["info"]["version"]
+        self.assertEqual((client, api), (self.version, self.version))
