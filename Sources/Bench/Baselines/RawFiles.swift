@@ -1,26 +1,13 @@
-#if os(Linux)
 import CFileSystem
-#endif
+import Glibc
 import KVBackendBench
 import KVProtocols
 import Synchronization
 
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
-
 /// The system calls that a durable store of one file per key can't do without, in the file engine's layout.
 final class RawFiles: BenchTarget {
     /// From this number of files on, one sync of the file system replaces one sync per file, as in the engine.
-    private static let wholeSyncCount: Int = {
-        #if os(Linux)
-        32
-        #else
-        .max
-        #endif
-    }()
+    private static let wholeSyncCount = 32
     static let attribute = "user.kv.record"
 
     private let folder: String
@@ -89,9 +76,7 @@ final class RawFiles: BenchTarget {
 
     /// Renames a temporary file to a key's name. A later batch overwrites the file that had the name, as in the engine.
     private func place(_ name: String, _ key: UnsafePointer<CChar>) -> Int32 {
-        #if os(Linux)
         if renameat2(temporary, name, values, key, UInt32(KV_RENAME_EXCHANGE)) == 0 { return 0 }
-        #endif
         return renameat(temporary, name, values, key)
     }
 
@@ -110,11 +95,7 @@ final class RawFiles: BenchTarget {
             }
             let code = withUnsafeTemporaryAllocation(byteCount: RecordHeader.length, alignment: 8) { header in
                 RecordHeader(record).write(to: header)
-                #if os(Linux)
                 return fsetxattr(file, RawFiles.attribute, header.baseAddress, header.count, 0)
-                #else
-                return fsetxattr(file, RawFiles.attribute, header.baseAddress, header.count, 0, 0)
-                #endif
             }
             try RawFiles.check(code, "fsetxattr", folder)
         } catch {
@@ -125,17 +106,13 @@ final class RawFiles: BenchTarget {
     }
 
     private func syncFileSystem() throws(StorageError) {
-        #if os(Linux)
         try RawFiles.check(syncfs(values), "syncfs", folder)
-        #endif
     }
 
     private func sync(_ files: [Int32]) throws(StorageError) {
-        #if os(Linux)
         for file in files where files.count > 1 {
             _ = sync_file_range(file, 0, 0, UInt32(KV_SYNC_FILE_RANGE_WRITE))
         }
-        #endif
         for file in files { try RawFiles.check(fsync(file), "fsync", folder) }
     }
 

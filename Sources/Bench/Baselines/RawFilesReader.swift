@@ -1,14 +1,7 @@
-#if os(Linux)
 import CFileSystem
-#endif
+import Glibc
 import KVBackendBench
 import KVProtocols
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Opens a file for each record, as any engine with one file per key must.
 final class RawFilesReader: BenchReader {
@@ -56,21 +49,13 @@ final class RawFilesReader: BenchReader {
     private func open<Result>(
         _ key: Key, _ body: (Int32, RecordHeader) throws(StorageError) -> Result
     ) throws(StorageError) -> Result? {
-        #if os(Linux)
         let flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC | Int32(KV_O_NOATIME)
-        #else
-        let flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC
-        #endif
         let file = RawFiles.withName(key) { openat(descriptor, $0, flags) }
         if file < 0, errno == ENOENT { return nil }
         try RawFiles.check(file, "openat", folder)
         defer { close(file) }
         let header = withUnsafeTemporaryAllocation(byteCount: RecordHeader.length, alignment: 8) { header in
-            #if os(Linux)
             let count = fgetxattr(file, RawFiles.attribute, header.baseAddress, header.count)
-            #else
-            let count = fgetxattr(file, RawFiles.attribute, header.baseAddress, header.count, 0, 0)
-            #endif
             return count == header.count ? RecordHeader(UnsafeRawBufferPointer(header)) : nil
         }
         guard let header else { throw Baselines.failure("fgetxattr", "no header", folder) }

@@ -1,13 +1,8 @@
 #if LMDB
 import CLMDB
+import Glibc
 import KVBackendBench
 import KVProtocols
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// LMDB's calls and nothing else. The map is large from the start, so that it never has to grow.
 ///

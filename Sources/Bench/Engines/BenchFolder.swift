@@ -1,10 +1,5 @@
-import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// A folder that one store of a comparison gets, and that is removed after it.
 struct BenchFolder: Sendable {

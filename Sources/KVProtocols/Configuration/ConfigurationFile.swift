@@ -1,12 +1,5 @@
-public import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#else
-import Darwin
-#endif
+public import KVProtocols
 
 extension ClusterConfiguration {
     /// Reads a file and checks it as `load(text:)` does. `path` is relative to the working directory. Blocks.

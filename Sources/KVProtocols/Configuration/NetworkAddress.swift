@@ -1,10 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#elseif canImport(Musl)
-import Musl
-#else
-import Darwin
-#endif
 
 /// `host:port`; an IPv6 host stands in brackets: `[::1]:8001`.
 public struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {

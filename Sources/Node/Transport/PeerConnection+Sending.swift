@@ -1,11 +1,6 @@
+internal import Glibc
 internal import KVProtocols
 internal import NIOCore
-
-#if canImport(Glibc)
-internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// The sending side: small messages share frames, and parts of large ones are sent between these.
 extension PeerConnection {

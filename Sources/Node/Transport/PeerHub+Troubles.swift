@@ -1,13 +1,8 @@
+internal import Glibc
 internal import KVProtocols
 internal import Logging
 internal import NIOCore
 internal import NIOPosix
-
-#if canImport(Glibc)
-internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// Reports missing links to people: the log has one entry when a link is missing, and one when it is back.
 extension PeerHub {

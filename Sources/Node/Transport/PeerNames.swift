@@ -1,13 +1,8 @@
+internal import Glibc
 internal import NIOCore
 internal import KVSystem
 internal import NIOPosix
 internal import Synchronization
-
-#if canImport(Glibc)
-internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// Looks up the names of peers: concurrently, because the name of a missing machine may take many seconds to fail, but
 /// with only one look-up per name at a time.
@@ -97,11 +92,7 @@ final class PeerNames: @unchecked Sendable {
     /// Asks the system, like every program: `/etc/hosts`, name servers, and other configured sources.
     static let system: LookUp = { host in
         var hints = addrinfo()
-        #if canImport(Glibc)
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        #else
-        hints.ai_socktype = SOCK_STREAM
-        #endif
         var list: UnsafeMutablePointer<addrinfo>?
         let code = getaddrinfo(host, nil, &hints, &list)
         guard code == 0 else { return .failed(String(cString: gai_strerror(code)).lowercased()) }

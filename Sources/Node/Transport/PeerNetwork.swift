@@ -1,13 +1,8 @@
+internal import Glibc
 public import KVProtocols
 public import KVSecurity
 public import Logging
 public import NIOCore
-
-#if canImport(Glibc)
-internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// The links of one node to its peers over TCP.
 ///

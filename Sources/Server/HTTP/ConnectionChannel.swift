@@ -1,14 +1,9 @@
+internal import Glibc
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVSecurity
 internal import Logging
 internal import NIOCore
-
-#if canImport(Glibc)
-internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// Hummingbird's HTTP/1 connection with additions: the fast path in front of the parser, a guard behind it, and the
 /// connection's own event loop as the executor of its requests.

@@ -1,12 +1,7 @@
+internal import Glibc
 internal import HTTPTypes
 internal import KVSystem
 internal import Synchronization
-
-#if canImport(Glibc)
-internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// The `Date` field, formatted once a second.
 final class DateField: Sendable {

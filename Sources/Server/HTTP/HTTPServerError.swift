@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// An address on which a server can't listen; `description` states the address, the cause, and the remedy.
 public struct HTTPServerError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,11 +1,6 @@
 internal import Dispatch
-internal import NIOCore
-
-#if canImport(Glibc)
 internal import Glibc
-#else
-internal import Darwin
-#endif
+internal import NIOCore
 
 /// Answers clients whose connections the operating system has accepted, but the server has not when it closes its
 /// socket. They may have sent a request already, and without an answer could not know whether it was applied.
@@ -17,11 +12,7 @@ enum LastCalls {
 
     private static let queue = DispatchQueue(label: "kv.http.last-calls", attributes: .concurrent)
 
-    #if canImport(Glibc)
     private static let noSignal = CInt(MSG_NOSIGNAL)
-    #else
-    private static let noSignal: CInt = 0
-    #endif
 
     /// Keeps the listening socket open after its channel closes, until the clients that wait there are answered.
     static func take(whenCloses channel: any Channel, _ common: ServerCommons) {
@@ -42,12 +33,8 @@ enum LastCalls {
     /// Closing a listener resets connections that their clients already consider established. A listener that is bound
     /// to a nonexistent interface refuses new connections, but completes those. This needs Linux 5.7.
     private static func refuseNewConnections(_ listener: CInt) -> Bool {
-        #if os(Linux)
         var interface = CInt.max
         return setsockopt(listener, SOL_SOCKET, SO_BINDTOIFINDEX, &interface, socklen_t(MemoryLayout<CInt>.size)) == 0
-        #else
-        return false
-        #endif
     }
 
     private static func answer(_ listener: CInt, _ common: ServerCommons) {

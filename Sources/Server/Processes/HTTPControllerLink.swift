@@ -1,5 +1,6 @@
 import AsyncHTTPClient
 import Foundation
+import Glibc
 import KVClient
 import KVConfiguration
 import KVController
@@ -11,12 +12,6 @@ import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOSSL
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Sends heartbeats as JSON over HTTP.
 struct HTTPControllerLink: ControllerLink {

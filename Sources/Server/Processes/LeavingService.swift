@@ -1,12 +1,7 @@
+import Glibc
 import Logging
 import ServiceLifecycle
 import UnixSignals
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Waits until the process is told to stop, then does the work that needs everything else to be running.
 struct LeavingService: Service {

@@ -1,10 +1,5 @@
-import Logging
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import Logging
 
 /// Prepares the process's limits before a server starts.
 package enum ProcessLimits {
@@ -51,9 +46,5 @@ package enum ProcessLimits {
         return getrlimit(fileResource, &limit) == 0 ? limit : nil
     }
 
-    #if canImport(Glibc)
     private static let fileResource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
-    #else
-    private static let fileResource = RLIMIT_NOFILE
-    #endif
 }

@@ -1,4 +1,5 @@
 import Foundation
+import Glibc
 import KVConfiguration
 import KVHTTP
 import KVProtocols
@@ -9,12 +10,6 @@ import NIOPosix
 import ServiceLifecycle
 import Synchronization
 import UnixSignals
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// The common part of both kinds of server: event loops, signals, the order of stopping.
 enum ServerProcess {

@@ -5,7 +5,7 @@
 static int argument_count = 0;
 static char *const *arguments = NULL;
 
-/// The C libraries of Linux (glibc) and macOS call constructors, before main, with its arguments.
+/// glibc calls constructors, before main, with its arguments.
 __attribute__((constructor)) static void keep_arguments(int count, char *const *given) {
     argument_count = count;
     arguments = given;

@@ -1,6 +1,5 @@
 #include "descendants.h"
 
-#ifdef __linux__
 #include <dirent.h>
 #include <signal.h>
 #include <stdio.h>
@@ -54,8 +53,3 @@ bool kv_descendants_signal(int number) {
     for (int index = 0; index < count; index++) kill(found[index], number);
     return true;
 }
-#else
-void kv_descendants_adopt(void) {}
-
-bool kv_descendants_signal(int number) { return false; }
-#endif

@@ -14,11 +14,7 @@ static bool leads_session;
 
 static void record(int number, siginfo_t *info, void *context) {
     int saved = errno;
-#ifdef SI_KERNEL
     bool from_kernel = info->si_code == SI_KERNEL;
-#else
-    bool from_kernel = info->si_pid == 0;
-#endif
     // A terminal sends its hangup only to the session leader.
     unsigned char byte = number | (from_kernel && !(number == SIGHUP && leads_session) ? FROM_TERMINAL : 0);
     while (write(queue[1], &byte, 1) < 0 && errno == EINTR) {}

@@ -5,14 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/select.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
-#ifdef __linux__
-#include <sys/prctl.h>
-#endif
 
 #include "descendants.h"
 
@@ -50,11 +48,7 @@ static int64_t earlier(int64_t first, int64_t second) { return first < second ? 
 
 int64_t kv_watchdog_now(void) {
     struct timespec time;
-#ifdef CLOCK_BOOTTIME
     clock_gettime(CLOCK_BOOTTIME, &time);
-#else
-    clock_gettime(CLOCK_MONOTONIC, &time);
-#endif
     return (int64_t)time.tv_sec * 1000 + time.tv_nsec / 1000000;
 }
 
@@ -80,9 +74,7 @@ static int report_failure(const char *program) {
 
 /// Executes the command when the start message arrives. Returns an exit code otherwise.
 static int await_start(int gate, char *const *command) {
-#ifdef __linux__
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-#endif
     start_message start;
     if (!receive(gate, &start, sizeof start)) return 126;
     close(gate);
@@ -181,10 +173,8 @@ static void run_watchdog(int socket, char *const *command, int64_t grace_ms) {
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
     sigaction(SIGCHLD, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
-#ifdef __linux__
     // Killing kv by name must not also kill its watchdog.
     prctl(PR_SET_NAME, "lock-watchdog");
-#endif
     kv_descendants_adopt();
     int gate = -1;
     pid_t child = prepare(socket, command, &gate);

@@ -1,10 +1,5 @@
 import ArgumentParser
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// The source of the value for `kv put`.
 enum ValueSource: Hashable {
@@ -63,11 +58,7 @@ enum ValueSource: Hashable {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while true {
-            #if canImport(Glibc)
             let count = Glibc.read(descriptor, &chunk, chunk.count)
-            #else
-            let count = Darwin.read(descriptor, &chunk, chunk.count)
-            #endif
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else {
                 throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errno)))")

@@ -1,12 +1,7 @@
 import ArgumentParser
 import CArguments
-import KVServer
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVServer
 
 /// Arguments that are not UTF-8, such as the names of old files. Swift replaces their invalid bytes, which would change
 /// values and make two keys one.

@@ -1,11 +1,6 @@
+import Glibc
 import KVProtocols
 import KVSystem
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// The source of a snapshot.
 struct SnapshotInput {
@@ -40,11 +35,7 @@ struct SnapshotInput {
         let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
             var result = 0
             repeat {
-                #if canImport(Glibc)
                 result = Glibc.read(descriptor, buffer.baseAddress, count)
-                #else
-                result = Darwin.read(descriptor, buffer.baseAddress, count)
-                #endif
             } while result < 0 && errno == EINTR
             if result < 0 { failure = errno }
             filled = max(0, result)

@@ -1,14 +1,9 @@
 import Foundation
+import Glibc
 import KVProtocols
 import KVServer
 import KVSystem
 import Synchronization
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// A child process that runs this program.
 ///
@@ -158,13 +153,8 @@ extension ChildProcess {
     private static func spawn(
         _ executable: String, _ arguments: [String], input: Int32, output: Int32
     ) throws(CommandFailure) -> pid_t {
-        #if canImport(Glibc)
         var actions = posix_spawn_file_actions_t()
         var attributes = posix_spawnattr_t()
-        #else
-        var actions: posix_spawn_file_actions_t?
-        var attributes: posix_spawnattr_t?
-        #endif
         posix_spawn_file_actions_init(&actions)
         posix_spawnattr_init(&attributes)
         defer {

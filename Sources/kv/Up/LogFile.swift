@@ -1,10 +1,5 @@
-import KVServer
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVServer
 
 /// The log of one process, beside its data folder: `data/worker1.log` for `data/worker1`. At 16 MiB it becomes
 /// `data/worker1.log.1`, and a new one begins: two files at most.
@@ -40,11 +35,7 @@ final class LogFile {
     }
 
     private func open() -> Bool {
-        #if canImport(Glibc)
         descriptor = Glibc.open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-        #else
-        descriptor = Darwin.open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
-        #endif
         guard descriptor >= 0 else { return false }
         length = max(0, Int(lseek(descriptor, 0, SEEK_END)))
         return true

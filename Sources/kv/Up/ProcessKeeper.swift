@@ -1,13 +1,8 @@
+import Glibc
 import KVServer
 import KVSystem
 import Logging
 import Synchronization
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Keeps one process of a cluster running: starts it, restarts it after a failure, stops it.
 struct ProcessKeeper: Sendable {

@@ -22,7 +22,6 @@ private let environment = ProcessInfo.processInfo.environment
         #expect(run(seed, .prefetch).counts[Activity.purges.rawValue] != nil)
     }
 
-    #if os(Linux)
     /// The second process has a different hash seed, so its dictionaries have a different order.
     @Test(arguments: [ClusterProfile.swarm, .prefetch, .membership, .takeovers, .redis])
     func aSeedRepeatsInAnotherProcess(profile: ClusterProfile) throws {
@@ -37,7 +36,6 @@ private let environment = ProcessInfo.processInfo.environment
         child.waitUntilExit()
         #expect(output.contains("hash \(run(7, profile).hash.value)\n"))
     }
-    #endif
 
     /// The entry point of `make sim-cluster`. Without a profile, each seed selects one.
     @Test(.enabled(if: environment["KV_SIM_SEEDS"] != nil)) func selectedSeeds() throws {

@@ -1,13 +1,8 @@
 import Foundation
+import Glibc
 import KVTestSupport
 import Synchronization
 import Testing
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Servers that are told to stop.
 @Suite struct StoppingTests {
@@ -117,11 +112,7 @@ private struct UnfinishedRequest {
     private let socket: Int32
 
     init?(port: Int) {
-        #if canImport(Glibc)
         socket = Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        #else
-        socket = Darwin.socket(AF_INET, SOCK_STREAM, 0)
-        #endif
         var address = SocketAddress.loopback(port)
         let isConnected = withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
@@ -133,10 +124,6 @@ private struct UnfinishedRequest {
     }
 
     func close() {
-        #if canImport(Glibc)
         _ = Glibc.close(socket)
-        #else
-        _ = Darwin.close(socket)
-        #endif
     }
 }

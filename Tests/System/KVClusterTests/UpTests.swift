@@ -1,12 +1,7 @@
 import Foundation
+import Glibc
 import KVTestSupport
 import Testing
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// `kv up`: a whole cluster from one command.
 @Suite struct UpTests {

@@ -1,4 +1,3 @@
-#if os(Linux)
 import Glibc
 import KVBackends
 import KVProtocols
@@ -179,4 +178,3 @@ import Testing
         #expect(observer.hasKilled && !observer.isComplete)
     }
 }
-#endif

@@ -30,7 +30,6 @@ import Testing
         String(decoding: try Data(contentsOf: URL(fileURLWithPath: "\(folder.path)/\(name)")), as: UTF8.self)
     }
 
-    #if os(Linux)
     @Test func `a replaced file holds the next record, of any key and length`() throws {
         try backend.put(Key("a"), Array("a long value".utf8), 1)
         let first = try inode("a")
@@ -145,7 +144,6 @@ import Testing
         #expect(value == [1])
         #expect(reads > 1)
     }
-    #endif
 
     /// Each value contains its key and version; a version that was seen never goes back.
     @Test func `readers meet whole records of their key while files are used again`() throws {
@@ -161,9 +159,7 @@ import Testing
             return nil
         }
         for problem in problems { #expect(try problem.get() == nil) }
-        #if os(Linux)
         #expect(backend.reuses.load(ordering: .relaxed) > 1_000)
-        #endif
     }
 
     private static func read(_ backend: FileBackend, _ keys: [Key], versionsOnly: Bool) -> String? {

@@ -29,7 +29,6 @@ import Testing
         try engine.open(folder).close()
     }
 
-    #if os(Linux)
     @Test(
         "a process that is being started, which has copies of all descriptors, keeps no lock",
         arguments: Engine.durable)
@@ -46,7 +45,6 @@ import Testing
         try backend.close()
         try engine.open(folder).close()
     }
-    #endif
 
     @Test("an option that an engine does not have is refused", arguments: ["memory", "tiny", "page", "rocksdb"])
     func options(name: String) throws {

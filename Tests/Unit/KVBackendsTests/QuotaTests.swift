@@ -1,4 +1,3 @@
-#if os(Linux)
 import Foundation
 import KVProtocols
 import KVTestSupport
@@ -59,4 +58,3 @@ private final class QuotaDisk {
         try backend.close()
     }
 }
-#endif

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
 
 /// One TCP connection, blocking; closed when let go of. Belongs to one thread.
 final class RawConnection {
@@ -11,11 +7,7 @@ final class RawConnection {
     /// - Parameter receiveBuffer: the number of bytes that the system buffers for a client that doesn't read; `nil`:
     ///   the system's default.
     init?(port: Int, receiveBuffer: Int? = nil) {
-        #if canImport(Glibc)
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        #else
-        descriptor = socket(AF_INET, SOCK_STREAM, 0)
-        #endif
         if let receiveBuffer {
             var size = Int32(receiveBuffer)
             setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, socklen_t(MemoryLayout<Int32>.size))
@@ -40,11 +32,7 @@ final class RawConnection {
         var sent = 0
         while sent < bytes.count {
             let count = bytes[sent...].withUnsafeBytes {
-                #if canImport(Glibc)
                 Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
-                #else
-                Darwin.send(descriptor, $0.baseAddress, $0.count, 0)
-                #endif
             }
             if count <= 0 { return }
             sent += count

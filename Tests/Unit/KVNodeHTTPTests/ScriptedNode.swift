@@ -1,13 +1,8 @@
+import Glibc
 import KVNode
 import KVProtocols
 import KVReplication
 import Synchronization
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// A node whose answers are scripted, and which remembers what it was asked.
 final class ScriptedNode: NodeService {

@@ -1,13 +1,8 @@
 import Dispatch
+import Glibc
 import KVSystem
 import Logging
 import Synchronization
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// Detects a hung disk on a node that receives no writes, by syncing every few seconds while the journal is idle.
 ///

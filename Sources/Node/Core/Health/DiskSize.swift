@@ -1,10 +1,5 @@
-import KVProtocols
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVProtocols
 
 /// The size of the disk on which a folder lies, measured once: file systems seldom grow, and a disk that hangs must not
 /// hold up heartbeats.

@@ -1,12 +1,7 @@
 import Dispatch
 import Foundation
-import KVTestSupport
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVTestSupport
 
 /// Speaks HTTP/1.1 byte by byte to one address, so that nothing is made nicer on the way.
 struct HTTP: Sendable {
@@ -66,11 +61,7 @@ struct HTTP: Sendable {
     }
 
     private func exchange(_ bytes: [UInt8]) throws -> [UInt8] {
-        #if canImport(Glibc)
         let socket = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        #else
-        let socket = socket(AF_INET, SOCK_STREAM, 0)
-        #endif
         defer { close(socket) }
         var timeout = timeval()
         timeout.tv_sec = silence
@@ -101,11 +92,7 @@ struct HTTP: Sendable {
         }
     }
 
-    #if canImport(Glibc)
     private static let noSignal = Int32(MSG_NOSIGNAL)
-    #else
-    private static let noSignal: Int32 = 0
-    #endif
 
     private static func parse(_ bytes: [UInt8], isHead: Bool) throws -> Answer {
         guard let end = bytes.firstRange(of: Array("\r\n\r\n".utf8)) else {

@@ -1,11 +1,6 @@
 import Foundation
-import KVTestSupport
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import KVTestSupport
 
 /// Small file systems in memory, to be filled up or made read-only. Linux and root only.
 enum Mount {

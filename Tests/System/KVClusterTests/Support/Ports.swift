@@ -1,10 +1,5 @@
-import Synchronization
-
-#if canImport(Glibc)
 import Glibc
-#else
-import Darwin
-#endif
+import Synchronization
 
 /// Free ports of this machine, each given once. Below those that systems give to outgoing connections, which would
 /// take a port away while its server is restarted.
@@ -35,11 +30,7 @@ struct Listener {
 
     /// `nil` when the port is taken.
     init?(_ port: Int) {
-        #if canImport(Glibc)
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        #else
-        descriptor = socket(AF_INET, SOCK_STREAM, 0)
-        #endif
         var address = SocketAddress.loopback(port)
         let bound = withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
@@ -53,10 +44,6 @@ struct Listener {
     }
 
     func close() {
-        #if canImport(Glibc)
         _ = Glibc.close(descriptor)
-        #else
-        _ = Darwin.close(descriptor)
-        #endif
     }
 }

@@ -1,12 +1,7 @@
 import Foundation
+import Glibc
 import KVTestSupport
 import Synchronization
-
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
 
 /// A process started by a test. Its standard input is a pipe that only the test holds, so that a server told to stop at
 /// the end of its input ends with the test, however the test ends.
@@ -163,29 +158,17 @@ final class TestProcess: Sendable {
     /// Both ends closed in every other child, or that child would keep this one's input open.
     private static func pipe() throws -> (read: Int32, write: Int32) {
         var ends: [Int32] = [-1, -1]
-        #if canImport(Glibc)
         let result = Glibc.pipe(&ends)
-        #else
-        let result = Darwin.pipe(&ends)
-        #endif
         guard result == 0 else { throw Failure(description: "no pipe: \(String(cString: strerror(errno)))") }
         for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
         return (ends[0], ends[1])
     }
 
-    #if canImport(Glibc)
     private static func fileActions() -> posix_spawn_file_actions_t {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         return actions
     }
-    #else
-    private static func fileActions() -> posix_spawn_file_actions_t? {
-        var actions: posix_spawn_file_actions_t?
-        posix_spawn_file_actions_init(&actions)
-        return actions
-    }
-    #endif
 }
 
 /// What a command that ran to its end left behind.
