@@ -88,10 +88,11 @@ let package = Package(
         .systemLibrary(name: "CChecksum", path: "Sources/KVProtocols/CChecksum"),
         room("KVProtocols", "KVProtocols/Contracts", ["CChecksum"]),
         .target(name: "CAssets", path: "Sources/CAssets"),
-        room("KVConfiguration", "KVProtocols/Configuration", ["KVProtocols", "CAssets"], exclude: ["Assets"]),
+        room("KVConfiguration", "KVProtocols/Configuration", ["KVProtocols", "KVJSON", "CAssets"], exclude: ["Assets"]),
         .systemLibrary(name: "CTrace", path: "Sources/KVProtocols/CTrace"),
         room("KVConformance", "KVProtocols/Conformance", ["KVProtocols", "KVSystem", "CTrace"]),
         room("KVDocuments", "KVProtocols/Documents"),
+        room("KVJSON", "JSON", ["KVProtocols"]),
 
         // Files, locks, threads, clocks and the terminal
         room("KVSystem", "System", ["KVProtocols", "CFileSystem"]),
@@ -146,7 +147,7 @@ let package = Package(
             [
                 "KVProtocols", "KVSystem", "KVDocuments", "KVSecurity", hummingbirdCore, httpTypes, lifecycle, logging,
                 nioCore,
-                nioHTTP1, "CAssets", nioEmbedded, "KVLimits",
+                nioHTTP1, "CAssets", nioEmbedded, "KVLimits", "KVJSON",
             ],
             exclude: ["Assets"]),
 
@@ -181,7 +182,8 @@ let package = Package(
                 .linkedLibrary(":lib\($0).a", .when(traits: ["Redis"]))
             }),
         room(
-            "KVRedisLua", "Redis/Lua", ["KVRedisCommands", .target(name: "CLua", condition: .when(traits: ["Redis"]))]),
+            "KVRedisLua", "Redis/Lua",
+            ["KVProtocols", "KVRedisCommands", .target(name: "CLua", condition: .when(traits: ["Redis"]))]),
         room("KVRedisExecutor", "Redis/Executor", ["KVProtocols", "KVOperations", "KVRedisCommands"]),
         room(
             "KVRedisServer", "Redis/Server",
@@ -315,7 +317,7 @@ let package = Package(
                 logging, nioCore, nioEmbedded, nioHTTP1, nioPosix,
             ]),
         tests("KVRedisTests", ["KVRedisCommands", "KVRedisLua", "KVProtocols"]),
-        tests("KVRedisServerTests", ["KVRedisServer", "KVRedisCommands"]),
+        tests("KVRedisServerTests", ["KVRedisServer", "KVRedisCommands", "KVProtocols"]),
         tests("KVRedisExecutorTests", ["KVRedisExecutor", "KVRedisCommands", "KVOperations", "KVProtocols"]),
         tests("KVPlacementTests", ["KVPlacement", "KVProtocols"]),
         tests("KVControllerTests", ["KVDocuments", "KVController", "KVPlacement", "KVProtocols", logging]),

@@ -1,85 +1,78 @@
+package import Foundation
 import KVMeasure
 
 extension BenchReport {
     /// All results, including those of each round, as one JSON object. Durations are in nanoseconds.
-    package var json: String {
-        JSONText.object([
-            ("machine", JSONText.object(machine.map { ($0.0, JSONText.string($0.1)) })),
-            (
-                "plan",
-                JSONText.object([
-                    ("rounds", String(plan.rounds)), ("seconds", JSONText.number(plan.seconds)),
-                    ("operations", plan.operations == .max ? "null" : String(plan.operations)),
-                    ("keys", String(plan.keys)), ("store_bytes", String(plan.storeBytes)),
-                ])
-            ),
-            ("notes", JSONText.array(notes.map(JSONText.string))),
-            (
-                "contenders",
-                JSONText.array(
-                    contenders.map { contender in
-                        JSONText.object([
-                            ("name", JSONText.string(contender.name)),
-                            ("baseline", contender.baseline.map(JSONText.string) ?? "null"),
-                            ("summary", JSONText.string(contender.summary)),
-                        ])
-                    })
-            ),
-            ("results", JSONText.array(cells.flatMap(rows(of:)).map(json))),
-        ]) + "\n"
+    package func json() throws -> Data {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        encoder.keyEncodingStrategy = .convertToSnakeCase
+        let document = Document(
+            machine: Dictionary(machine) { _, last in last },
+            plan: Document.Plan(
+                rounds: plan.rounds, seconds: figure(plan.seconds),
+                operations: OrNull(plan.operations == .max ? nil : plan.operations), keys: plan.keys,
+                storeBytes: plan.storeBytes),
+            notes: notes,
+            contenders: contenders.map { ["name": $0.name, "baseline": $0.baseline, "summary": $0.summary] },
+            results: cells.flatMap(rows(of:)).map(result))
+        return try encoder.encode(document) + [UInt8(ascii: "\n")]
     }
 
-    private func json(_ row: Row) -> String {
+    private func result(_ row: Row) -> Document.Result {
         let latency = row.latency
-        let percentiles = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p99.9", 0.999)]
-        return JSONText.object([
-            ("contender", JSONText.string(row.contender)),
-            ("mix", JSONText.string(row.cell.mix.rawValue)),
-            ("value_bytes", String(row.cell.size)),
-            ("writers", String(row.cell.writers)),
-            ("operations_per_second", JSONText.spread(row.rate)),
-            ("time_ratio", timeRatio(row).map(JSONText.spread) ?? "null"),
-            ("processor_ns", JSONText.number(row.processorTime.median * 1e9)),
-            ("processor_ratio", processorRatio(row).map(JSONText.spread) ?? "null"),
-            (
-                "latency_ns",
-                JSONText.object(
-                    percentiles.map { ($0.0, String(latency.percentile($0.1))) } + [("max", String(latency.longest))])
-            ),
-            ("written_per_byte", row.writtenPerByte.map(JSONText.number) ?? "null"),
-            ("disk_bytes", row.bytesOnDisk.map(JSONText.number) ?? "null"),
-            ("own_memory_bytes", row.ownMemory.map(JSONText.number) ?? "null"),
-            ("mapped_memory_bytes", row.mappedMemory.map(JSONText.number) ?? "null"),
-            ("rounds_operations_per_second", JSONText.array(row.rounds.map { JSONText.number($0.rate) })),
-        ])
+        var percentiles = ["p50": 0.5, "p95": 0.95, "p99": 0.99, "p99.9": 0.999].mapValues(latency.percentile)
+        percentiles["max"] = latency.longest
+        return Document.Result(
+            contender: row.contender, mix: row.cell.mix.rawValue, valueBytes: row.cell.size, writers: row.cell.writers,
+            operationsPerSecond: spread(row.rate), timeRatio: spread(timeRatio(row)),
+            processorNs: figure(row.processorTime.median * 1e9), processorRatio: spread(processorRatio(row)),
+            latencyNs: percentiles, writtenPerByte: figure(row.writtenPerByte), diskBytes: figure(row.bytesOnDisk),
+            ownMemoryBytes: figure(row.ownMemory), mappedMemoryBytes: figure(row.mappedMemory),
+            roundsOperationsPerSecond: row.rounds.map { figure($0.rate) })
+    }
+
+    /// Rounds to three decimals. JSON has no infinite numbers, so they become null.
+    private func figure(_ value: Double?) -> OrNull<Double> {
+        OrNull(value.flatMap { Double(BenchFormat.decimals($0, 3)) })
+    }
+
+    private func spread(_ spread: BenchSpread?) -> OrNull<[String: OrNull<Double>]> {
+        OrNull(spread.map { ["median": figure($0.median), "min": figure($0.lowest), "max": figure($0.highest)] })
     }
 }
 
-/// Pieces of JSON text.
-private enum JSONText {
-    static func object(_ members: [(String, String)]) -> String {
-        "{" + members.map { "\(string($0.0)):\($0.1)" }.joined(separator: ",") + "}"
+private struct Document: Encodable {
+    struct Plan: Encodable {
+        let rounds: Int
+        let seconds: OrNull<Double>
+        let operations: OrNull<Int>
+        let keys, storeBytes: Int
     }
 
-    static func array(_ elements: [String]) -> String { "[" + elements.joined(separator: ",") + "]" }
-
-    static func number(_ value: Double) -> String { value.isFinite ? BenchFormat.decimals(value, 3) : "null" }
-
-    static func spread(_ spread: BenchSpread) -> String {
-        object([("median", number(spread.median)), ("min", number(spread.lowest)), ("max", number(spread.highest))])
+    struct Result: Encodable {
+        let contender, mix: String
+        let valueBytes, writers: Int
+        let operationsPerSecond, timeRatio: OrNull<[String: OrNull<Double>]>
+        let processorNs: OrNull<Double>
+        let processorRatio: OrNull<[String: OrNull<Double>]>
+        let latencyNs: [String: UInt64]
+        let writtenPerByte, diskBytes, ownMemoryBytes, mappedMemoryBytes: OrNull<Double>
+        let roundsOperationsPerSecond: [OrNull<Double>]
     }
 
-    static func string(_ text: String) -> String {
-        var result = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"", "\\": result += "\\\(scalar)"
-            case _ where scalar.value < 0x20:
-                let digits = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: result.unicodeScalars.append(scalar)
-            }
-        }
-        return result + "\""
-    }
+    let machine: [String: String]
+    let plan: Plan
+    let notes: [String]
+    let contenders: [[String: String?]]
+    let results: [Result]
+}
+
+/// Encodes a missing value as null; the synthesized encoding would omit its field.
+private struct OrNull<Value: Encodable>: Encodable {
+    let value: Value?
+
+    init(_ value: Value?) { self.value = value }
+
+    func encode(to encoder: any Encoder) throws { try value.encode(to: encoder) }
 }

@@ -1,3 +1,5 @@
+internal import KVJSON
+
 extension JSONNode.Value {
     /// The value as indented JSON with members in the order given. The same value always gives the same text.
     func printed(indent: Int = 0) -> String {
@@ -23,24 +25,11 @@ extension JSONNode.Value {
 
 /// The text as a JSON string, in its quotes.
 func escaped(_ text: String) -> String {
-    var result = "\""
-    for scalar in text.unicodeScalars {
-        switch scalar {
-        case "\"": result += "\\\""
-        case "\\": result += "\\\\"
-        case "\n": result += "\\n"
-        case "\r": result += "\\r"
-        case "\t": result += "\\t"
-        default:
-            if scalar.value < 0x20 || scalar.value == 0x7F {
-                let digits = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            } else {
-                result.unicodeScalars.append(scalar)
-            }
-        }
-    }
-    return result + "\""
+    var json = JSONWriter()
+    json.string(text)
+    // JSON allows a literal DEL, but it would be invisible in a terminal.
+    let bytes = json.finishBytes().dropLast().flatMap { $0 == 0x7F ? Array("\\u007f".utf8) : [$0] }
+    return String(decoding: bytes, as: UTF8.self)
 }
 
 /// An untrusted text for use in a message: on one line, at most 64 characters, in quotes.

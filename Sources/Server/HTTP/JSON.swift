@@ -24,6 +24,10 @@ package enum JSON {
     }
 }
 
+extension JSONWriter {
+    package consuming func finish() -> ByteBuffer { ByteBuffer(bytes: finishBytes()) }
+}
+
 extension ByteBuffer {
     /// Reads the whole buffer as one JSON document.
     package func withJSON<Result>(

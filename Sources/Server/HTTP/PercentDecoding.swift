@@ -1,13 +1,3 @@
-/// The value of a hexadecimal digit; `nil` for anything else.
-package func hexadecimalValue(_ byte: UInt8) -> UInt8? {
-    switch byte {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-    default: nil
-    }
-}
-
 /// Decodes percent escapes exactly once; `nil` when a `%` is not followed by two hexadecimal digits. Nothing else is
 /// interpreted: dots, slashes and empty segments stay as they are. `plusIsSpace` is for query strings as browsers write
 /// them.

@@ -61,7 +61,7 @@ struct BenchBackends: AsyncParsableCommand {
         }
         bar.end()
         Terminal.write(Array(report.text.utf8))
-        if let json { try Bench.write(Data(report.json.utf8), to: json) }
+        if let json { try Bench.write(report.json(), to: json) }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }
     }
 

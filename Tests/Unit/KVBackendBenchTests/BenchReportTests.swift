@@ -73,7 +73,7 @@ import FoundationXML
     @Test("the JSON is well-formed and has every cell")
     func json() throws {
         let report = try BenchReportTests.report()
-        let parsed = try JSONSerialization.jsonObject(with: Data(report.json.utf8)) as? [String: Any]
+        let parsed = try JSONSerialization.jsonObject(with: report.json()) as? [String: Any]
         let results = try #require(parsed?["results"] as? [[String: Any]])
         #expect(results.count == report.cells.count * 3)
         let names = Set(results.compactMap { $0["contender"] as? String })
@@ -82,6 +82,11 @@ import FoundationXML
         #expect((results[0]["time_ratio"] as? [String: Double])?["median"] == 0.5)
         #expect((results[0]["rounds_operations_per_second"] as? [Double]) == [1000, 2000, 3000])
         #expect(Set(results.compactMap { $0["mix"] as? String }).count == BenchMix.allCases.count)
+        #expect((results[2]["operations_per_second"] as? [String: Double])?["median"] == 666.667)
+        #expect(results[1]["time_ratio"] is NSNull)
+        #expect(results[0]["disk_bytes"] is NSNull)
+        let latency = try #require(results[0]["latency_ns"] as? [String: Any])
+        #expect(latency.keys.sorted() == ["max", "p50", "p95", "p99", "p99.9"])
     }
 
     @Test("the page is well-formed, needs nothing from elsewhere and has every cell")

@@ -58,6 +58,31 @@ import Testing
         #expect(fault.message.contains(part), "\(fault.message)")
     }
 
+    @Test(arguments: [
+        (#" "a\"#, 5, #"expected an escape after '\', found the end of the input"#),
+        (#" "a\\"#, 2, #"the string that starts here has no closing '"'"#),
+        (#""é\é""#, 4, #"invalid escape sequence: '\' followed by "é""#),
+        (#""\u1"#, 5, "expected four hexadecimal digits, found the end of the input"),
+        (#""\ud83d\ude0x""#, 13, #"expected four hexadecimal digits, found "x""#),
+        ("[-01]", 4, "a number must not have a leading zero"),
+        ("[1e+]", 5, #"expected a digit, found "]""#),
+        ("[truer]", 2, #"expected a value, found "truer"; strings need double quotes"#),
+        ("\u{7F}", 1, #"expected a value, found "\u007f""#),
+    ])
+    func `a malformed token has its own message and column`(text: String, column: Int, message: String) {
+        #expect(refusal(text) == JSONFault(origin: .text(line: 1, column: column), message: message))
+    }
+
+    @Test func `repeated names are kept with their positions, in objects of any size`() throws {
+        let text = "{" + (0..<100).map { "\"a\": \($0)" }.joined(separator: ",\n ") + "}"
+        let members = (0..<100).map { number in
+            JSONNode.Member(
+                name: "a", origin: .text(line: number + 1, column: 2),
+                node: JSONNode(value: .integer(Int64(number)), origin: .text(line: number + 1, column: 7)))
+        }
+        #expect(try JSONReader.read(text).value == .object(members))
+    }
+
     @Test func `depth is bounded`() throws {
         let fine = String(repeating: "[", count: 31) + "1" + String(repeating: "]", count: 31)
         #expect(refusal(fine) == nil)

@@ -1,15 +1,3 @@
-/// Where and why a text is not the expected JSON.
-package struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
-    package var message: String
-    /// The offset in bytes from the start.
-    package var offset: Int
-    /// The line, from 1; the column also counts from 1, in bytes.
-    package var line: Int
-    package var column: Int
-
-    package var description: String { "line \(line), column \(column) (byte \(offset)): \(message)" }
-}
-
 /// Reads JSON (RFC 8259) strictly and without building a tree: the caller states what it expects next. Duplicate
 /// members, unpaired surrogates, invalid UTF-8, control characters in strings and anything after the document are
 /// errors. Valid only as long as the bytes that it reads.
@@ -92,11 +80,11 @@ package struct JSONScanner {
                 return result
             }
             if byte == UInt8(ascii: "\\") { return try stringWithEscapes(from: start) }
-            guard byte >= 0x20 else { throw error("a control character in a string must be escaped") }
+            guard byte >= 0x20 else { throw error(.controlCharacter) }
             high |= UInt64(byte & 0x80)
             offset += 1
         }
-        throw error("the string is not terminated")
+        throw error(.unterminatedString)
     }
 
     /// Reads a number without fraction or exponent that fits into 64 bits.
@@ -116,6 +104,12 @@ package struct JSONScanner {
         return value
     }
 
+    /// Reads any number and returns it as it is written.
+    package mutating func numberText() throws(JSONError) -> String {
+        _ = try startOfNumber()
+        return try number()
+    }
+
     /// Reads `true` or `false`.
     package mutating func boolean() throws(JSONError) -> Bool {
         skipSpace()
@@ -128,6 +122,20 @@ package struct JSONScanner {
     package mutating func acceptNull() -> Bool {
         skipSpace()
         return accept(word: "null")
+    }
+
+    /// Skips white space and returns the next byte without consuming it; `nil` at the end.
+    package mutating func peek() -> UInt8? {
+        skipSpace()
+        return offset < bytes.count ? bytes[offset] : nil
+    }
+
+    /// Reads `byte` if it is next. A caller that reads brackets this way must limit the depth itself.
+    package mutating func accept(_ byte: UInt8) -> Bool {
+        skipSpace()
+        guard offset < bytes.count, bytes[offset] == byte else { return false }
+        offset += 1
+        return true
     }
 
     /// Skips any value and returns the range of its bytes.
@@ -169,6 +177,12 @@ package struct JSONScanner {
         return JSONError(message: message, offset: place, line: line, column: column)
     }
 
+    private func error(_ syntax: JSONError.Syntax, at place: Int? = nil) -> JSONError {
+        var result = error(syntax.message, at: place)
+        result.syntax = syntax
+        return result
+    }
+
     private mutating func skipSpace() {
         while offset < bytes.count {
             switch bytes[offset] {
@@ -176,13 +190,6 @@ package struct JSONScanner {
             default: return
             }
         }
-    }
-
-    private mutating func accept(_ byte: UInt8) -> Bool {
-        skipSpace()
-        guard offset < bytes.count, bytes[offset] == byte else { return false }
-        offset += 1
-        return true
     }
 
     private mutating func word(_ word: StaticString) throws(JSONError) {
@@ -236,7 +243,7 @@ extension JSONScanner {
         if bytes[offset] == UInt8(ascii: "-") { offset += 1 }
         if offset < bytes.count, bytes[offset] == UInt8(ascii: "0") {
             offset += 1
-            guard !isDigit(offset) else { throw error("a number must not start with 0", at: start) }
+            guard !isDigit(offset) else { throw error(.leadingZero, at: start) }
         } else {
             try digits()
         }
@@ -255,7 +262,7 @@ extension JSONScanner {
     }
 
     private mutating func digits() throws(JSONError) {
-        guard isDigit(offset) else { throw error("expected a digit") }
+        guard isDigit(offset) else { throw error(.missingDigit) }
         while isDigit(offset) { offset += 1 }
     }
 
@@ -282,17 +289,17 @@ extension JSONScanner {
             case UInt8(ascii: "\\"):
                 try escape(into: &result)
             case 0..<0x20:
-                throw error("a control character in a string must be escaped", at: offset - 1)
+                throw error(.controlCharacter, at: offset - 1)
             default:
                 high |= byte
                 result.append(byte)
             }
         }
-        throw error("the string is not terminated")
+        throw error(.unterminatedString)
     }
 
     private mutating func escape(into result: inout [UInt8]) throws(JSONError) {
-        guard offset < bytes.count else { throw error("the string is not terminated") }
+        guard offset < bytes.count else { throw error(.unterminatedEscape) }
         let letter = bytes[offset]
         offset += 1
         switch letter {
@@ -303,7 +310,7 @@ extension JSONScanner {
         case UInt8(ascii: "r"): result.append(0x0D)
         case UInt8(ascii: "t"): result.append(0x09)
         case UInt8(ascii: "u"): try unicode(into: &result)
-        default: throw error("unknown escape in a string", at: offset - 2)
+        default: throw error(.unknownEscape, at: offset - 2)
         }
     }
 
@@ -313,24 +320,24 @@ extension JSONScanner {
         if scalar & 0xFC00 == 0xD800 {
             guard bytes.count - offset >= 2, bytes[offset] == UInt8(ascii: "\\"),
                 bytes[offset + 1] == UInt8(ascii: "u")
-            else { throw error("unpaired surrogate escape", at: start) }
+            else { throw error(.unpairedSurrogate, at: start) }
             offset += 2
             let low = UInt32(try fourHexDigits())
-            guard low & 0xFC00 == 0xDC00 else { throw error("unpaired surrogate escape", at: start) }
+            guard low & 0xFC00 == 0xDC00 else { throw error(.unpairedSurrogate, at: start) }
             scalar = 0x10000 + (scalar & 0x3FF) << 10 + (low & 0x3FF)
         }
         guard let character = Unicode.Scalar(scalar) else {
-            throw error("unpaired surrogate escape", at: start)
+            throw error(.unpairedSurrogate, at: start)
         }
         result.append(contentsOf: UTF8.encode(character).map { Array($0) } ?? [])
     }
 
     private mutating func fourHexDigits() throws(JSONError) -> UInt16 {
-        guard bytes.count - offset >= 4 else { throw error("an escape needs four hexadecimal digits") }
+        guard bytes.count - offset >= 4 else { throw error(.missingHexDigit) }
         var value: UInt16 = 0
         for _ in 0..<4 {
             guard let digit = hexadecimalValue(bytes[offset]) else {
-                throw error("an escape needs four hexadecimal digits")
+                throw error(.missingHexDigit)
             }
             value = value << 4 | UInt16(digit)
             offset += 1

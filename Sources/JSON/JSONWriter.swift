@@ -1,5 +1,4 @@
 package import KVProtocols
-package import NIOCore
 
 /// Writes JSON as bytes, without an encoder or intermediate values, as answers to `/kv` are on the hot path. The caller
 /// states the structure; the writer sets the commas between members and elements.
@@ -88,8 +87,6 @@ package struct JSONWriter {
         bytes.append(UInt8(ascii: "\n"))
         return bytes.finish()
     }
-
-    package consuming func finish() -> ByteBuffer { ByteBuffer(bytes: finishBytes()) }
 
     private mutating func open(_ byte: UInt8) {
         separate()

@@ -1,14 +1,18 @@
-internal import KVProtocols
+package import KVProtocols
+
+// The HTTP fast path uses these from another module, so the small functions are inlinable.
 
 /// A buffer in which answers are assembled. Appending a few bytes at a time is several times cheaper than with an
 /// array, and cheaper still than with a network buffer.
-struct ByteSink {
+@usableFromInline
+package struct ByteSink {
     /// The allocated bytes; those from `count` on are zero.
-    private var bytes: [UInt8]
-    private(set) var count = 0
+    @usableFromInline var bytes: [UInt8]
+    @usableFromInline package internal(set) var count = 0
 
     /// - Parameter capacity: the expected length in bytes, which saves reallocations; it is no limit.
-    init(capacity: Int) {
+    @inlinable
+    package init(capacity: Int) {
         let room = max(32, capacity)
         // Does the same as `repeating:`, which looks up the array's type at run time in each call.
         bytes = [UInt8](unsafeUninitializedCapacity: room) { bytes, count in
@@ -18,50 +22,55 @@ struct ByteSink {
     }
 
     /// Returns the bytes written.
-    consuming func finish() -> [UInt8] {
+    @inlinable
+    package consuming func finish() -> [UInt8] {
         bytes.removeLast(bytes.count - count)
         return bytes
     }
 
     /// Calls `write` with `length` bytes of room at the end.
-    @inline(__always)
-    private mutating func extend(by length: Int, _ write: (UnsafeMutableRawBufferPointer) -> Void) {
+    @inlinable @inline(__always)
+    mutating func extend(by length: Int, _ write: (UnsafeMutableRawBufferPointer) -> Void) {
         if bytes.count - count < length { grow(by: length) }
         bytes.withUnsafeMutableBytes { write(UnsafeMutableRawBufferPointer(rebasing: $0[count..<count + length])) }
         count += length
     }
 
-    private mutating func grow(by length: Int) {
+    @usableFromInline
+    mutating func grow(by length: Int) {
         bytes.append(contentsOf: repeatElement(0, count: max(length, bytes.count)))
     }
 
-    @inline(__always)
-    mutating func append(_ byte: UInt8) {
+    @inlinable @inline(__always)
+    package mutating func append(_ byte: UInt8) {
         if count == bytes.count { grow(by: 1) }
         bytes[count] = byte
         count += 1
     }
 
-    @inline(__always)
-    mutating func append(_ source: UnsafeRawBufferPointer) {
+    @inlinable @inline(__always)
+    package mutating func append(_ source: UnsafeRawBufferPointer) {
         extend(by: source.count) { $0.copyMemory(from: source) }
     }
 
-    @inline(__always)
-    mutating func append(_ text: StaticString) {
+    @inlinable @inline(__always)
+    package mutating func append(_ text: StaticString) {
         append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
-    mutating func append(_ source: [UInt8]) {
+    @inlinable
+    package mutating func append(_ source: [UInt8]) {
         source.withUnsafeBytes { append($0) }
     }
 
-    mutating func append(text: String) {
+    @inlinable
+    package mutating func append(text: String) {
         var text = text
         text.withUTF8 { append(UnsafeRawBufferPointer($0)) }
     }
 
-    mutating func append(decimal number: UInt64) {
+    @inlinable
+    package mutating func append(decimal number: UInt64) {
         guard number >= 10 else { return append(UInt8(ascii: "0") + UInt8(truncatingIfNeeded: number)) }
         var (length, rest) = (1, number / 10)
         while rest > 0 {
@@ -78,7 +87,7 @@ struct ByteSink {
     }
 
     /// Appends the version's text form.
-    mutating func append(_ version: Version) {
+    package mutating func append(_ version: Version) {
         append(decimal: version.ballot.counter)
         append(UInt8(ascii: "."))
         append(decimal: UInt64(version.ballot.node.rawValue))
@@ -89,34 +98,46 @@ struct ByteSink {
 
 /// Eight bytes of a text, tested together. In each result the highest bit of a byte is set if the test holds for that
 /// byte, or for one at a lower address, so a result of zero is always right.
-struct EightBytes {
-    private static let ones: UInt64 = 0x0101_0101_0101_0101
-    private static let highs: UInt64 = 0x8080_8080_8080_8080
+@usableFromInline
+package struct EightBytes {
+    @inlinable static var ones: UInt64 { 0x0101_0101_0101_0101 }
+    @inlinable static var highs: UInt64 { 0x8080_8080_8080_8080 }
 
-    private let word: UInt64
+    @usableFromInline let word: UInt64
 
     /// - Parameter offset: this byte and the seven after it must be within `bytes`.
-    @inline(__always)
-    init(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
+    @inlinable @inline(__always)
+    package init(_ bytes: UnsafeRawBufferPointer, at offset: Int) {
         word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 
-    @inline(__always)
-    func below(_ limit: UInt8) -> UInt64 {
+    @inlinable @inline(__always)
+    package func below(_ limit: UInt8) -> UInt64 {
         (word &- EightBytes.ones &* UInt64(limit)) & ~word & EightBytes.highs
     }
 
-    @inline(__always)
-    func equal(to byte: UInt8) -> UInt64 {
+    @inlinable @inline(__always)
+    package func equal(to byte: UInt8) -> UInt64 {
         let difference = word ^ EightBytes.ones &* UInt64(byte)
         return (difference &- EightBytes.ones) & ~difference & EightBytes.highs
     }
 
     /// The bytes above 127.
-    @inline(__always)
-    var high: UInt64 { word & EightBytes.highs }
+    @inlinable @inline(__always)
+    package var high: UInt64 { word & EightBytes.highs }
 
     /// The bytes from 127 on.
-    @inline(__always)
-    var deleteOrHigh: UInt64 { (word | (word &+ EightBytes.ones)) & EightBytes.highs }
+    @inlinable @inline(__always)
+    package var deleteOrHigh: UInt64 { (word | (word &+ EightBytes.ones)) & EightBytes.highs }
+}
+
+/// The value of a hexadecimal digit; `nil` for anything else.
+@inlinable
+package func hexadecimalValue(_ byte: UInt8) -> UInt8? {
+    switch byte {
+    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
+    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
+    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
+    default: nil
+    }
 }

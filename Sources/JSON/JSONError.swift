@@ -1,0 +1,30 @@
+/// Where and why a text is not the expected JSON.
+package struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
+    package var message: String
+    /// The offset in bytes from the start.
+    package var offset: Int
+    /// The line, from 1; the column also counts from 1, in bytes.
+    package var line: Int
+    package var column: Int
+    /// Set for a malformed string or number, for callers that word their own messages.
+    package var syntax: Syntax?
+
+    package var description: String { "line \(line), column \(column) (byte \(offset)): \(message)" }
+
+    package enum Syntax: Sendable {
+        case unterminatedString, unterminatedEscape, controlCharacter, unknownEscape, unpairedSurrogate, missingHexDigit
+        case leadingZero, missingDigit
+
+        var message: String {
+            switch self {
+            case .unterminatedString, .unterminatedEscape: "the string is not terminated"
+            case .controlCharacter: "a control character in a string must be escaped"
+            case .unknownEscape: "unknown escape in a string"
+            case .unpairedSurrogate: "unpaired surrogate escape"
+            case .missingHexDigit: "an escape needs four hexadecimal digits"
+            case .leadingZero: "a number must not start with 0"
+            case .missingDigit: "expected a digit"
+            }
+        }
+    }
+}
