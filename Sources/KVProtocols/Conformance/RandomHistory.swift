@@ -11,7 +11,7 @@ public struct RandomHistory: Sendable {
     public let keys: [Key]
 
     private let partitions: Int
-    private var random: RandomNumbers
+    private var random: SplitMix64
     private var sequence: UInt64 = 0
 
     /// - Parameters:
@@ -20,7 +20,7 @@ public struct RandomHistory: Sendable {
     ///   - keyCount: few keys make many overwrites, many keys make long scans.
     public init(seed: UInt64, partitions: Int, keyCount: Int = 60) {
         self.partitions = partitions
-        random = RandomNumbers(seed: seed)
+        random = SplitMix64(seed: seed)
         keys = (0..<keyCount).map { number in
             let hostile = ConformanceSuite.hostileKeys
             return Key(unchecked: Array((number % 2 == 0 ? "key \(number)" : hostile[number % hostile.count]).utf8))
@@ -76,21 +76,4 @@ public struct RandomHistory: Sendable {
             metadata[.partition(partition)] = nil
         }
     }
-}
-
-/// SplitMix64 (Steele, Lea and Flood, 2014).
-struct RandomNumbers: Sendable {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var word = state
-        word = (word ^ word >> 30) &* 0xBF58_476D_1CE4_E5B9
-        word = (word ^ word >> 27) &* 0x94D0_49BB_1331_11EB
-        return word ^ word >> 31
-    }
-
-    mutating func below(_ bound: Int) -> Int { Int(next() % UInt64(bound)) }
 }

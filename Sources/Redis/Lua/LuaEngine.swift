@@ -1,5 +1,6 @@
 #if Redis
 import CLua
+import KVProtocols
 package import KVRedisCommands
 
 /// Runs scripts in a sandboxed Lua 5.1 interpreter. Use it from one thread at a time, with a stack of 8 MiB.

@@ -1,4 +1,4 @@
-import KVReplication
+import KVProtocols
 
 /// The only source of randomness of a run.
 struct Random {
@@ -8,7 +8,7 @@ struct Random {
 
     mutating func next() -> UInt64 { generator.next() }
     /// A number from 0 up to, but not including, `bound`.
-    mutating func below(_ bound: UInt64) -> UInt64 { bound == 0 ? 0 : generator.next() % bound }
+    mutating func below(_ bound: UInt64) -> UInt64 { generator.below(bound) }
     mutating func below(_ bound: Int) -> Int { Int(below(UInt64(max(0, bound)))) }
     mutating func chance(_ probability: Double) -> Bool {
         Double(generator.next() >> 11) < probability * 9_007_199_254_740_992

@@ -1,16 +1,10 @@
-/// A small generator of numbers (SplitMix64): the same seed gives the same history.
-struct Randomness: RandomNumberGenerator {
-    private var state: UInt64
+import KVProtocols
 
-    init(_ seed: UInt64) { state = seed }
+/// The same seed gives the same history.
+typealias Randomness = SplitMix64
 
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var mixed = state
-        mixed = (mixed ^ mixed >> 30) &* 0xBF58_476D_1CE4_E5B9
-        mixed = (mixed ^ mixed >> 27) &* 0x94D0_49BB_1331_11EB
-        return mixed ^ mixed >> 31
-    }
+extension SplitMix64 {
+    init(_ seed: UInt64) { self.init(seed: seed) }
 
     mutating func oneIn(_ count: Int) -> Bool { Int.random(in: 0..<count, using: &self) == 0 }
 }

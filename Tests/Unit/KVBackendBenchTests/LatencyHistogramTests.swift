@@ -1,24 +1,12 @@
 import KVBackendBench
 import KVMeasure
+import KVProtocols
 import Testing
 
 @Suite struct LatencyHistogramTests {
-    /// SplitMix64, so that a failure repeats itself.
-    struct Numbers: RandomNumberGenerator {
-        var state: UInt64
-
-        mutating func next() -> UInt64 {
-            state &+= 0x9E37_79B9_7F4A_7C15
-            var word = state
-            word = (word ^ word >> 30) &* 0xBF58_476D_1CE4_E5B9
-            word = (word ^ word >> 27) &* 0x94D0_49BB_1331_11EB
-            return word ^ word >> 31
-        }
-    }
-
     @Test("percentiles are those of the sorted durations, at most 1 % above", arguments: [1, 2, 3, 4] as [UInt64])
     func percentiles(seed: UInt64) {
-        var numbers = Numbers(state: seed)
+        var numbers = SplitMix64(seed: seed)
         // Over many doublings: from nanoseconds to an hour.
         let durations = (0..<5000).map { _ in
             UInt64.random(in: 0..<(1 << UInt64.random(in: 1...41, using: &numbers)), using: &numbers)

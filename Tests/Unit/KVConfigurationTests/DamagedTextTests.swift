@@ -1,24 +1,12 @@
+import KVProtocols
 import Testing
 
 @testable import KVConfiguration
 
 @Suite struct DamagedTextTests {
-    /// Sebastiano Vigna's SplitMix64: the same seed gives the same damage.
-    private struct Generator: RandomNumberGenerator {
-        var state: UInt64
-
-        mutating func next() -> UInt64 {
-            state &+= 0x9E37_79B9_7F4A_7C15
-            var mixed = state
-            mixed = (mixed ^ mixed >> 30) &* 0xBF58_476D_1CE4_E5B9
-            mixed = (mixed ^ mixed >> 27) &* 0x94D0_49BB_1331_11EB
-            return mixed ^ mixed >> 31
-        }
-    }
-
     @Test(arguments: UInt64(1)...8)
     func `a damaged text is refused or read, and never traps`(seed: UInt64) {
-        var generator = Generator(state: seed)
+        var generator = SplitMix64(seed: seed)
         let pieces = [
             "{", "}", "[", "]", "\"", ",", ":", "-1", "1e9", "99999999999999999999", "null", "\\u", "é", "true",
         ]

@@ -1,6 +1,6 @@
 import HTTPTypes
 @testable import KVHTTP
-import KVReplication
+import KVProtocols
 import NIOCore
 import NIOEmbedded
 import NIOHTTP1

@@ -71,7 +71,7 @@ import Testing
     }
 
     @Test func theExecutorAnswersEveryDamagedMessageOnce() {
-        var (random, partition) = (SeededRandom(seed: 1), FakePartition())
+        var (random, partition) = (SplitMix64(seed: 1), FakePartition())
         var (responses, rejections) = (Array(repeating: 0, count: 1_500), 0)
         for index in responses.indices {
             var message = index % 4 == 0 ? Self.poll : Self.batch
@@ -91,7 +91,7 @@ import Testing
     }
 
     @Test func damagedResponsesDecodeToSomethingStableOrAreRejected() throws {
-        var (random, accepted) = (SeededRandom(seed: 2), 0)
+        var (random, accepted) = (SplitMix64(seed: 2), 0)
         for _ in 0..<3_000 {
             if let responses = try? Response.list(from: Self.damage(Self.encode(Self.responses), &random)) {
                 accepted += 1
@@ -105,7 +105,7 @@ import Testing
     }
 
     /// Replaces a few bytes with random ones, or with the largest number.
-    private static func damage(_ original: Bytes, _ random: inout SeededRandom) -> Bytes {
+    private static func damage(_ original: Bytes, _ random: inout SplitMix64) -> Bytes {
         var bytes = original
         for _ in 0...random.next() % 3 {
             let index = Int(random.next() % UInt64(bytes.count))

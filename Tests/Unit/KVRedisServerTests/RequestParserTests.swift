@@ -1,3 +1,4 @@
+import KVProtocols
 import KVRedisCommands
 import KVRedisServer
 import Testing
@@ -28,7 +29,7 @@ import Testing
         commands.flatMap { Reply.array($0.map(Reply.bulk)).encoded(as: .resp2) }
     }
 
-    private func randomCommands(_ random: inout SeededRandom) -> [[Bytes]] {
+    private func randomCommands(_ random: inout SplitMix64) -> [[Bytes]] {
         let alphabet = Array("\r\n*$-019 \"'\\x".utf8) + [0, 0xFF]
         return (0..<Int.random(in: 1...4, using: &random)).map { _ in
             (0..<Int.random(in: 1...4, using: &random)).map { _ in
@@ -38,7 +39,7 @@ import Testing
     }
 
     @Test func `commands survive any split into packets`() {
-        var random = SeededRandom(seed: 1)
+        var random = SplitMix64(seed: 1)
         for _ in 0..<1_000 {
             let commands = randomCommands(&random)
             #expect(
@@ -47,7 +48,7 @@ import Testing
     }
 
     @Test func `mutated input gives the same result however it is split`() {
-        var (random, violations) = (SeededRandom(seed: 2), 0)
+        var (random, violations) = (SplitMix64(seed: 2), 0)
         for _ in 0..<5_000 {
             var input = encode(randomCommands(&random))
             for _ in 0..<Int.random(in: 1...3, using: &random) {

@@ -32,7 +32,7 @@ struct CommandFuzzTests {
         return redis
     }
 
-    private func arguments(for command: Command, using random: inout SeededRandom) -> [Bytes] {
+    private func arguments(for command: Command, using random: inout SplitMix64) -> [Bytes] {
         let count = abs(command.arity) + (command.arity < 0 ? [0, 0, 1, 2, 3, 4].randomElement(using: &random)! : 0)
         // Most commands would otherwise stop at WRONGTYPE.
         let group = CommandTable.groups.first { $0.commands.contains { $0.name == command.name } }!.name
@@ -52,7 +52,7 @@ struct CommandFuzzTests {
             }
     }
 
-    private func corrupt(_ redis: MemoryDatabase, using random: inout SeededRandom) {
+    private func corrupt(_ redis: MemoryDatabase, using random: inout SplitMix64) {
         let names = redis.records.keys.sorted()
         let heads = names.filter { $0.hasPrefix(redis.layout.space(0)) }
         for name in heads + names.filter({ _ in Int.random(in: 0..<6, using: &random) == 0 }) {
@@ -78,7 +78,7 @@ struct CommandFuzzTests {
     func noInputTrapsAndNoErrorWrites(isCorrupt: Bool) {
         let redis = populated()
         let intact = redis.records
-        var random = SeededRandom(seed: isCorrupt ? 1 : 2)
+        var random = SplitMix64(seed: isCorrupt ? 1 : 2)
         var corruptionErrors = 0
         for _ in 0..<12 {
             redis.records = intact

@@ -1,3 +1,4 @@
+import KVProtocols
 import KVRedisCommands
 import Testing
 
@@ -51,7 +52,7 @@ import Testing
     @Test(arguments: [48, 2_048])
     func matchesAModel(pageBytes: Int) {
         redis.limits.pageBytes = pageBytes
-        var random = SeededRandom(seed: UInt64(pageBytes))
+        var random = SplitMix64(seed: UInt64(pageBytes))
         var model: [String: Set<String>] = ["a": [], "b": [], "c": []]
         let pick = { ["a", "b", "c"].randomElement(using: &random)! }
         let member = { "\(random.next() % 60)" + String(repeating: "x", count: random.next() % 8 == 0 ? 30 : 0) }

@@ -1,3 +1,4 @@
+import KVProtocols
 import KVRedisCommands
 import Testing
 
@@ -161,7 +162,7 @@ import Testing
     @Test(arguments: [64, 2_048])
     func matchesAModel(pageBytes: Int) {
         redis.limits.pageBytes = pageBytes
-        var random = SeededRandom(seed: UInt64(pageBytes))
+        var random = SplitMix64(seed: UInt64(pageBytes))
         var model: [String: Double] = [:]
         let number = { (limit: Int) in Int.random(in: 0..<limit, using: &random) }
         let reply = { (members: [String]) in Reply.pairs(members.flatMap { [.text($0), .double(model[$0]!)] }) }

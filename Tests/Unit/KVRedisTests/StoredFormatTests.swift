@@ -48,7 +48,7 @@ struct StoredFormatTests {
     func invalidDatabaseNamesAreRejected(name: String) { #expect(KeyLayout(database: name) == nil) }
 
     @Test func everyKeyHasItsOwnValidNameAndIsListed() throws {
-        var random = SeededRandom(seed: 1)
+        var random = SplitMix64(seed: 1)
         let pieces: [Bytes] = [[0], [0x25], [0x23], [0x30], [0x61], [0xFF], [0xC3], [0xA9], Array("😀".utf8)]
         var keys: Set<Bytes> = [[], Bytes(repeating: 0xFF, count: CommandLimits.keyBytes)]
         for _ in 0..<300 {

@@ -1,3 +1,4 @@
+import KVProtocols
 import KVRedisCommands
 import Testing
 
@@ -105,7 +106,7 @@ import Testing
     @Test(arguments: [96, 2_048])
     func matchesAModel(pageBytes: Int) {
         redis.limits.pageBytes = pageBytes
-        var random = SeededRandom(seed: UInt64(pageBytes))
+        var random = SplitMix64(seed: UInt64(pageBytes))
         var model: [(id: Int, value: String)] = []
         let number = { (limit: Int) in Int.random(in: 0..<limit, using: &random) }
         for id in 1...400 {

@@ -83,7 +83,7 @@ struct TreeFormatTests {
     @Test func garbageNeverTraps() throws {
         fillHash()
         let (intact, keys) = (database.records, database.records.keys.sorted())
-        var (random, reported) = (SeededRandom(seed: 1), 0)
+        var (random, reported) = (SplitMix64(seed: 1), 0)
         for round in 0..<400 {
             let key = round % 4 == 0 ? keys.last! : keys.randomElement(using: &random)!
             var bytes = intact[key]!.value!

@@ -7,12 +7,12 @@ import Testing
 struct TreeModelTests {
     private struct Run {
         let database = MemoryDatabase()
-        var random: SeededRandom
+        var random: SplitMix64
         var model: [TreeItem] = []
         var greatestHeight = 0
 
         init(seed: UInt64) {
-            random = SeededRandom(seed: seed)
+            random = SplitMix64(seed: seed)
             database.limits.pageBytes = [16, 48, 80, 128][Int(seed % 4)]
         }
 

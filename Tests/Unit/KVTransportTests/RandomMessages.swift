@@ -2,29 +2,14 @@ import KVProtocols
 import KVReplication
 import KVTransport
 
-/// SplitMix64: the same messages for the same seed.
-struct SeededGenerator: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9E37_79B9_7F4A_7C15
-        var word = state
-        word = (word ^ word >> 30) &* 0xBF58_476D_1CE4_E5B9
-        word = (word ^ word >> 27) &* 0x94D0_49BB_1331_11EB
-        return word ^ word >> 31
-    }
-}
-
 /// Messages of every case with random content.
 struct RandomMessages {
-    private var random: SeededGenerator
+    private var random: SplitMix64
     private let level: Int
 
     /// - Parameter level: what a cluster of it may say.
     init(seed: UInt64, level: Int = ClusterLevel.newest) {
-        random = SeededGenerator(seed: seed)
+        random = SplitMix64(seed: seed)
         self.level = level
     }
 

@@ -54,7 +54,7 @@ private struct CutOffFiles {
             let lengths = [0, 1, size / 2, size / 4096 * 4096, size - 4096, size - 512, size - 1]
             for length in Set(lengths).sorted() where 0..<size ~= length { cuts.append((file, length)) }
         }
-        var random = RandomNumbers(seed: store.seed)
+        var random = SplitMix64(seed: store.seed)
         let bound = store.suite.isLong ? 2_000 : 40
         while cuts.count > bound { cuts.remove(at: random.below(cuts.count)) }
         for (file, length) in cuts {

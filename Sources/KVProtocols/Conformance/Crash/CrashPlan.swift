@@ -1,3 +1,5 @@
+import KVProtocols
+
 /// Chooses power cuts: at every moment of a trace first the likely ones, then others at random up to a limit.
 struct CrashPlan {
     private let model: CrashModel
@@ -8,7 +10,7 @@ struct CrashPlan {
     private let moments: [Int]
     /// The first event after a kill, if there was one: earlier names may be lost out of order.
     private let kill: Int
-    private var random: RandomNumbers
+    private var random: SplitMix64
     /// Equal images with equal demands are one state.
     private var seen: Set<UInt64> = []
     private var likely: [CrashState] = []
@@ -23,7 +25,7 @@ struct CrashPlan {
         kill = secondLife?.lowerBound ?? 0
         eventsAtMost = isLong ? 40 : 10
         subsets = isLong ? 8 : 2
-        random = RandomNumbers(seed: seed)
+        random = SplitMix64(seed: seed)
     }
 
     /// The states, simple ones first.
@@ -133,7 +135,7 @@ struct CrashPlan {
     }
 
     private func mix(_ number: UInt64, _ kind: UInt64) -> UInt64 {
-        var random = RandomNumbers(seed: number &* 16 &+ kind)
+        var random = SplitMix64(seed: number &* 16 &+ kind)
         return random.next()
     }
 }

@@ -1,6 +1,7 @@
 #if os(Linux)
 import CTrace
 import Glibc
+import KVProtocols
 
 /// A kind of failure of a disk or a kernel, and the calls that it affects.
 enum FaultKind: String, CaseIterable {
@@ -58,7 +59,7 @@ struct FaultPoint {
     /// Chooses at most `bound` points at random, some of each kind.
     static func some(of points: [FaultPoint], atMost bound: Int, seed: UInt64) -> [FaultPoint] {
         guard points.count > bound else { return points }
-        var random = RandomNumbers(seed: seed)
+        var random = SplitMix64(seed: seed)
         var groups = Dictionary(grouping: points, by: \.likeness).sorted {
             ($0.value.count, $0.key) < ($1.value.count, $1.key)
         }.map(\.value)

@@ -108,12 +108,12 @@ public struct OperationScript: Hashable, Sendable {
 
 /// Generates random steps.
 private struct ScriptMaker {
-    private var random: RandomNumbers
+    private var random: SplitMix64
     private var sequence: UInt64 = 0
     private let keys: [Key]
 
     init(seed: UInt64, keyCount: Int) {
-        var random = RandomNumbers(seed: seed)
+        var random = SplitMix64(seed: seed)
         let hostile = ConformanceSuite.hostileKeys
         keys = (0..<keyCount).map { number in
             let text =

@@ -12,12 +12,12 @@ struct Workload {
     /// Every name of metadata that occurs, in any scope.
     static let names = ["alpha", "beta", "gamma"]
 
-    private var random: RandomNumbers
+    private var random: SplitMix64
     private var sequence: UInt64 = 0
 
     /// - Parameter isLong: adds many random batches after the chosen ones.
     init(seed: UInt64, isLong: Bool) {
-        random = RandomNumbers(seed: seed)
+        random = SplitMix64(seed: seed)
         addChosen()
         reopens.insert(batches.count)
         for number in 0..<(isLong ? 24 : 3) {
@@ -107,7 +107,7 @@ struct Workload {
 
     /// Bytes that differ from those of every other record, and between positions.
     private func bytes(_ length: Int) -> [UInt8] {
-        var source = RandomNumbers(seed: sequence &* 7919)
+        var source = SplitMix64(seed: sequence &* 7919)
         var value: [UInt8] = []
         value.reserveCapacity(length + 8)
         while value.count < length { withUnsafeBytes(of: source.next().littleEndian) { value += $0 } }

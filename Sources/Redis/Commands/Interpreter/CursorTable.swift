@@ -1,3 +1,5 @@
+import KVProtocols
+
 /// Maps the numeric cursors of SCAN, HSCAN, SSCAN and ZSCAN to positions. It is bounded and in memory only. An unknown
 /// cursor restarts its iteration, which repeats elements but misses none.
 package final class CursorTable {
@@ -6,9 +8,9 @@ package final class CursorTable {
     private var current: [UInt64: Bytes] = [:]
     private var previous: [UInt64: Bytes] = [:]
     private var bytes = 0
-    private var random: SeededRandom
+    private var random: SplitMix64
 
-    package init(seed: UInt64) { random = SeededRandom(seed: seed) }
+    package init(seed: UInt64) { random = SplitMix64(seed: seed) }
 
     /// The cursor for a position, or 0 for the end. It is below 2^46, so that Lua prints it exactly.
     package func cursor(for position: Bytes?) -> UInt64 {

@@ -22,7 +22,7 @@ struct RandomKey {
     }
 
     /// Neighbouring stored keys; none if the database is empty. When the scans run out, the descent stops early.
-    private mutating func candidates(using random: inout SeededRandom) throws -> [Key] {
+    private mutating func candidates(using random: inout SplitMix64) throws -> [Key] {
         guard var first = try next(after: nil, prefix: space) else {
             if remainingScans > 0 { return [] }
             throw CommandError("too many deleted keys are waiting to be purged; try again later")

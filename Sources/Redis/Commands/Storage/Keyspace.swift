@@ -6,7 +6,7 @@ package final class Keyspace {
     package let records: RecordSet
     package let layout: KeyLayout
     /// The source of IDs, stamps and random replies.
-    package var random: SeededRandom
+    package var random: SplitMix64
     /// Marks the pages that this group commit writes.
     package let stamp: UInt64
     /// For a full disk, which accepts only deletes: a deleted collection's pages are deleted with it.
@@ -18,7 +18,7 @@ package final class Keyspace {
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
 
     package init(records: RecordSet, layout: KeyLayout, seed: UInt64) {
-        (self.records, self.layout, random) = (records, layout, SeededRandom(seed: seed))
+        (self.records, self.layout, random) = (records, layout, SplitMix64(seed: seed))
         stamp = random.next()
     }
 

@@ -1,3 +1,4 @@
+import KVProtocols
 import KVRedisCommands
 
 /// The state that outlives a group commit. None of it affects safety, so a group commit changes it without waiting for
@@ -12,7 +13,7 @@ final class Environment: CommandEnvironment {
     private(set) lazy var scripts: (any ScriptEngine)? = makeEngine()
 
     init(seed: UInt64, makeEngine: @escaping () -> (any ScriptEngine)?) {
-        var random = SeededRandom(seed: seed)
+        var random = SplitMix64(seed: seed)
         (cursors, listeners) = (CursorTable(seed: random.next()), Listeners(seed: random.next()))
         self.makeEngine = makeEngine
     }

@@ -22,7 +22,7 @@ final class Executor {
     private let layout: KeyLayout
     private let limits: CommandLimits
     private let environment: Environment
-    private var random: SeededRandom
+    private var random: SplitMix64
     private var state = State.idle
     private var queue: [PendingBatch] = []
     private var running: GroupCommit?
@@ -38,7 +38,7 @@ final class Executor {
     private var isStopped = false
 
     init(host: any ApplicationHost, layout: KeyLayout, settings: RedisApplication.Settings, seed: UInt64) {
-        (self.host, self.layout, limits, random) = (host, layout, settings.limits, SeededRandom(seed: seed))
+        (self.host, self.layout, limits, random) = (host, layout, settings.limits, SplitMix64(seed: seed))
         environment = Environment(seed: random.next(), makeEngine: settings.makeEngine)
         incompleteSince = host.now
     }

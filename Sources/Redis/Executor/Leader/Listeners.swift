@@ -1,4 +1,5 @@
 import KVOperations
+import KVProtocols
 import KVRedisCommands
 
 /// The executor's sessions with the listeners: their subscriptions, and the events that they poll for.
@@ -30,11 +31,11 @@ final class Listeners {
 
     /// There is one for each node, so a linear search is fast.
     private var sessions: [Session] = []
-    private var random: SeededRandom
+    private var random: SplitMix64
     private(set) var channels: [Bytes: Int] = [:]
     private(set) var patterns: [Bytes: Int] = [:]
 
-    init(seed: UInt64) { random = SeededRandom(seed: seed) }
+    init(seed: UInt64) { random = SplitMix64(seed: seed) }
 
     var isEmpty: Bool { sessions.isEmpty }
 

@@ -1,4 +1,5 @@
 package import KVOperations
+import KVProtocols
 package import KVRedisCommands
 
 /// The executors of the databases in one partition, during one leadership.
@@ -12,12 +13,12 @@ package final class RedisApplication: PartitionApplication {
 
     private let host: any ApplicationHost
     private let settings: Settings
-    private var random: SeededRandom
+    private var random: SplitMix64
     private var executors: [(database: String, executor: Executor)] = []
 
     /// - Parameter seed: must differ for each leadership, because tree IDs and page stamps are drawn from it.
     package init(host: any ApplicationHost, settings: Settings, seed: UInt64) {
-        (self.host, self.settings, random) = (host, settings, SeededRandom(seed: seed))
+        (self.host, self.settings, random) = (host, settings, SplitMix64(seed: seed))
     }
 
     package func receive(_ request: [UInt8], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
