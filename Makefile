@@ -10,8 +10,9 @@ SOURCES := Sources Tests Package.swift
 # time. It is for the compiler's driver alone: tests and servers run with random hashing, as users do.
 BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
-# Debug information and the index only serve debuggers and editors, and slow the build down.
-DEBUG := -debug-info-format none --disable-index-store
+# Debug information and the index only serve debuggers and editors, and slow the build down. The argument is the build directory.
+build_tests = TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
+    $(BUILD) --build-tests -debug-info-format none --disable-index-store --scratch-path $1
 
 SEEDS ?= 0...4999
 JOBS ?= 2
@@ -111,12 +112,12 @@ test-long: fault-dependencies debug-build release-tools ## Run the long jobs, wh
 .PHONY: unit
 unit: test-dependencies ## Build and run one test target: make unit T=KVStorageTests [F=PATTERN]
 	$(if $(T),,$(error Name a test target, as in `make unit T=KVStorageTests`. They are the directories in Tests/Unit))
-	ONLY_TESTS='$(T)' $(BUILD) $(DEBUG) --build-tests --scratch-path .build/unit 2>&1 | sed -u '/is not used by any target/d'
+	ONLY_TESTS='$(T)' $(call build_tests,.build/unit) 2>&1 | sed -u '/is not used by any target/d'
 	Tests/run '$(T)' --products .build/unit/debug $(if $(F),-k '$(F)')
 
 .PHONY: debug-build
 debug-build: dependencies ## Build the debug binary and all Swift tests
-	$(BUILD) $(DEBUG) --build-tests
+	$(call build_tests,.build)
 
 # The failover tests expect the client driver next to kv.
 .PHONY: release-tools

@@ -22,14 +22,19 @@ func room(
         swiftSettings: strict + settings)
 }
 
+/// The Makefile builds without an index, which is faster. SwiftPM still needs one of the test targets, to discover tests.
+let testIndex: [SwiftSetting] =
+    Context.environment["TEST_INDEX_STORE"].map {
+        [.unsafeFlags(["-index-store-path", $0, "-index-ignore-system-modules"])]
+    } ?? []
+
 func tests(
     _ name: String, _ dependencies: [Target.Dependency], kind: String = "Unit", exclude: [String] = [],
     resources: [Resource] = []
 ) -> Target {
     .testTarget(
         name: name, dependencies: dependencies + ["KVTestSupport"], path: "Tests/\(kind)/\(name)", exclude: exclude,
-        resources: resources,
-        swiftSettings: strict)
+        resources: resources, swiftSettings: strict + testIndex)
 }
 
 func withRedis(_ name: String) -> Target.Dependency { .target(name: name, condition: .when(traits: ["Redis"])) }

@@ -40,6 +40,7 @@ class Result:
     skipped: int = 0
     problem: str = ""
     """Why the suite failed, if none of its tests reported a failure."""
+    cpu_seconds: float = 0
 
     @classmethod
     def read(cls, suite: Suite, status: int | None, seconds: float, log: pathlib.Path) -> "Result":
@@ -69,7 +70,7 @@ class Result:
 
     def row(self) -> str:
         counts = "".join(f"{count or '':>8}" for count in (self.passed, self.failed, self.skipped))
-        return f"{self.name:28}{duration(self.seconds):>8}{counts}  {self.problem}".rstrip()
+        return f"{self.name:28}{duration(self.seconds):>8}{duration(self.cpu_seconds):>8}{counts}  {self.problem}".rstrip()
 
     def excerpt(self) -> str:
         """The lines that report failures, with those that follow them, and the end of the log."""
@@ -85,9 +86,10 @@ def duration(seconds: float) -> str:
 
 def table(results: list[Result], seconds: float) -> str:
     """Longest first."""
-    heading = f"{'suite':28}{'time':>8}{'passed':>8}{'failed':>8}{'skipped':>8}"
+    heading = f"{'suite':28}{'time':>8}{'CPU':>8}{'passed':>8}{'failed':>8}{'skipped':>8}"
     rows = [result.row() for result in sorted(results, key=lambda result: -result.seconds)]
-    return "\n".join([heading, *rows, f"{'elapsed':28}{duration(seconds):>8}"])
+    cpu = sum(result.cpu_seconds for result in results)
+    return "\n".join([heading, *rows, f"{'all':28}{duration(seconds):>8}{duration(cpu):>8}"])
 
 
 def totals(results: list[Result]) -> str:

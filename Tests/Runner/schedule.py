@@ -1,6 +1,7 @@
 """Runs suites as processes, several at a time, each with its own ports and log."""
 
 import contextlib
+import dataclasses
 import functools
 import os
 import signal
@@ -56,6 +57,7 @@ class Job:
 
     def poll(self) -> Result | None:
         """The result, once the suite has exited or exceeded its time limit."""
+        before = os.times()
         status, seconds = self._process.poll(), time.monotonic() - self._began
         if self._shown:
             sys.stdout.buffer.write(self._shown.read())
@@ -63,7 +65,10 @@ class Job:
         if status is None and seconds < 60 * self.suite.minutes:
             return None
         self.stop()
-        return Result.read(self.suite, status, seconds, self._log)
+        # The totals of children grow when one is reaped, and no other was reaped since `before`.
+        after = os.times()
+        cpu = after.children_user + after.children_system - before.children_user - before.children_system
+        return dataclasses.replace(Result.read(self.suite, status, seconds, self._log), cpu_seconds=cpu)
 
     def stop(self) -> None:
         """Lets the suite stop its servers, then kills whatever is left of its process group."""

@@ -150,7 +150,7 @@ final class Clients: @unchecked Sendable {
         process.put(
             .ask(leader, request, deadline: process.deadline(after: 1_000_000)) { [unowned self] reply in
                 end(id)
-                // Listings are not verified: see docs/corruption.md.
+                // Listings are not verified: see docs/disks.md.
                 if case .list = request, drive?.wasCorrupted == true { return }
                 reply.map(completion)
             })

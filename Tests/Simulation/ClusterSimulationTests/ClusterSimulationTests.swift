@@ -4,9 +4,15 @@ import Testing
 @testable import KVSimulator
 
 private let environment = ProcessInfo.processInfo.environment
+private let isShort = environment["TEST_SHORT"] != nil
 
 @Suite(.serialized) struct ClusterSimulationTests {
-    @Test func fixedSeedsPassAndExerciseEverything() {
+    @Test(.enabled(if: isShort, "the fixed seeds include these"), arguments: 0..<ClusterProfile.allCases.count)
+    func theFirstFixedSeedOfEachProfilePasses(index: Int) {
+        #expect(run(UInt64(100 * index), ClusterProfile.allCases[index]).events > 0)
+    }
+
+    @Test(.enabled(if: !isShort, "`make test-all` runs it")) func fixedSeedsPassAndExerciseEverything() {
         var counts: [String: Int] = [:]
         for (index, profile) in ClusterProfile.allCases.enumerated() {
             let count = profile.hasControlPorts || profile == .rollback ? 6 : profile.hasRedis ? 12 : 16

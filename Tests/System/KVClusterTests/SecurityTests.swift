@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// A cluster with certificates and tokens, from the commands that docs/configuration.md shows.
+/// A cluster with certificates and tokens, from the commands that docs/security.md shows.
 @Suite struct SecurityTests {
     @Test func `a secured cluster serves who has a token, and nobody else`() async throws {
         var settings = ClusterSettings()

@@ -67,7 +67,7 @@ import Testing
         #expect(model.nameCounts(at: 7) == 5...5)
     }
 
-    @Test("RocksDB is not opened while what is in its folder can't be listed, which is synced first")
+    @Test("RocksDB is not opened while what is in its folder can't be listed, which is synced first", .needsExamples)
     func unlisted() throws {
         let engine = try #require(Engine.named("plugin:rocksdb"), "see `PluginLibraryTests.examples`")
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")

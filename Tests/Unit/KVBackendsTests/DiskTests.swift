@@ -74,7 +74,7 @@ private final class SmallDisk {
     }
 
     @Test(
-        "RocksDB doesn't even try to go on while a full disk has no room for what it has in memory",
+        "RocksDB doesn't even try to go on while a full disk has no room for what it has in memory", .needsExamples,
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"))
     func noRoom() throws {
         let disk = try #require(try SmallDisk(megabytes: 12))

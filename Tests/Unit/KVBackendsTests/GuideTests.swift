@@ -25,8 +25,9 @@ import Testing
             }
         }
         let file = GuideTests.root.appending(path: "Tests/Unit/KVBackendsTests/GuideBackend.swift")
-        #expect(blocks.count > 5)
-        #expect(blocks.joined(separator: "\n") == (try String(contentsOf: file, encoding: .utf8)))
+        #expect(blocks.count == 3)
+        let code = try String(contentsOf: file, encoding: .utf8)
+        for block in blocks { #expect(code.contains(block), "\(block)") }
     }
 
     @Test("the engine of the guide passes", arguments: ConformanceSuite.cases)

@@ -6,7 +6,7 @@ import KVTestSupport
 import Testing
 
 /// What the example engines promise beside the conformance suite.
-@Suite struct PluginExampleTests {
+@Suite(.needsExamples) struct PluginExampleTests {
     private func engine(_ name: String) throws -> Engine {
         try #require(Engine.all.first { $0.factory.type == "plugin:\(name)" }, "see `PluginLibraryTests.examples`")
     }

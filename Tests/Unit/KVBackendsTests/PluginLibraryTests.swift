@@ -86,7 +86,7 @@ import Testing
         #expect(throws: StorageError.self) { _ = try open(library, folder) }
     }
 
-    @Test("the example engines compile without warnings")
+    @Test("the example engines compile without warnings", .needsExamples)
     func examples() {
         #expect(PluginExamples.failure == nil)
     }

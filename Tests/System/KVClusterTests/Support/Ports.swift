@@ -1,3 +1,4 @@
+import Foundation
 import Glibc
 import Synchronization
 
@@ -6,10 +7,16 @@ import Synchronization
 enum Ports {
     private static let given = Mutex<Set<Int>>([])
 
+    /// Tests/run gives each suite its own part of the range.
+    private static let range: ClosedRange<Int> = {
+        let bounds = ProcessInfo.processInfo.environment["TEST_PORTS"]?.split(separator: "-").compactMap { Int($0) }
+        return (bounds?.first ?? 12_000)...(bounds?.last ?? 31_999)
+    }()
+
     static func free() -> Int {
         given.withLock { given in
             while true {
-                let port = Int.random(in: 12_000..<32_000)
+                let port = Int.random(in: range)
                 guard !given.contains(port), isFree(port) else { continue }
                 given.insert(port)
                 return port
