@@ -16,17 +16,17 @@ extension NodeStorage {
 
     /// Whether the backend accepts nothing at the moment and the overlay has no more room: other nodes should lead
     /// then.
-    public var isStuck: Bool { (flushDegradation ?? hangDegradation) != nil && isOverLimit }
+    public var isStuck: Bool { degradations.isBackendBlocked && isOverLimit }
 
     /// Whether a batch found damage in the backend. Intact records can be read, but no writes may be accepted: the
     /// remedy is an empty folder, and entries that are only in the journal would be lost with the old one.
-    public var isDamaged: Bool { flushDegradation?.code == .damaged }
+    public var isDamaged: Bool { degradations.flushFailure == .damaged }
 
     /// Whether peers' values should wait, because the rest of the reserved disk space is for deletes.
     public var takesDeletesOnly: Bool { folder.ballast.isHalved }
 
     /// Whether the journal is waiting for a full or read-only disk to accept writes again.
-    public var isJournalRejected: Bool { journalDegradation != nil }
+    public var isJournalRejected: Bool { degradations.isJournalRejected }
 
     /// How long the backend has been working on a batch that exceeded its timeout; `nil` when there is no such batch.
     public var flushStallMilliseconds: UInt64? {
@@ -36,7 +36,7 @@ extension NodeStorage {
 
     /// `degradation`, unless it only repeats `flushStallMilliseconds`.
     public var degradationBesidesHang: StorageError? {
-        hangDegradation == nil ? degradation : journalDegradation ?? flushDegradation
+        degradations.reasonBesidesHang(isBallastShort: folder.ballast.isShort)
     }
 
     func isOver(_ limit: Int) -> Bool {
@@ -49,11 +49,10 @@ extension NodeStorage {
     /// - Throws: the backend's errors.
     public func statistics() throws(StorageError) -> StorageStatistics {
         let figures = journal.figures
-        let isDue = nowMilliseconds - min(measuredMilliseconds, nowMilliseconds) >= 1000
-        if isDue { measuredMilliseconds = nowMilliseconds }
+        let isDue = schedule.measureIfDue()
         let backend = try flusher.statistics(refreshing: isDue)
         noteRoom(backend)
-        engineDegradation = backend.notice.isEmpty ? nil : StorageError(.inUse, backend.notice, path: folder.path)
+        degradations.noteEngine(backend.notice)
         return StorageStatistics(
             backend: backend, overlayEntries: view.overlayEntries,
             overlayBytes: view.overlayBytes,
@@ -68,15 +67,6 @@ extension NodeStorage {
         let bytes = figures.bytesFree + figures.bytesReusable
         let reserve = UInt64(max(0, settings.reserveBytes))
         guard reserve > 0, backend.capabilities.durable else { return }
-        if bytes < reserve {
-            lowDegradation = StorageError(
-                .full,
-                """
-                the disk is nearly full: \(bytes >> 20) MiB are free, and \(reserve >> 20) MiB are reserved for \
-                deletes and repairs; free some space, delete keys, or lower limits.disk_reserve_bytes
-                """, path: folder.path)
-        } else if bytes >= reserve + reserve / 4 {
-            lowDegradation = nil
-        }
+        degradations.noteRoom(bytes, reserve: reserve)
     }
 }

@@ -13,18 +13,18 @@ extension NodeStorage {
             startPendingJob()
             // Between two of many deletes this may be the only moment at which they can join a flush that lacks disk
             // space.
-            if flushDegradation != nil { startFlushIfDue() }
+            if degradations.flushFailure != nil { startFlushIfDue() }
         case .flushed(let position):
             finishFlush(at: position)
             startFlushIfDue()
         case .failed(let error):
             if failure == nil { failure = error }
         case .journalFull(let error):
-            journalDegradation = error
+            degradations.noteJournal(error)
         case .spaceReturned:
-            journalDegradation = nil
+            degradations.noteJournal(nil)
         case .flushFailed(let error):
-            flushDegradation = error
+            degradations.noteFlush(error)
         case .damagedState(let partition, _):
             // The next start would fail because of it. The state in memory is valid: it was verified when it was read,
             // or created here.
@@ -43,34 +43,12 @@ extension NodeStorage {
 
     /// Sets the time, by a monotonic clock; called about every 10 ms. Starts a flush when one is due.
     public func tick(nowMilliseconds now: UInt64) {
-        if nowMilliseconds == 0 { dirtySinceMilliseconds = now }
-        nowMilliseconds = max(now, nowMilliseconds)
-        if appended != appendedAtTick {
-            appendedAtTick = appended
-            stagedMilliseconds = nowMilliseconds
-        }
+        schedule.tick(nowMilliseconds: now, appended: appended)
         startFlushIfDue()
         pauseScrubIfBusy()
-        lookForHang()
+        degradations.lookForHang(nowMilliseconds: nowMilliseconds, longestBatch: longestBatch) { flusher.batchTakes }
         view.prefetcher.tick(now: now)
     }
-
-    /// Detects an engine that hangs. Engines wait for locks of other programs, and some do so without a limit or an
-    /// error, such as LMDB.
-    private func lookForHang() {
-        guard nowMilliseconds >= lookedForHangMilliseconds + 500 else { return }
-        lookedForHangMilliseconds = nowMilliseconds
-        guard let time = flusher.batchTakes, time > longestBatch else { return hangDegradation = nil }
-        guard hangDegradation == nil else { return }
-        hangDegradation = StorageError(
-            .inUse,
-            "the backend has not finished a write for \(time.components.seconds) s: another program, such as a shell or a "
-                + "backup, has locked its files, or the disk is hung; stop that program, or check the disk",
-            path: folder.path)
-    }
-
-    /// The time since the last change after which the storage counts as idle.
-    private static let quietMilliseconds: UInt64 = 100
 
     /// Starts a flush if the flusher is free and either the oldest change has waited long enough or there are many. The
     /// flusher rests for a multiple of its work, between batches and afterwards (`FlushPacing`). So a slow engine gets
@@ -84,18 +62,15 @@ extension NodeStorage {
         guard !view.isFlushing else {
             if isMuch {
                 flusher.hurry(isOver(settings.overlayLimitBytes / 2) ? .highest : .high)
-            } else if nowMilliseconds >= stagedMilliseconds + NodeStorage.quietMilliseconds {
+            } else if schedule.isQuiet {
                 // Nobody is waiting for the journal, so the disk need not be kept free.
                 flusher.hurry(.high)
             }
             return
         }
         guard !view.active.isEmpty else { return }
-        let waited = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
-        guard
-            isStuck || isMuch || waited >= settings.flushDelayMilliseconds && nowMilliseconds >= restUntilMilliseconds
-        else { return }
-        flushSinceMilliseconds = nowMilliseconds
+        guard isStuck || isMuch || schedule.isDue else { return }
+        schedule.beginFlush()
         pendingJob = makeJob()
         commit()
         startPendingJob()
@@ -106,16 +81,12 @@ extension NodeStorage {
     /// only a flush can release.
     /// - Returns: whether there was such a flush.
     private func takeBackStuckFlush() -> Bool {
-        guard view.isFlushing, flushDegradation?.code == .full, pendingJob == nil, durable == appended,
-            !view.active.isEmpty, nowMilliseconds >= flushSinceMilliseconds + NodeStorage.stuckMilliseconds,
-            flusher.takeBack()
+        guard view.isFlushing, degradations.flushFailure == .full, pendingJob == nil, durable == appended,
+            !view.active.isEmpty, schedule.mayTakeBack, flusher.takeBack()
         else { return false }
         view.takeBackFlush()
         return true
     }
-
-    /// The time for which a flush may lack disk space before others are merged with it.
-    private static let stuckMilliseconds: UInt64 = 1000
 
     /// Closes the active generation and turns it into a job that ends at `appended`.
     func makeJob() -> FlushJob {
@@ -140,7 +111,7 @@ extension NodeStorage {
             let parts = EngineRegister.parts(of: register.entries.reduce(64) { $0 + $1.bytes })
             if parts > 1 { view.registerParts[partition] = max(parts, view.registerParts[partition] ?? 1) }
         }
-        job.deletesFirst = flushDegradation?.code == .full
+        job.deletesFirst = degradations.flushFailure == .full
         return job
     }
 
@@ -155,15 +126,14 @@ extension NodeStorage {
 
     private func finishFlush(at position: UInt64) {
         guard view.isFlushing else { return }
-        let took = nowMilliseconds - flushSinceMilliseconds
-        restUntilMilliseconds = nowMilliseconds + FlushPacing.rest(afterFlushOf: took, rested: flusher.rested)
+        schedule.finishFlush(rested: flusher.rested)
         // Partitions are marked only now and not at the put, because the search reads the backend, which did not have
         // the values before.
         for partition in view.flushing.expiring { expiry?.mark(PartitionID(UInt16(partition))) }
         flusher.discard(view.endFlush())
         flushed = position
         flushSign.set(false)
-        flushDegradation = nil
+        degradations.noteFlush(nil)
         journal.release(upTo: position)
     }
 }

@@ -88,54 +88,23 @@ public final class NodeStorage {
     /// restarted.
     public internal(set) var failure: StorageError?
     /// Why the disk doesn't accept writes, if so: the node is degraded, its data is safe, and it recovers by itself.
-    public var degradation: StorageError? {
-        journalDegradation ?? flushDegradation ?? hangDegradation ?? ballastDegradation ?? lowDegradation
-            ?? engineDegradation
-    }
+    public var degradation: StorageError? { degradations.reason(isBallastShort: folder.ballast.isShort) }
     /// The reason, when the engine does not return from a call: no event reports that.
-    public var hang: StorageError? { hangDegradation }
-    var journalDegradation: StorageError?
-    var flushDegradation: StorageError?
+    public var hang: StorageError? { degradations.hangDegradation }
+    var degradations: Degradation
     /// The timeout of a batch. It has at most a thousand records, so no working disk takes this long.
     var longestBatch = Duration.seconds(5)
-    /// The error when the engine does not return from a batch; as of the last tick that checked.
-    var hangDegradation: StorageError?
     /// Whether the disk is full or has less free than `Settings.reserveBytes`, while the journal still accepts entries.
     /// Writes that add data should be refused then, so that deletes and repairs have room. As of the last `statistics`;
     /// ends when a quarter more is free.
-    public var isDiskLow: Bool {
-        guard journalDegradation == nil else { return false }
-        if let flushDegradation { return flushDegradation.code == .full }
-        return lowDegradation != nil || folder.ballast.isShort
-    }
-    /// The error while reserved disk space was used and has not been restored.
-    private var ballastDegradation: StorageError? {
-        guard folder.ballast.isShort else { return nil }
-        return StorageError(
-            .full,
-            "the disk is full, or has no inodes or quota left: writes other than deletes are rejected; free disk space "
-                + "or delete keys", path: folder.path)
-    }
-    var lowDegradation: StorageError?
-    /// The engine's notice, as of the last `statistics`.
-    var engineDegradation: StorageError?
+    public var isDiskLow: Bool { degradations.isDiskLow(isBallastShort: folder.ballast.isShort) }
 
     /// The position up to which the backend has everything.
     var flushed: UInt64
     /// Waits until the journal is durable up to its position.
     var pendingJob: FlushJob?
-    /// The core's clock at its last tick, and when the first change of the active generation came.
-    var nowMilliseconds: UInt64 = 0
-    var dirtySinceMilliseconds: UInt64 = 0
-    /// `appended` at the last tick, and the time of the last tick at which it had changed.
-    var appendedAtTick: UInt64 = 0
-    var lookedForHangMilliseconds: UInt64 = 0
-    var stagedMilliseconds: UInt64 = 0
-    /// When the current flush began, and until when the flusher rests after the last one.
-    var flushSinceMilliseconds: UInt64 = 0
-    var restUntilMilliseconds: UInt64 = 0
-    /// When the backend's figures were last requested.
-    var measuredMilliseconds: UInt64 = 0
+    var schedule: FlushSchedule
+    var nowMilliseconds: UInt64 { schedule.nowMilliseconds }
     var isStopped = false
     /// The level that the folder was raised to since it was opened.
     var raisedLevel: Int?
@@ -169,6 +138,8 @@ public final class NodeStorage {
         self.settings = settings
         self.folder = folder
         self.backend = backend
+        degradations = Degradation(path: folder.path)
+        schedule = FlushSchedule(flushDelayMilliseconds: settings.flushDelayMilliseconds)
         var opening = try StorageOpening(
             backend: backend, partitions: partitions, seed: settings.seed, folder: folder.identity,
             versionCache: versionCache)

@@ -1,0 +1,89 @@
+internal import KVProtocols
+
+/// The reasons why a storage cannot accept writes for now. Each begins and ends independently of the others.
+struct Degradation {
+    /// The data directory, which the errors name.
+    private let path: String
+    private var journalDegradation: StorageError?
+    private var flushDegradation: StorageError?
+    /// The error when the engine does not return from a batch; as of the last tick that checked.
+    private(set) var hangDegradation: StorageError?
+    private var lowDegradation: StorageError?
+    /// The engine's notice, as of the last `statistics`.
+    private var engineDegradation: StorageError?
+    private var lookedForHangMilliseconds: UInt64 = 0
+
+    init(path: String) { self.path = path }
+
+    /// The reason that takes precedence, if there is any.
+    func reason(isBallastShort: Bool) -> StorageError? {
+        journalDegradation ?? flushDegradation ?? hangDegradation ?? ballastDegradation(isBallastShort)
+            ?? lowDegradation ?? engineDegradation
+    }
+
+    func reasonBesidesHang(isBallastShort: Bool) -> StorageError? {
+        hangDegradation == nil ? reason(isBallastShort: isBallastShort) : journalDegradation ?? flushDegradation
+    }
+
+    func isDiskLow(isBallastShort: Bool) -> Bool {
+        guard journalDegradation == nil else { return false }
+        if let flushDegradation { return flushDegradation.code == .full }
+        return lowDegradation != nil || isBallastShort
+    }
+
+    var isJournalRejected: Bool { journalDegradation != nil }
+
+    /// Why the current flush has failed, if it has.
+    var flushFailure: StorageError.Code? { flushDegradation?.code }
+
+    var isBackendBlocked: Bool { (flushDegradation ?? hangDegradation) != nil }
+
+    /// - Parameter error: `nil` when the journal accepts entries again.
+    mutating func noteJournal(_ error: StorageError?) { journalDegradation = error }
+
+    /// - Parameter error: `nil` when the flush has finished.
+    mutating func noteFlush(_ error: StorageError?) { flushDegradation = error }
+
+    /// - Parameter notice: empty if the backend has none.
+    mutating func noteEngine(_ notice: String) {
+        engineDegradation = notice.isEmpty ? nil : StorageError(.inUse, notice, path: path)
+    }
+
+    /// Compares the free bytes with the reserve. The disk stays low until a quarter more than the reserve is free.
+    mutating func noteRoom(_ bytes: UInt64, reserve: UInt64) {
+        if bytes < reserve {
+            lowDegradation = StorageError(
+                .full,
+                """
+                the disk is nearly full: \(bytes >> 20) MiB are free, and \(reserve >> 20) MiB are reserved for \
+                deletes and repairs; free some space, delete keys, or lower limits.disk_reserve_bytes
+                """, path: path)
+        } else if bytes >= reserve + reserve / 4 {
+            lowDegradation = nil
+        }
+    }
+
+    /// Detects an engine that hangs. Engines wait for locks of other programs, and some do so without a limit or an
+    /// error, such as LMDB.
+    /// - Parameter batchTakes: takes the flusher's lock, so it is not called on every tick.
+    mutating func lookForHang(nowMilliseconds: UInt64, longestBatch: Duration, batchTakes: () -> Duration?) {
+        guard nowMilliseconds >= lookedForHangMilliseconds + 500 else { return }
+        lookedForHangMilliseconds = nowMilliseconds
+        guard let time = batchTakes(), time > longestBatch else { return hangDegradation = nil }
+        guard hangDegradation == nil else { return }
+        hangDegradation = StorageError(
+            .inUse,
+            "the backend has not finished a write for \(time.components.seconds) s: another program, such as a shell or a "
+                + "backup, has locked its files, or the disk is hung; stop that program, or check the disk",
+            path: path)
+    }
+
+    /// The error while reserved disk space was used and has not been restored.
+    private func ballastDegradation(_ isBallastShort: Bool) -> StorageError? {
+        guard isBallastShort else { return nil }
+        return StorageError(
+            .full,
+            "the disk is full, or has no inodes or quota left: writes other than deletes are rejected; free disk space "
+                + "or delete keys", path: path)
+    }
+}

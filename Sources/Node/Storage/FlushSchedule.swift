@@ -1,0 +1,59 @@
+/// Decides when the flusher gets work. Its only source of time is `tick`.
+struct FlushSchedule {
+    /// The time since the last change after which the storage counts as idle.
+    private static let quietMilliseconds: UInt64 = 100
+    /// The time for which a flush may lack disk space before others are merged with it.
+    private static let stuckMilliseconds: UInt64 = 1000
+
+    private let flushDelayMilliseconds: UInt64
+    /// The core's clock at its last tick, and when the first change of the active generation came.
+    private(set) var nowMilliseconds: UInt64 = 0
+    private var dirtySinceMilliseconds: UInt64 = 0
+    /// `appended` at the last tick, and the time of the last tick at which it had changed.
+    private var appendedAtTick: UInt64 = 0
+    private var stagedMilliseconds: UInt64 = 0
+    /// When the current flush began, and until when the flusher rests after the last one.
+    private var flushSinceMilliseconds: UInt64 = 0
+    private var restUntilMilliseconds: UInt64 = 0
+    /// When the backend's figures were last requested.
+    private var measuredMilliseconds: UInt64 = 0
+
+    init(flushDelayMilliseconds: UInt64) { self.flushDelayMilliseconds = flushDelayMilliseconds }
+
+    /// Whether the oldest change has waited long enough, and the flusher's rest is over.
+    var isDue: Bool {
+        let waited = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
+        return waited >= flushDelayMilliseconds && nowMilliseconds >= restUntilMilliseconds
+    }
+
+    var isQuiet: Bool { nowMilliseconds >= stagedMilliseconds + FlushSchedule.quietMilliseconds }
+
+    /// Whether the current flush is old enough to be merged with later changes.
+    var mayTakeBack: Bool { nowMilliseconds >= flushSinceMilliseconds + FlushSchedule.stuckMilliseconds }
+
+    mutating func tick(nowMilliseconds now: UInt64, appended: UInt64) {
+        if nowMilliseconds == 0 { dirtySinceMilliseconds = now }
+        nowMilliseconds = max(now, nowMilliseconds)
+        if appended != appendedAtTick {
+            appendedAtTick = appended
+            stagedMilliseconds = nowMilliseconds
+        }
+    }
+
+    mutating func noteFirstChange() { dirtySinceMilliseconds = nowMilliseconds }
+
+    mutating func beginFlush() { flushSinceMilliseconds = nowMilliseconds }
+
+    /// - Parameter rested: how long the flush rested between its batches, in milliseconds.
+    mutating func finishFlush(rested: UInt64) {
+        let took = nowMilliseconds - flushSinceMilliseconds
+        restUntilMilliseconds = nowMilliseconds + FlushPacing.rest(afterFlushOf: took, rested: rested)
+    }
+
+    /// Whether the backend should be measured now; `true` at most once a second.
+    mutating func measureIfDue() -> Bool {
+        let isDue = nowMilliseconds - min(measuredMilliseconds, nowMilliseconds) >= 1000
+        if isDue { measuredMilliseconds = nowMilliseconds }
+        return isDue
+    }
+}

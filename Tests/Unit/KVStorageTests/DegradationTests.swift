@@ -1,0 +1,67 @@
+import KVProtocols
+import Testing
+
+@testable import KVStorage
+
+@Suite struct DegradationTests {
+    private func hang(_ degradation: inout Degradation, at now: UInt64, for time: Duration?) {
+        degradation.lookForHang(nowMilliseconds: now, longestBatch: .seconds(5)) { time }
+    }
+
+    @Test func `each reason hides the less urgent ones until it ends`() {
+        var degradation = Degradation(path: "data")
+        func reports(_ prefix: String, isBallastShort: Bool = true) -> Bool {
+            degradation.reason(isBallastShort: isBallastShort)?.message.hasPrefix(prefix) == true
+        }
+        degradation.noteJournal(StorageError(.full, "journal"))
+        degradation.noteFlush(StorageError(.io, "flush"))
+        hang(&degradation, at: 500, for: .seconds(6))
+        degradation.noteRoom(0, reserve: 100)
+        degradation.noteEngine("notice")
+        #expect(reports("journal"))
+        degradation.noteJournal(nil)
+        #expect(reports("flush"))
+        #expect(degradation.reasonBesidesHang(isBallastShort: true)?.message == "flush")
+        degradation.noteFlush(nil)
+        #expect(reports("the backend has not finished a write for 6 s"))
+        #expect(degradation.reasonBesidesHang(isBallastShort: true) == nil)
+        hang(&degradation, at: 1_000, for: nil)
+        #expect(reports("the disk is full"))
+        #expect(reports("the disk is nearly full", isBallastShort: false))
+        degradation.noteRoom(125, reserve: 100)
+        #expect(reports("notice", isBallastShort: false))
+        degradation.noteEngine("")
+        #expect(degradation.reason(isBallastShort: false) == nil)
+    }
+
+    @Test func `the disk is low from below the reserve until a quarter more is free`() {
+        var degradation = Degradation(path: "data")
+        var isLow: [Bool] = []
+        for bytes: UInt64 in [100, 99, 124, 125, 100] {
+            degradation.noteRoom(bytes, reserve: 100)
+            isLow.append(degradation.isDiskLow(isBallastShort: false))
+        }
+        #expect(isLow == [false, true, true, false, false])
+    }
+
+    @Test func `the disk is not merely low if the journal fails, or a flush fails for another reason`() {
+        var degradation = Degradation(path: "data")
+        #expect(degradation.isDiskLow(isBallastShort: true))
+        degradation.noteFlush(StorageError(.readOnly, "flush"))
+        #expect(!degradation.isDiskLow(isBallastShort: true))
+        degradation.noteFlush(StorageError(.full, "flush"))
+        #expect(degradation.isDiskLow(isBallastShort: false))
+        degradation.noteJournal(StorageError(.full, "journal"))
+        #expect(!degradation.isDiskLow(isBallastShort: true))
+    }
+
+    @Test func `a batch hangs once it exceeds its timeout, which is checked twice a second`() {
+        var degradation = Degradation(path: "data")
+        hang(&degradation, at: 500, for: .seconds(5))
+        #expect(!degradation.isBackendBlocked)
+        hang(&degradation, at: 999, for: .seconds(6))
+        #expect(!degradation.isBackendBlocked)
+        hang(&degradation, at: 1_000, for: .seconds(6))
+        #expect(degradation.isBackendBlocked)
+    }
+}

@@ -1,0 +1,58 @@
+import Testing
+
+@testable import KVStorage
+
+@Suite struct FlushScheduleTests {
+    /// The first time from `start` on at which `condition` holds, with a tick every millisecond.
+    private func first(
+        from start: UInt64, _ schedule: inout FlushSchedule, appended: UInt64 = 0, _ condition: (FlushSchedule) -> Bool
+    ) -> UInt64? {
+        for now in start..<start + 10_000 {
+            schedule.tick(nowMilliseconds: now, appended: appended)
+            if condition(schedule) { return now }
+        }
+        return nil
+    }
+
+    @Test func `the delay starts at the first change, or at the first tick for replayed changes`() {
+        var schedule = FlushSchedule(flushDelayMilliseconds: 50)
+        #expect(first(from: 7_000, &schedule) { $0.isDue } == 7_050)
+        schedule.tick(nowMilliseconds: 8_000, appended: 0)
+        schedule.noteFirstChange()
+        #expect(first(from: 8_000, &schedule) { $0.isDue } == 8_050)
+    }
+
+    @Test func `the next flush waits for the rest that remains after the last one`() {
+        var schedule = FlushSchedule(flushDelayMilliseconds: 50)
+        schedule.tick(nowMilliseconds: 1_000, appended: 0)
+        schedule.beginFlush()
+        schedule.tick(nowMilliseconds: 1_130, appended: 0)
+        schedule.finishFlush(rested: 30)
+        // 100 ms of work earn 800 ms of rest, of which 30 ms are spent.
+        #expect(first(from: 1_130, &schedule) { $0.isDue } == 1_900)
+    }
+
+    @Test func `each new entry postpones the quiet period`() {
+        var schedule = FlushSchedule(flushDelayMilliseconds: 50)
+        schedule.tick(nowMilliseconds: 1_000, appended: 1)
+        #expect(first(from: 1_090, &schedule, appended: 2) { $0.isQuiet } == 1_190)
+    }
+
+    @Test func `a flush can be taken back a second after it began`() {
+        var schedule = FlushSchedule(flushDelayMilliseconds: 50)
+        schedule.tick(nowMilliseconds: 5_000, appended: 0)
+        schedule.beginFlush()
+        #expect(first(from: 5_000, &schedule) { $0.mayTakeBack } == 6_000)
+    }
+
+    @Test func `the backend is measured once a second, and time never goes back`() {
+        var schedule = FlushSchedule(flushDelayMilliseconds: 50)
+        var measured: [Bool] = []
+        for now: UInt64 in [5_000, 5_999, 6_000, 10] {
+            schedule.tick(nowMilliseconds: now, appended: 0)
+            measured.append(schedule.measureIfDue())
+        }
+        #expect(measured == [true, false, true, false])
+        #expect(schedule.nowMilliseconds == 6_000)
+    }
+}
