@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// The real path of a folder. People keep data behind links (`/var/lib/kv` on another disk, macOS's `/tmp`). Links
 /// above the folder, and one in place of it, are resolved once, here. Inside a data folder no link is followed.

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 internal import Glibc
-#else
-internal import Darwin
-#endif
 internal import KVProtocols
 
 /// Runs the journal on a thread of its own. Frames gather during a sync; all that wait then become one write and one

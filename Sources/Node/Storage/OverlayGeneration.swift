@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 internal import Glibc
-#else
-internal import Darwin
-#endif
 internal import KVProtocols
 
 /// A key in the form in which the overlay looks it up and sorts it: by whole runs of bytes, not byte by byte.

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 internal import Glibc
-#else
-internal import Darwin
-#endif
 
 /// The system's information about the calling thread's time.
 enum ThreadOccupancy {

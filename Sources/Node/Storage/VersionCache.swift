@@ -1,8 +1,4 @@
-#if canImport(Glibc)
 internal import Glibc
-#else
-internal import Darwin
-#endif
 internal import KVProtocols
 
 /// The versions of recently written or requested keys, so that another write of the same key need not ask the engine

@@ -34,7 +34,6 @@ import Testing
         #expect(again.identity == folder.identity)
     }
 
-    #if os(Linux)
     @Test func `a process that is being started, which has copies of all descriptors, keeps no lock`() throws {
         let place = try TestFolder(isCreated: false)
         let folder = try DataFolder(path: place.path, backendType: "fake")
@@ -47,7 +46,6 @@ import Testing
         folder.release()
         #expect(opens(place.path, "fake"))
     }
-    #endif
 
     @Test func `another backend's folder is refused`() throws {
         let place = try TestFolder(isCreated: false)

@@ -50,7 +50,6 @@ import Testing
         }
     }
 
-    #if os(Linux)
     @Test func `a thread that works is occupied`() throws {
         let before = try #require(ThreadOccupancy.nanoseconds())
         let start = Clocks.monotonicNanoseconds()
@@ -58,5 +57,4 @@ import Testing
         let after = try #require(ThreadOccupancy.nanoseconds())
         #expect(after > before)
     }
-    #endif
 }
