@@ -15,8 +15,9 @@ struct RestoreSnapshot: AsyncParsableCommand {
             command reports them and exits with status 4. To resume an interrupted restore, run the same command \
             again. It skips keys that are already present, unless --overwrite is set.
 
-            With --overwrite, stop other clients from writing these keys. A write with an unknown outcome is \
-            retried and may take effect late, overwriting another client's newer value.
+            Writes are conditional, and are retried if their outcome is unknown. If another client has changed the \
+            key in the meantime, its value is kept and reported, even with --overwrite. Only a corrupt key is \
+            overwritten unconditionally; if that outcome is unknown, the command exits with status 6.
 
             Restored keys keep their expiry times and get new versions, higher than those of the original cluster. \
             The whole snapshot is verified before the first write, unless it is read from a pipe. Transactions \
@@ -54,10 +55,11 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let named = above.flatMap { KVProtocols.Version($0) }?.ballot.counter ?? 0
         // A pipe from an older release reveals its versions only as it is read.
         var counter = max(highest, named, reader.head.counter ?? 0)
-        let writer = RestoreWriter(store: try await client.store(), overwrites: overwrite)
+        let writer = ImportWriter(
+            store: try await client.store(), overwrites: overwrite, isDryRun: false, purpose: .restoring)
         let bar = ProgressBar()
         defer { bar.end() }
-        var counts = RestoreWriter.Counts()
+        var counts = RestoreCounts()
         while let records = try RestoreSnapshot.next(from: &reader, written: counts.written) {
             counter = max(counter, RestoreSnapshot.highestCounter(in: records))
             try await floor?.raise(above: counter)
@@ -78,12 +80,13 @@ struct RestoreSnapshot: AsyncParsableCommand {
         guard counts.different == 0 else {
             var examples = counts.examples.joined(separator: ", ")
             if counts.different > counts.examples.count { examples += ", ..." }
+            let remedy =
+                overwrite
+                ? "another client changed them during the restore; run it again to replace them"
+                : "use --overwrite to replace existing values"
             throw CommandFailure(
                 .preconditionFailed,
-                """
-                skipped \(counted(counts.different, "existing key")) with a different value: \(examples); use \
-                --overwrite to replace existing values
-                """)
+                "skipped \(counted(counts.different, "existing key")) with a different value: \(examples); \(remedy)")
         }
     }
 
@@ -112,18 +115,23 @@ struct RestoreSnapshot: AsyncParsableCommand {
         }
     }
 
+    /// Writes each key separately, because transactions have lower limits, and older clusters have none.
     private static func restore(
-        _ records: [SnapshotRecord], _ writer: RestoreWriter, _ counts: inout RestoreWriter.Counts
+        _ records: [SnapshotRecord], _ writer: ImportWriter, _ counts: inout RestoreCounts
     ) async throws {
-        try await withThrowingTaskGroup(of: (Key, RestoreWriter.Outcome).self) { group in
+        try await withThrowingTaskGroup(of: (Key, ImportOutcome).self) { group in
             var next = 0
             func start() {
-                let entry = records[next]
+                let (key, record) = (records[next].key, records[next].record)
+                let entry = ImportEntry(key: key, value: record.value ?? [], expiresAt: record.expiresAt)
                 next += 1
-                group.addTask { (entry.key, try await writer.put(entry)) }
+                group.addTask { (key, try await writer.write([entry])) }
             }
             while next < min(concurrency, records.count) { start() }
             while let (key, outcome) = try await group.next() {
+                if let failure = outcome.failures.first {
+                    throw CommandFailure(.error, "cannot restore \(failure). Run the same command again to resume")
+                }
                 counts.add(key, outcome)
                 if next < records.count { start() }
             }

@@ -6,20 +6,40 @@ import KVSystem
 /// Writes entries that share a slot.
 ///
 /// Every write requires that its key is absent or still has the version just read. After an unknown outcome the keys
-/// are read again, and a delayed write cannot replace another client's newer value.
+/// are read again, and a delayed write cannot replace another client's newer value. `replaceUnreadable` is the only
+/// exception.
 struct ImportWriter: Sendable {
     private struct Write {
         let entry: ImportEntry
-        var replacing: KVProtocols.Version?
+        var replacing: Entry?
+        /// Whether an earlier attempt had an unknown outcome.
+        var isInDoubt = false
+
+        /// Whether the key was written or deleted since it was read. Its version does not show that, because a failover
+        /// can change the version alone.
+        func isOutdated(by stored: Entry?) -> Bool {
+            guard let stored else {
+                return replacing.map { $0.expiresAt ?? .max > Clocks.wallMilliseconds() } ?? false
+            }
+            return stored.value != replacing?.value || stored.expiresAt != replacing?.expiresAt
+        }
     }
 
-    private static let retryTimeout = Duration.seconds(30)
+    private enum Attempt {
+        case done
+        case conflict
+        case rejected(String)
+    }
+
     /// Expiry times are sent as TTLs, so latency shifts them slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
 
     let store: StoreClient
     let overwrites: Bool
     let isDryRun: Bool
+    var purpose = WritePurpose.importing
+
+    private var rewrites: Bool { overwrites && purpose == .restoring }
 
     func write(_ entries: [ImportEntry]) async throws -> ImportOutcome {
         var outcome = ImportOutcome()
@@ -35,33 +55,59 @@ struct ImportWriter: Sendable {
     }
 
     private func write(_ all: [Write], _ outcome: inout ImportOutcome) async throws {
-        let deadline = ContinuousClock.now + Self.retryTimeout
+        let deadline = ContinuousClock.now + purpose.retryTimeout
         var writes = all
-        var needsRead = isDryRun
+        // Without a first read, a rewrite could not tell an old value from one that followed its own attempt.
+        var needsRead = isDryRun || rewrites
         var conflicts = 0
         while conflicts < 3 || (writes.count == 1 && ContinuousClock.now < deadline) {
-            let now = Clocks.wallMilliseconds()
-            let live = writes.filter { $0.entry.expiresAt == 0 || $0.entry.expiresAt > now }
-            outcome.expired += writes.count - live.count
-            writes = live
-            do throws(StoreError) {
-                if needsRead { writes = try await compare(writes, &outcome) }
-                needsRead = true
-                if try await commit(writes) { return outcome.written += writes.count }
-                conflicts += 1
-            } catch {
-                if error.kind == .invalid { return try await isolate(writes, error.message, &outcome) }
-                guard error.isTemporary, ContinuousClock.now < deadline else {
-                    let key = ImportReport.quoted(writes.first?.entry.key.bytes ?? [])
-                    throw CommandFailure(
-                        .error,
-                        "the import stopped at \(key): \(error.message). The totals omit requests that were in "
-                            + "progress. To resume, fix the cause and run the same command again")
-                }
-                try await Task.sleep(for: .milliseconds(200))
+            guard let key = writes.first?.entry.key else { return }
+            let result: Attempt = try await purpose.run(at: key, Retry(for: deadline - .now)) {
+                defer { needsRead = true }
+                return try await attempt(&writes, needsRead: needsRead, &outcome)
+            }
+            switch result {
+            case .done: return outcome.written += writes.count
+            case .conflict: conflicts += 1
+            case .rejected(let reason): return try await isolate(writes, reason, &outcome)
             }
         }
         try await isolate(writes, "another client keeps changing it", &outcome)
+    }
+
+    /// Moves the entries that need no write from `writes` to `outcome`, and sends the others.
+    private func attempt(
+        _ writes: inout [Write], needsRead: Bool, _ outcome: inout ImportOutcome
+    ) async throws -> Attempt {
+        let now = Clocks.wallMilliseconds()
+        let live = writes.filter { $0.entry.expiresAt == 0 || $0.entry.expiresAt > now }
+        outcome.expired += writes.count - live.count
+        writes = live
+        do throws(StoreError) {
+            if needsRead { writes = try await compare(writes, &outcome) }
+            return try await commit(writes) ? .done : .conflict
+        } catch {
+            if error.kind == .invalid, purpose == .importing { return .rejected(error.message) }
+            if error.mayHaveHappened { for index in writes.indices { writes[index].isInDoubt = true } }
+            let isUnreadable = error.kind == .unavailable && error.code == "storage_failed"
+            guard isUnreadable, rewrites, writes.count == 1, !writes[0].isInDoubt else { throw CommandFailure(error) }
+            try await replaceUnreadable(writes[0].entry)
+            return .done
+        }
+    }
+
+    /// A key without an intact replica has no version to require, and only an unconditional write repairs it. That
+    /// write is not retried after an unknown outcome.
+    private func replaceUnreadable(_ entry: ImportEntry) async throws(CommandFailure) {
+        do throws(StoreError) {
+            try await store.put(entry.key.description, entry.value, ttl: Self.ttl(of: entry))
+        } catch {
+            guard error.kind == .outcomeUnknown else { throw CommandFailure(error) }
+            throw CommandFailure(
+                .outcomeUnknown,
+                "the write that replaces the unreadable key \(entry.key) may still take effect: \(error.message). "
+                    + "Run the same command again to resume")
+        }
     }
 
     /// Writes the entries separately, so that one that fails does not affect the others.
@@ -74,19 +120,33 @@ struct ImportWriter: Sendable {
 
     /// Reads the keys and returns the writes that are still needed.
     private func compare(_ writes: [Write], _ outcome: inout ImportOutcome) async throws(StoreError) -> [Write] {
-        let results = try await store.batch(writes.map { .get($0.entry.key.description) })
-        for result in results { if let error = result.error { throw error } }
         var needed: [Write] = []
-        for (write, result) in zip(writes, results) {
-            if let stored = result.entry, matches(stored, write.entry) {
+        for (var write, stored) in zip(writes, try await read(writes)) {
+            if rewrites, write.isInDoubt, write.isOutdated(by: stored) {
+                // The change is this writer's own, or may have followed it and must be kept.
+                if stored?.value == write.entry.value {
+                    outcome.written += 1
+                } else {
+                    outcome.different.append(ImportReport.quoted(write.entry.key.bytes))
+                }
+            } else if !rewrites, let stored, matches(stored, write.entry) {
                 outcome.present += 1
-            } else if result.entry == nil || overwrites {
-                needed.append(Write(entry: write.entry, replacing: result.entry?.version))
+            } else if stored == nil || overwrites {
+                write.replacing = stored
+                needed.append(write)
             } else {
                 outcome.different.append(ImportReport.quoted(write.entry.key.bytes))
             }
         }
         return needed
+    }
+
+    private func read(_ writes: [Write]) async throws(StoreError) -> [Entry?] {
+        // A single get goes straight to the leader, and returns the value without encoding it.
+        if writes.count == 1 { return [try await store.get(writes[0].entry.key.description)] }
+        let results = try await store.batch(writes.map { .get($0.entry.key.description) })
+        for result in results { if let error = result.error { throw error } }
+        return results.map(\.entry)
     }
 
     private func matches(_ stored: Entry, _ entry: ImportEntry) -> Bool {
@@ -102,7 +162,7 @@ struct ImportWriter: Sendable {
         do throws(StoreError) {
             try await store.put(
                 first.entry.key.description, first.entry.value, ttl: Self.ttl(of: first.entry),
-                first.replacing.map { .ifVersion($0) } ?? .ifAbsent)
+                first.replacing.map { .ifVersion($0.version) } ?? .ifAbsent)
             return true
         } catch {
             guard error.kind == .conflict else { throw error }
@@ -126,7 +186,7 @@ struct ImportWriter: Sendable {
             json.name("key")
             json.string(utf8: write.entry.key.bytes)
             json.name(write.replacing == nil ? "absent" : "version")
-            if let version = write.replacing { json.string(version) } else { json.boolean(true) }
+            if let version = write.replacing?.version { json.string(version) } else { json.boolean(true) }
             json.endObject()
         }
         json.endArray()

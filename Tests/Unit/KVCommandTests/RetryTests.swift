@@ -72,7 +72,7 @@ import Testing
             try await SaveSnapshot.page(clock.repetition(.seconds(30))) { throw failure }
         }
         await #expect(throws: failure) {
-            try await RestoreWriter.put("k", clock.repetition(.seconds(60))) { throw failure }
+            try await WritePurpose.restoring.run(at: Key("k"), clock.repetition(.seconds(60))) { throw failure }
         }
         #expect(clock.pauses == 0)
     }
@@ -82,26 +82,36 @@ import Testing
         var failures = [
             CommandFailure(.noQuorum, "electing", isTransient: true),
             CommandFailure(.outcomeUnknown, "late", isTransient: true),
-            // Deleted between the attempt to create it and the look at it.
-            CommandFailure(.notFound, "gone"),
         ]
-        let outcome = try await RestoreWriter.put("k", clock.repetition(.seconds(60))) {
+        let outcome: String = try await WritePurpose.restoring.run(at: Key("k"), clock.repetition(.seconds(60))) {
             if !failures.isEmpty { throw failures.removeFirst() }
-            return .present
+            return "present"
         }
-        #expect(outcome == .present)
-        #expect(clock.pauses == 3)
+        #expect(outcome == "present")
+        #expect(clock.pauses == 2)
     }
 
     @Test func `a key that can't be put for a minute is named, with the last failure's code`() async throws {
         let clock = Clock()
         let failure = await #expect(throws: CommandFailure.self) {
-            try await RestoreWriter.put("the key", clock.repetition(.seconds(60))) {
+            try await WritePurpose.restoring.run(at: Key("the key"), clock.repetition(.seconds(60))) {
                 throw CommandFailure(.outcomeUnknown, "late", isTransient: true)
             }
         }
         #expect(clock.pauses == 120)
         #expect(failure?.code == .outcomeUnknown)
         #expect(failure?.message.hasPrefix("the key could not be written: late") == true)
+    }
+
+    @Test func `an import that runs out of time names the key and exits with status 1`() async throws {
+        let clock = Clock()
+        let failure = await #expect(throws: CommandFailure.self) {
+            try await WritePurpose.importing.run(at: Key("k"), clock.repetition(WritePurpose.importing.retryTimeout)) {
+                throw CommandFailure(.outcomeUnknown, "late", isTransient: true)
+            }
+        }
+        #expect(clock.pauses == 60)
+        #expect(failure?.code == .error)
+        #expect(failure?.message.hasPrefix(#"the import stopped at "k": late. "#) == true)
     }
 }
