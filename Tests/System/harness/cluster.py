@@ -14,13 +14,15 @@ class Cluster:
 
     `backend` is a backend type, or a dictionary of types by server name. `settings` go into the configuration's
     `cluster` section, and `extra(name)` into each server's section. As a context manager, the cluster starts, waits
-    until it is healthy, and is killed on exit."""
+    until it is healthy, and is killed on exit.
 
-    def __init__(self, executable, folder, nodes=3, backend="lmdb", settings=None, extra=lambda name: {}):
-        self.executable, self.folder = executable, os.path.abspath(folder)
+    A `network`, such as those of Nemesis/network.py, gives each server its own address and namespace."""
+
+    def __init__(self, executable, folder, nodes=3, backend="lmdb", settings=None, extra=lambda name: {}, network=None):
+        self.executable, self.folder, self._network = executable, os.path.abspath(folder), network
         self.nodes = configuration.node_names(nodes)
-        self.http = {name: free_address() for name in (CONTROLLER, *self.nodes)}
-        self.peers = {name: free_address() for name in self.nodes}
+        self.http = {name: self._address(name) for name in (CONTROLLER, *self.nodes)}
+        self.peers = {name: self._address(name) for name in self.nodes}
         self.path = os.path.join(self.folder, "cluster.json")
         backends = dict.fromkeys(self.http, backend) if isinstance(backend, str) else backend
         settings = {"replication": configuration.majority(min(3, nodes))} | (settings or {})
@@ -29,9 +31,14 @@ class Cluster:
         configuration.write(self.path, content)
         self.servers = {name: self._server(name) for name in self.http}
 
+    def _address(self, name):
+        host, port = free_address()
+        return self._network.addresses[name] if self._network else host, port
+
     def _server(self, name):
         command = configuration.server_command(self.executable, self.path, name)
-        return processes.Server(name, command, os.path.join(self.folder, f"{name}.log"))
+        namespace = self._network.namespace(name) if self._network else None
+        return processes.Server(name, command, os.path.join(self.folder, f"{name}.log"), namespace=namespace)
 
     def __enter__(self):
         try:
