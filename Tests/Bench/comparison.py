@@ -72,7 +72,7 @@ def summarize(turns):
     for row in rows:
         for name, routings in (("ratios", [row["routing"]]), ("ratios_to_best", ROUTINGS)):
             reference = best_etcd(rows, row["operation"], routings)["rates"]
-            row[name] = [rate / other for rate, other in zip(row["rates"], reference, strict=True)]
+            row[name] = report.ratios(row["rates"], reference)
     return sorted(rows, key=lambda row: (OPERATIONS.index(row["operation"]), row["routing"], row["system"] == "etcd"))
 
 

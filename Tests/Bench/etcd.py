@@ -24,7 +24,8 @@ class Etcd(Cluster):
         super().__init__(folder)
         self.cluster = EtcdCluster(executable, folder)
         self.servers = self.members = list(self.cluster.servers.values())
-        self.ports = [port for _, port in self.cluster.http.values()]
+        self.http = self.cluster.http
+        self.ports = [port for _, port in self.http.values()]
 
     def find_problem(self):
         return self.cluster.find_problem()
@@ -49,10 +50,15 @@ class Etcd(Cluster):
         """The member that leads; any keys, because it leads all."""
         return list(self.cluster.servers).index(self.cluster.leader()), random.sample(range(1_000), 4)
 
-    def put_once(self, client, number):
-        body = f'{{"key":"{encoded(key_name(number))}","value":"{encoded("v" * 100)}"}}'
-        status, _, answer = client.ask("POST", "/v3/kv/put", JSON, body.encode())
-        return status, json.loads(answer)["header"]["raft_term"] if status == 200 else None
+    def leader_of(self, key):
+        return self.cluster.leader()
+
+    def request(self, kind, key, timeout_ms):
+        path, value = ("/v3/kv/range", {}) if kind == "get" else ("/v3/kv/put", {"value": encoded("v" * 100)})
+        return "POST", path, JSON, json.dumps({"key": encoded(key)} | value).encode()
+
+    def decided_by(self, headers, body):
+        return json.loads(body)["header"]["raft_term"]
 
 
 def encoded(text):

@@ -9,7 +9,9 @@ import threading
 import time
 
 import load
+from harness.waiting import eventually
 from machine import BenchError
+from probe import Probe
 from servers import key_name
 
 CHUNK = 1 << 20
@@ -36,7 +38,7 @@ def rereplication(cluster, megabytes, value_bytes, rounds, say):
     say(f"{cluster.name}: loading {keys:,} keys of {value_bytes:,} bytes")
     cluster.load(keys, value_bytes)
     cluster.drain()
-    _await_spread(cluster, 60)
+    _await_spread(cluster)
     results = []
     for number in range(rounds):
         result = _heal(cluster, keys, value_bytes, True)
@@ -64,19 +66,18 @@ def _heal(cluster, keys, value_bytes, has_clients):
     if has_clients:
         result |= {"load_seconds": load_seconds, "calm": load.run(cluster, "put", keys, load_seconds, rate=RATE)}
     last = _last_event(cluster)
-    killed = time.monotonic()
-    victim.kill()
+    probe = Probe(cluster).inject(victim.kill)
     others = _without(cluster, victim)
-    _await_event(others, "rereplication_started", last, 600)
+    _await_event(probe, "rereplication_started", last)
     if has_clients:
         result["meanwhile"] = load.run(
             others, "put", keys, load_seconds, rate=RATE, allowed=("status 503", "status 504"))
-    event = _await_event(others, "rereplication_finished", last, 600)
+    since_kill, event = _await_event(probe, "rereplication_finished", last)
     seconds = event["duration_ms"] / 1_000
-    result |= {"seconds": seconds, "seconds_from_kill": time.monotonic() - killed}
+    result |= {"seconds": seconds, "seconds_from_kill": since_kill}
     reference = _reference(cluster.folder, moved)
     victim.start()
-    _await_spread(cluster, 600)
+    _await_spread(cluster)
     return result | {"reference_seconds": reference, "share": reference / seconds}
 
 
@@ -89,7 +90,7 @@ def draining(cluster, rounds, say):
     cluster.load(keys)
     results = []
     for number in range(rounds):
-        _await_spread(cluster, 60)
+        _await_spread(cluster)
         node = cluster.members[number % len(cluster.members)]
         others = _without(cluster, node)
         calm = load.run(others, "put", keys, seconds, rate=RATE)
@@ -118,27 +119,21 @@ def _without(cluster, victim):
 
 def _records(cluster, victim, keys):
     """How many records a member holds, from its backend; about three quarters of all, or the figure is not to be used."""
-    deadline = time.monotonic() + 30
-    while time.monotonic() < deadline:
-        found = next(node for node in cluster.ask("/nodes")["nodes"] if node["name"] == victim.name)
-        if 0.6 * keys < found["keys"] < 0.9 * keys:
-            return found["keys"]
-        time.sleep(0.2)
-    raise BenchError(f"{cluster.name}: {victim.name} holds {found['keys']:,} of {keys:,} records")
+    def held():
+        found = next(node for node in cluster.ask("/nodes")["nodes"] if node["name"] == victim.name)["keys"]
+        return 0.6 * keys < found < 0.9 * keys and found
+
+    return eventually(held, f"{victim.name} holds about three quarters of {keys:,} records", 30)
 
 
-def _await_spread(cluster, patience):
+def _await_spread(cluster):
     """Until the replicas are spread evenly and nothing moves. An event that a rebalancing has ended would not do: leaders are
     evened out as well, and by themselves."""
-    deadline = time.monotonic() + patience
-    while time.monotonic() < deadline:
-        cluster.await_healthy()
-        partitions = cluster.ask("/partitions")
-        held = [node["replicas"] for node in cluster.ask("/nodes")["nodes"]]
-        if not partitions["work"] and max(held) - min(held) <= 1:
-            return
-        time.sleep(0.2)
-    raise BenchError(f"{cluster.name}: the members hold {held} replicas after {patience} s")
+    def uneven():
+        work, held = cluster.ask("/partitions")["work"], [node["replicas"] for node in cluster.ask("/nodes")["nodes"]]
+        return (work or max(held) - min(held) > 1) and f"the members hold {held} replicas"
+
+    cluster.await_healthy(600, lambda: cluster.find_problem() or uneven())
 
 
 def _events(cluster, after):
@@ -150,14 +145,11 @@ def _last_event(cluster):
     return max((event["id"] for event in _events(cluster, 0)), default=0)
 
 
-def _await_event(cluster, kind, after, patience):
-    deadline = time.monotonic() + patience
-    while time.monotonic() < deadline:
-        for event in _events(cluster, after):
-            if event["kind"] == kind:
-                return event
-        time.sleep(0.05)
-    raise BenchError(f"{cluster.name}: no {kind} in {patience} s: {[event['kind'] for event in _events(cluster, after)]}")
+def _await_event(probe, kind, after):
+    def find():
+        return next((event for event in _events(probe.cluster, after) if event["kind"] == kind), None)
+
+    return probe.seconds_until(find, kind, 600, interval=0.05), find()
 
 
 def _reference(folder, count):

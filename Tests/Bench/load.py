@@ -7,7 +7,9 @@ import tempfile
 import threading
 import time
 
+from harness import processes
 from machine import BenchError, connections, cpu_seconds
+from servers import kv_binary
 
 CONNECTIONS = 64
 SETTLE = 1.0
@@ -20,7 +22,24 @@ PATIENCE = 60
 """Seconds that the generator may need beside those that it measures and waits, before it is killed."""
 
 generator = None
-"""The executable `kv`; whoever measures sets it."""
+"""The `kv` that generates the load, if it is not the one under test."""
+
+
+def command(ports, **options):
+    """Each keyword is an option of `kv bench cluster`. True gives a flag; None and False leave the option out."""
+    words = [generator or kv_binary(), "bench", "cluster", *(f"127.0.0.1:{port}" for port in ports)]
+    for name, value in options.items():
+        if value is not None and value is not False:
+            words += [f"--{name.replace('_', '-')}", *([] if value is True else [str(value)])]
+    return words
+
+
+def bench(ports, **options):
+    """The generator's own report, without the checks and the CPU times of `run`."""
+    with tempfile.NamedTemporaryFile(suffix=".json") as file:
+        processes.output(command(ports, json=file.name, **options))
+        with open(file.name) as text:
+            return json.load(text)
 
 
 def run(cluster, what, keys, seconds, check=False, count=CONNECTIONS, value_bytes=100, rate=None, allowed=()):
@@ -34,15 +53,12 @@ def run(cluster, what, keys, seconds, check=False, count=CONNECTIONS, value_byte
     count = -(-count // members) * members
     place = f"{cluster.name}, {what}"
     with tempfile.NamedTemporaryFile(suffix=".json") as file:
-        command = [
-            generator, "bench", "cluster", *(f"127.0.0.1:{port}" for port in cluster.ports), "--target", cluster.kind,
-            "--mix", what, "--distribution", "uniform", "--connections", str(count), "--records", str(keys),
-            "--value-bytes", str(value_bytes), "--seconds", str(seconds), "--warm-up", "0", "--no-load",
-            "--seed", str(time.monotonic_ns() % 1_000_000), "--timeout", str(TIMEOUT), "--json", file.name]
-        command += ["--check"] if check else []
-        command += ["--rate", str(rate)] if rate else []
+        words = command(
+            cluster.ports, target=cluster.kind, mix=what, distribution="uniform", connections=count, records=keys,
+            value_bytes=value_bytes, seconds=seconds, warm_up=0, no_load=True, seed=time.monotonic_ns() % 1_000_000,
+            timeout=TIMEOUT, json=file.name, check=check, rate=rate or None)
         before = cpu_seconds(cluster.pids)
-        status, output, spread, generator_seconds = _generate(command, cluster.ports, count, seconds)
+        status, output, spread, generator_seconds = _generate(words, cluster.ports, count, seconds)
         drained = cluster.drain()
         time.sleep(max(0, SETTLE - drained))
         used = cpu_seconds(cluster.pids) - before

@@ -2,13 +2,21 @@
 
 import os
 import platform
+import subprocess
 import time
+
+from harness.program import ROOT
 
 TICK = 1 / os.sysconf("SC_CLK_TCK")
 
 
 class BenchError(OSError):
     """Why the benchmark can't go on, or must not be believed."""
+
+
+def install(packages):
+    if packages:
+        subprocess.run([os.path.join(ROOT, ".ci", "install-packages"), *packages], check=True)
 
 
 def cpu_seconds(pids):

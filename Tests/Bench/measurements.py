@@ -6,11 +6,11 @@ from typing import Any, Callable
 import catchup
 import comparison
 import etcd
+import failover
 import healing
 import redis
 import report
 import scale
-import scenarios
 import servers
 import transacting
 import uncached
@@ -28,7 +28,7 @@ class Bench:
     """That `throughput` left stopped, with their data."""
 
     def store(self, name, backend="lmdb", nodes=4, **options):
-        return servers.Store(self.programs["kv"], backend, f"{self.folder}/{name}", nodes=nodes, **options)
+        return servers.Store(f"{self.folder}/{name}", backend, nodes, **options)
 
     def etcd(self, name):
         return etcd.Etcd(self.programs["etcd"], f"{self.folder}/{name}")
@@ -52,10 +52,11 @@ def throughput(bench, results):
 def transactions(bench, results):
     given = bench.given
     store, other = bench.store("transactions", nodes=3), bench.etcd("transactions-etcd")
-    turns = list(transacting.run(store, other, given.keys, given.rounds, given.seconds, given.warm_up, bench.say))
+    turns = transacting.run(store, other, given)
     found = transacting.ratios(turns, store.name, other.name)
     results["transactions"] = {"rounds": turns, "ratios": found}
-    return f"Transactions of two puts, lmdb, three nodes; median and range of {given.rounds} rounds\n\n{transacting.text(found)}"
+    text = report.table(["ratio", "median (range)"], [[name, report.spread(each)] for name, each in found.items()])
+    return f"Transactions of two puts, lmdb, three nodes; median and range of {given.rounds} rounds\n\n{text}"
 
 
 def latency(bench, results):
@@ -86,7 +87,7 @@ def overload(bench, results):
 
 def curves(bench, results):
     points = results["scale"] = []
-    for point in scale.everything(bench.programs["kv"], bench.folder, bench.given.quick, bench.say):
+    for point in scale.everything(bench.store, bench.given.quick, bench.say):
         points.append(point)
     return f"One thing changed at a time, lmdb\n\n{report.scale(points)}"
 
@@ -94,14 +95,14 @@ def curves(bench, results):
 def memory(bench, results):
     given = bench.given
     store = bench.store("memory", nodes=given.nodes)
-    found = results["memory"] = scenarios.resident(store, given.memory_keys, given.seconds, bench.say)
+    found = results["memory"] = scale.resident(store, given.memory_keys, given.seconds, bench.say)
     return f"Memory, lmdb, {found['keys']:,} keys in all, three replicas on {given.nodes} nodes\n\n{report.resident(found)}"
 
 
-def failover(bench, results):
+def leader_kills(bench, results):
     kills = {}
     for cluster in (bench.store("failover"), bench.etcd("failover-etcd")):
-        kills[cluster.name] = scenarios.failover(cluster, bench.given.kills, bench.say)
+        kills[cluster.name] = failover.measure(cluster, bench.given.kills)
     summary, text = report.failover(kills)
     results["failover"] = {"summary": summary, "kills": kills}
     return f"SIGKILL of a leader to the next write of its keys, through another member (etcd: JSON gateway)\n\n{text}"
@@ -127,7 +128,7 @@ def draining(bench, results):
 
 def returning(bench, results):
     given = bench.given
-    store = servers.Store(bench.programs["kv"], "lmdb", f"{bench.folder}/catch-up", nodes=3)
+    store = bench.store("catch-up", nodes=3)
     found = results["catch-up"] = catchup.away(store, given.memory_keys, given.missed, 100, bench.say)
     return (
         f"A node that missed {found['missed']:,} writes to {found['keys']:,} keys, lmdb, all keys on each of three nodes\n\n"
@@ -136,6 +137,6 @@ def returning(bench, results):
 
 ALL = {
     "throughput": throughput, "latency": latency, "transactions": transactions, "overload": overload, "scale": curves, "memory": memory,
-    "uncached": uncached_reads, "failover": failover, "healing": again, "draining": draining,
+    "uncached": uncached_reads, "failover": leader_kills, "healing": again, "draining": draining,
     "catch-up": returning}
 """By the names that `--only` takes, in the order in which they are run."""

@@ -81,10 +81,9 @@ class Redis(Cluster):
 
     def load(self, count, value_bytes=100):
         """By the generator, which knows which master holds which key."""
-        done = subprocess.run([
-            load.generator, "bench", "cluster", *(f"127.0.0.1:{port}" for port in self.ports), "--target", "redis",
-            "--mix", "get", "--records", str(count), "--value-bytes", str(value_bytes), "--warm-up", "0", "--seconds", "1",
-            "--check"], capture_output=True, text=True, timeout=LOADING)
+        command = load.command(
+            self.ports, target="redis", mix="get", records=count, value_bytes=value_bytes, warm_up=0, seconds=1, check=True)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=LOADING)
         if done.returncode != 0:
             raise BenchError(f"redis: loading keys failed: {done.stdout}{done.stderr}")
 

@@ -6,11 +6,13 @@ import statistics
 
 import redis_load
 import redis_systems
+import report
 from harness.program import say
 from harness.redis_servers import ReferenceRedis
 from harness.waiting import eventually
 from machine import BenchError
 from redis_load import CONNECTIONS, VALUE, call, fill, request
+from rounds import alternate
 
 ROWS = {
     "set": ("SET / durable Redis", "generated SET", "durable Redis SET", 1),
@@ -97,42 +99,34 @@ def prepare(given, leader, follower, plain, durable):
 
 def measure(given, folder):
     with (
-        redis_systems.store(folder) as cluster,
+        redis_systems.store(folder) as store,
         redis_systems.durable_redis(folder) as durable,
         ReferenceRedis(f"{folder}/plain") as plain,
     ):
-        leader = cluster.leader()
+        cluster, leader = store.cluster, store.cluster.leader()
         loads = prepare(given, cluster.redis(leader), cluster.redis(cluster.followers()[0]), plain.address, durable)
 
         def run(name, seconds):
             # Deferred work of the previous load must not slow this one.
-            redis_systems.drain(cluster)
+            store.drain(redis_systems.DRAIN_SECONDS)
             eventually(lambda: b"aof_rewrite_in_progress:0" in call(durable, "INFO"), "Redis has rewritten its log")
             rate = loads[name](seconds)
             if cluster.leader() != leader:
                 raise BenchError(f"the leader changed during '{name}'; repeat the run on an idle machine")
+            say(f"{name}: {rate:.0f}/s")
             return rate
 
         say("warming up")
         for name, _ in itertools.product(loads, range(2)):
             run(name, given.seconds / 4)
-        rounds = []
-        for number in range(given.rounds):
-            rounds.append({name: run(name, given.seconds) for name in list(loads)[:: -1 if number % 2 else 1]})
-            say(", ".join(f"{name} {rounds[-1][name]:.0f}/s" for name in loads))
-    report(given, rounds)
+        say("measuring")
+        rounds = alternate(loads, given.rounds, lambda name: run(name, given.seconds))
+    head = ["load", "operations/s", "baseline operations/s", "ratio: median (range)", "target"]
+    report.show(head, [cells(given, rounds, *ROWS[row]) for row in given.rows])
 
 
-def report(given, rounds):
-    print("| load | operations/s | baseline operations/s | ratio: median (range) | target |\n|---|---|---|---|---|")
-    for row in given.rows:
-        label, load, baseline, target = ROWS[row]
-        ratios = [rates[load] / rates[baseline] for rates in rounds]
-        median = statistics.median(ratios)
-        cells = [
-            label.format(small=given.elements // 10, large=given.elements),
-            *(f"{statistics.median(rates[name] for rates in rounds):,.0f}" for name in (load, baseline)),
-            f"{median:.2f} ({min(ratios):.2f} to {max(ratios):.2f})",
-            "none" if target is None else f"{target}, {'met' if median >= target else 'missed'}",
-        ]
-        print(f"| {' | '.join(cells)} |")
+def cells(given, rounds, label, load, baseline, target):
+    rates = [[found[name] for found in rounds] for name in (load, baseline)]
+    is_met = target and statistics.median(report.ratios(*rates)) >= target
+    verdict = "none" if target is None else f"{target}, {'met' if is_met else 'missed'}"
+    return label.format(small=given.elements // 10, large=given.elements), *report.compared(*rates), verdict

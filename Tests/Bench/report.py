@@ -1,14 +1,32 @@
 """From measurements to sentences and tables."""
 
+import json
+import os
 from statistics import median
+
+from harness.program import say
 
 MEBI = 1 << 20
 
 
-def spread(values, form):
+def spread(values, form="{:.2f}".format):
     if len(values) == 1:
         return form(values[0])
     return f"{form(median(values))} ({form(min(values))} to {form(max(values))})"
+
+
+def ratios(values, baselines):
+    """Within each round, where both sides met the same machine."""
+    return [value / baseline for value, baseline in zip(values, baselines, strict=True)]
+
+
+def compared(values, baselines, form="{:,.0f}".format, digits=2):
+    """Three cells: the values, the baselines and their ratios."""
+    return spread(values, form), spread(baselines, form), spread(ratios(values, baselines), f"{{:.{digits}f}}".format)
+
+
+def percentile(values, share):
+    return sorted(values)[min(len(values) - 1, int(share * len(values)))]
 
 
 def latency(milliseconds):
@@ -17,11 +35,36 @@ def latency(milliseconds):
 
 
 def table(head, rows):
+    rows = [[str(cell) for cell in row] for row in rows]
     widths = [max(len(row[column]) for row in [head, *rows]) for column in range(len(head))]
     lines = [
         "| " + " | ".join(cell.ljust(width) for cell, width in zip(row, widths)) + " |"
         for row in [head, ["-" * width for width in widths], *rows]]
     return "\n".join(lines)
+
+
+def show(head, rows):
+    """Prints a table. If a generator measures the rows, each is logged as it arrives, and they survive a failure."""
+    found = []
+    try:
+        for row in rows:
+            found.append(row)
+            if not isinstance(rows, list):
+                say("; ".join(f"{name}: {cell}" for name, cell in zip(head, row, strict=True)))
+    finally:
+        if found:
+            print(table(head, found), end="\n\n")
+
+
+def write(text, path):
+    os.makedirs(os.path.dirname(os.path.abspath(path)), exist_ok=True)
+    with open(path, "w") as file:
+        file.write(text)
+    say(f"results are in {path}")
+
+
+def save(results, path):
+    write(json.dumps(results, indent=2) + "\n", path)
 
 
 def resident(result):
@@ -89,8 +132,7 @@ def _percentiles(runs):
     """Medians over runs; what was never sent counts as longer than all others."""
     found = []
     for name in ("p50", "p99"):
-        values = sorted(run["latency_micros"][name] or float("inf") for run in runs)
-        value = values[len(values) // 2]
+        value = percentile([run["latency_micros"][name] or float("inf") for run in runs], 0.5)
         found.append(latency(None if value == float("inf") else value / 1_000))
     return ", ".join(found)
 

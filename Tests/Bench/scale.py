@@ -3,10 +3,10 @@ when ten times more is asked than can be done."""
 
 import os
 import threading
+import time
 
 import load
-import servers
-from machine import BenchError, memory
+from machine import BenchError, folder_bytes, memory
 
 WARM_UP = 1
 """Seconds before each measured run, in which every answer is looked at."""
@@ -96,6 +96,28 @@ class Highest:
         self.thread.join()
 
 
+def resident(cluster, keys, seconds, say):
+    """Memory of each node: empty, with `keys` keys just loaded, and after random reads all over them."""
+    def look():
+        return {server.name: memory(server.pid) for server in cluster.servers}
+
+    cluster.start()
+    result = {"keys": keys, "empty": look()}
+    say(f"{cluster.name}: loading {keys:,} keys for the memory figures")
+    started = time.monotonic()
+    with Highest(cluster.servers) as highest:
+        cluster.load(keys)
+        result["load_seconds"] = time.monotonic() - started
+        result["drain_seconds"] = cluster.drain()
+        result["loaded"] = look()
+        load.run(cluster, "get", keys, seconds, check=True)
+        result["after_reads"] = look()
+    result["peak_anon"] = highest.found
+    cluster.stop()
+    result["disk_bytes"] = {server.name: folder_bytes(cluster.data(server.name)) for server in cluster.members}
+    return result
+
+
 def overload(cluster, keys, seconds, say):
     """Ten times the puts that were possible, each due at its time, over 16 times as many connections.
 
@@ -127,19 +149,16 @@ def milliseconds(found, name):
     return None if micros is None else micros / 1000
 
 
-def everything(kv, folder, quick, say):
+def everything(store, quick, say):
     """All points of all curves, on lmdb, each as soon as it is measured."""
     keys, seconds = (2_000, 1) if quick else (100_000, 4)
-    fixed = servers.Store(kv, "lmdb", f"{folder}/scale")
+    fixed = store("scale")
     yield from connections(fixed, (4, 64) if quick else (4, 16, 64, 256, 1_024, 4_096), keys, seconds, say)
     yield from value_bytes(fixed, (16, 1_024) if quick else (16, 100, 1 << 10, 16 << 10, 128 << 10, 1 << 20), seconds, say)
     stores = {
-        "keys": (lambda count: servers.Store(kv, "lmdb", f"{folder}/keys-{count}"), (1_000,) if quick else (10_000, 1_000_000)),
-        "partitions": (
-            lambda count: servers.Store(kv, "lmdb", f"{folder}/partitions-{count}", partitions=count),
-            (16,) if quick else (4, 16, 256, 1_024)),
-        "nodes": (
-            lambda count: servers.Store(kv, "lmdb", f"{folder}/nodes-{count}", nodes=count), (3,) if quick else (1, 3, 6, 12)),
+        "keys": (lambda count: store(f"keys-{count}"), (1_000,) if quick else (10_000, 1_000_000)),
+        "partitions": (lambda count: store(f"partitions-{count}", partitions=count), (16,) if quick else (4, 16, 256, 1_024)),
+        "nodes": (lambda count: store(f"nodes-{count}", nodes=count), (3,) if quick else (1, 3, 6, 12)),
     }
     for name, (make, values) in stores.items():
         yield from shapes(make, name, values, keys, seconds, say)

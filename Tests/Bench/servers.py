@@ -1,20 +1,27 @@
 """The contestants: clusters of servers on this machine, and what all of them can be asked."""
 
 import binascii
+import contextlib
+import functools
+import itertools
 import json
 import os
 import random
 import re
+import shutil
 import threading
 import time
+import urllib.parse
 
-from harness import cluster, processes
+from harness import cluster, configuration, processes
 from harness.http import JSON, Connection, request
 from harness.ports import LOOPBACK
+from harness.program import executable
 from harness.waiting import await_ready
 from machine import BenchError
 
 SLOTS = 16_384
+kv_binary = functools.cache(executable)
 
 
 def key_name(number):
@@ -47,6 +54,27 @@ class Cluster:
             server.start()
         self.await_healthy(patience)
 
+    @contextlib.contextmanager
+    def running(self, patience=240):
+        """Starts the servers and kills them on exit. Removes their directory unless there was an error."""
+        try:
+            self.start(patience)
+            yield self
+        finally:
+            self.kill()
+        shutil.rmtree(self.folder)
+
+    def kill(self):
+        for server in self.servers:
+            server.kill()
+
+    def check(self):
+        for server in self.servers:
+            server.check()
+
+    def member(self, name):
+        return next(server for server in self.members if server.name == name)
+
     def stop(self, patience=300):
         processes.shut_down(self.servers, patience)
 
@@ -57,12 +85,7 @@ class Cluster:
     def drain(self, patience=300):
         """Waits until there is no backlog: the seconds that took."""
         began = time.monotonic()
-        while self.backlog() > 0:
-            for server in self.servers:
-                server.check()
-            if time.monotonic() - began > patience:
-                raise BenchError(f"{self.name} still has a backlog after {patience} s without load")
-            time.sleep(0.05)
+        self.await_healthy(patience, lambda: self.backlog() and f"{self.name} still has a backlog")
         return time.monotonic() - began
 
     def await_healthy(self, patience=120, problem=None):
@@ -110,7 +133,9 @@ class Cluster:
 
 
 class Store(Cluster):
-    """This store: a controller and four nodes, three replicas, one kind of backend."""
+    """This store, on the harness's `Cluster` or the subclass `cluster_type`, which gets the remaining options.
+
+    The backend "mixed" gives the nodes different backends."""
 
     kind, batch = "kv", 1_000
     protocols = ("http",)
@@ -118,19 +143,38 @@ class Store(Cluster):
         "a put is answered when 2 of 3 replicas have it in their journals, synced with fdatasync; "
         "a get asks the leader, which confirms with a majority that it still leads")
 
-    def __init__(self, executable, backend, folder, nodes=4, partitions=64, settings=None, limits=None):
+    def __init__(
+        self, folder, backend="lmdb", nodes=3, partitions=64, settings=None, limits=None, binary=None,
+        cluster_type=cluster.Cluster, **options):
         super().__init__(folder)
         self.name = backend
-        self.cluster = cluster.Cluster(
-            executable, folder, nodes, backend, {"name": "bench", "partitions": partitions} | (settings or {}),
-            lambda name: {"limits": limits} if limits and name != cluster.CONTROLLER else {})
-        self.ask, self.data = self.cluster.ask, self.cluster.data
+        if backend == "mixed":
+            names = (cluster.CONTROLLER, *configuration.node_names(nodes))
+            backend = dict(zip(names, itertools.cycle(("lmdb", "file", "sqlite"))))
+        if limits:
+            options["extra"] = lambda name: {} if name == cluster.CONTROLLER else {"limits": limits}
+        settings = {"name": "bench", "partitions": partitions} | (settings or {})
+        self.cluster = cluster_type(binary or kv_binary(), folder, nodes, backend, settings, **options)
+        self.ask, self.data, self.kill = self.cluster.ask, self.cluster.data, self.cluster.kill
         self.servers = list(self.cluster.servers.values())
         self.members = [self.cluster.servers[name] for name in self.cluster.nodes]
-        self.ports = [self.cluster.http[name][1] for name in self.cluster.nodes]
+        self.http = {name: self.cluster.http[name] for name in self.cluster.nodes}
+        self.ports = [port for _, port in self.http.values()]
 
     def find_problem(self):
-        return self.cluster.find_unsettled()
+        if problem := self.cluster.find_unsettled():
+            return problem
+        for partition in self.ask("/partitions")["partitions"]:
+            if partition["previous"] or len(partition["members"]) != min(3, len(self.http)):
+                return f"partition {partition['partition']} is changing its replicas"
+        return None
+
+    def has_replaced(self, name):
+        """Whether all partitions are fully replicated without that node."""
+        return all(one["state"] == "ok" and name not in one["members"] for one in self.ask("/partitions")["partitions"])
+
+    def leader_of(self, key):
+        return self.ask(f"/map?key={urllib.parse.quote(key)}")["leader"]
 
     def routes(self, keys):
         """One byte for each key: the index of its leader in `ports`."""
@@ -183,7 +227,10 @@ class Store(Cluster):
                     return index, keys
         raise BenchError(f"{self.members[index].name} leads too few partitions")
 
-    def put_once(self, client, number):
-        """Puts once, as fast as can be: (status, which leader decided)."""
-        status, headers, _ = client.ask("PUT", f"/kv/{key_name(number)}", JSON, b'{"value":"%s"}' % (b"v" * 100))
-        return status, headers.get("kv-leader")
+    def request(self, kind, key, timeout_ms):
+        """The arguments of `Connection.ask` for one get or put."""
+        path = f"/kv/{key}" + (f"?timeout={timeout_ms}" if timeout_ms else "")
+        return ("GET", path) if kind == "get" else ("PUT", path, {"Content-Type": "application/octet-stream"}, b"v" * 100)
+
+    def decided_by(self, headers, body):
+        return headers.get("kv-leader")

@@ -1,42 +1,41 @@
 """Transactions of two keys: beside single puts, beside etcd's, and by many clients on the same two keys."""
 
 import os
-import statistics
-from collections.abc import Callable
 from typing import Any
 
 import generator
 import load
+from harness.program import say
+from rounds import alternate
 
 CROWD = 1_000
 """Clients that count in the same two keys, or in two of their own."""
 
 
-def run(store: Any, other: Any, keys: int, rounds: int, seconds: int, warm_up: int, say: Callable[[str], None]) -> Any:
-    """Both clusters take turns, and are stopped in between. Yields each round: figures by cluster and mix."""
+def run(store, other, given):
+    """Both clusters take turns, and are stopped in between. Returns each round's figures by cluster and mix."""
+    keys, seconds, clusters = given.keys, given.seconds, {other.name: other, store.name: store}
     for cluster in (store, other):
         cluster.start()
         cluster.load(keys)
         cluster.stop()
         os.sync()
-    for number in range(rounds):
-        turn: dict[str, dict[str, Any]] = {}
-        for cluster in (store, other) if number % 2 else (other, store):
-            cluster.start()
-            turn[cluster.name] = {}
-            for what in ("put", "txn"):
-                runs = [generator.run(cluster, what, keys, seconds, warm_up, each) for each in cluster.protocols]
-                turn[cluster.name][what] = max(runs, key=lambda found: found["per_second"])
-            if cluster is store:
-                for name, counters in (("own", CROWD), ("same", 1)):
-                    turn[cluster.name][name] = load.run(cluster, "count", counters, seconds, count=CROWD)
-            cluster.stop()
-            os.sync()
-        found = {
-            name: {what: round(each["per_second"]) for what, each in mixes.items()} for name, mixes in turn.items()
-        }
-        say(f"round {number + 1} of {rounds}: {found}")
-        yield turn
+
+    def turn(name):
+        cluster, found = clusters[name], {}
+        cluster.start()
+        for what in ("put", "txn"):
+            runs = [generator.run(cluster, what, keys, seconds, given.warm_up, each) for each in cluster.protocols]
+            found[what] = max(runs, key=lambda result: result["per_second"])
+        if cluster is store:
+            for what, counters in (("own", CROWD), ("same", 1)):
+                found[what] = load.run(cluster, "count", counters, seconds, count=CROWD)
+        cluster.stop()
+        os.sync()
+        say(f"{name}: " + ", ".join(f"{what} {result['per_second']:.0f}/s" for what, result in found.items()))
+        return found
+
+    return alternate(clusters, given.rounds, turn)
 
 
 def ratios(turns: list[Any], store: str, other: str) -> dict[str, list[float]]:
@@ -58,9 +57,3 @@ def ratios(turns: list[Any], store: str, other: str) -> dict[str, list[float]]:
             figure(t, store, "same") / figure(t, store, "own") for t in turns
         ],
     }
-
-
-def text(found: dict[str, list[float]]) -> str:
-    return "".join(
-        f"{statistics.median(each):6.2f} ({min(each):.2f} to {max(each):.2f})  {name}\n" for name, each in found.items()
-    )
