@@ -1,0 +1,187 @@
+"""Tests of the benchmarks' arithmetic and command lines. They start no servers."""
+
+import contextlib
+import io
+import os
+import pathlib
+import sys
+import types
+import unittest
+from unittest import mock
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "System"))
+
+import failover
+import load
+import report
+import scenarios
+from harness.program import ROOT
+from machine import BenchError
+from probe import Client, Probe, longest_gap
+from rounds import alternate
+
+CLUSTER = types.SimpleNamespace(name="fake", check=lambda: None)
+
+
+def client(successes, failures=()):
+    found = Client(None)
+    found.successes, found.failures = list(successes), list(failures)
+    return found
+
+
+def succeeding_at(*moments):
+    return client((moment, None) for moment in moments)
+
+
+class ProbeTests(unittest.TestCase):
+    def test_gap_ignores_successes_outside_the_window(self):
+        self.assertEqual(longest_gap([succeeding_at(-50, 1, 2, 7, 9, 90)], 0, 10), 5)
+
+    def test_gap_ends_with_a_success_of_any_client(self):
+        self.assertEqual(longest_gap([succeeding_at(1, 9), succeeding_at(4)], 0, 10), 5)
+
+    def test_gap_includes_an_outage_at_either_end(self):
+        self.assertEqual(longest_gap([succeeding_at(1, 2)], 0, 10), 8)
+        self.assertEqual(longest_gap([succeeding_at(7, 9)], 0, 10), 7)
+        self.assertEqual(longest_gap([succeeding_at()], 0, 10), 10)
+
+    def test_outage_lasts_from_the_kill_to_the_new_leader(self):
+        writer = client([(9, "a"), (11, "a"), (13, "b")], [(8, "timeout"), (11.5, "503"), (12, "503")])
+        self.assertTrue(failover.has_new_leader(writer))
+        self.assertFalse(failover.has_new_leader(client([(9, "a"), (11, "a")])))
+        self.assertEqual(failover.outage([writer], 10), {"seconds": [3], "failures": ["503"]})
+
+    def test_trouble_before_the_kill_invalidates_the_outage(self):
+        for writer in (client([(9, "a"), (13, "b")], [(8, "503")]), client([(8, "a"), (9, "b")])):
+            self.assertRaises(BenchError, failover.outage, [writer], 10)
+
+    def test_clock_starts_before_the_fault(self):
+        now = [100]
+
+        def fault():
+            now[0] += 2
+
+        def recover():
+            now[0] += 3
+            return now[0] >= 109
+
+        with mock.patch("time.monotonic", lambda: now[0]):
+            probe = Probe(CLUSTER)
+            now[0] += 1
+            self.assertEqual(probe.inject(fault).seconds_until(recover, "recovery", interval=0), 8)
+            self.assertRaises(TimeoutError, probe.seconds_until, lambda: not recover(), "nothing", 10, 0)
+
+    def test_clients_record_outcomes_and_their_errors_reach_the_caller(self):
+        def requests():
+            yield from ((True, 1), (False, "503"), (True, 2))
+            raise KeyError
+
+        one = Client(requests())
+        with self.assertRaises(KeyError), Probe(CLUSTER, [one]) as probe:
+            probe.seconds_until(lambda: one.requests.gi_frame is None, "the last request")
+        self.assertEqual([detail for _, detail in one.successes + one.failures], [1, 2, "503"])
+
+    def test_redis_counts(self):
+        count = scenarios.module("redis-failover").count
+        clients = [
+            client([(0, 1), (1, 2)], [(2, "uncertain"), (3, "unreachable")]),
+            client([(4, 2)], [(5, "rejected")]),
+        ]
+        expected = {"acknowledged": 3, "lost": 1, "duplicates": 1, "excess": 0, "rejected": 1, "uncertain": 1}
+        self.assertEqual(count(clients, 2), expected)
+        self.assertEqual(count(clients, 6), expected | {"lost": 0, "excess": 2})
+
+
+class ReportTests(unittest.TestCase):
+    def test_ratios_are_taken_within_a_round(self):
+        cells = report.compared([10, 40, 90], [10, 80, 30])
+        self.assertEqual(cells, ("40 (10 to 90)", "30 (10 to 80)", "1.00 (0.50 to 3.00)"))
+        self.assertEqual(report.compared([2000], [3000], digits=3), ("2,000", "3,000", "0.667"))
+
+    def test_percentiles(self):
+        self.assertEqual([report.percentile(range(200, 0, -1), share) for share in (0.5, 0.99, 1)], [101, 199, 200])
+
+    def test_rows_survive_a_failure(self):
+        def rows():
+            yield "put", 1234
+            raise BenchError
+
+        printed = io.StringIO()
+        with contextlib.redirect_stdout(printed), mock.patch("report.say"), self.assertRaises(BenchError):
+            report.show(["a", "b"], rows())
+        self.assertEqual(printed.getvalue(), "| a   | b    |\n| --- | ---- |\n| put | 1234 |\n\n")
+
+    def test_order_alternates(self):
+        positions = iter(range(6))
+        rounds = alternate("ab", 3, lambda _: next(positions))
+        self.assertEqual(rounds, [{"a": 0, "b": 1}, {"b": 2, "a": 3}, {"a": 4, "b": 5}])
+
+    def test_availability_summary(self):
+        cases = ((True, 4), (True, 1), (False, 0.5), (True, 2))
+        seen = [{"kind": "put", "led": led, "seconds": gap, "quiet_seconds": gap / 4} for led, gap in cases]
+        rows = scenarios.module("availability").summarize({"lmdb": [{"clients": seen}]})
+        self.assertEqual(
+            [list(row.values()) for row in rows],
+            [
+                ["lmdb", 1, "put", "led by the victim", 3, 2000, 4000, 4000, 500, 1000],
+                ["lmdb", 1, "put", "others", 1, 500, 500, 500, 125, 125],
+            ],
+        )
+
+
+COMMANDS = {
+    "run": {"scenario": "suite", "rounds": 5, "missed": 10_000, "json": f"{ROOT}/.build/bench.json"},
+    "run out.json --quick --etcd sh": {"json": "out.json", "keys": 5_000, "missed": 200, "etcd": "sh"},
+    "run --only throughput --backends lmdb --no-redis --rounds 3 --seconds 3 --warm-up 1": {"redis": False},
+    "run --only uncached,catch-up --keys 40000 --memory-keys 10000000": {"only": ["uncached", "catch-up"]},
+    "smoke --self-test": {"self_test": True},
+    "smoke --build debug": {"build": "debug", "self_test": False},
+    "compare /a /b --rounds 2 --mixes put txn": {"old": "/a", "new": "/b", "mixes": ["put", "txn"], "seconds": 3},
+    "instructions /a --profiles p": {"kv": "/a", "new": None, "folder": "p", "seconds": 8},
+    "instructions /a /b --backend file": {"new": "/b", "backend": "file"},
+    "backup --keys 1000000 --partitions 1 --rate 0 --rounds 1 --seconds 4": {"rate": 0, "partitions": 1},
+    "controller takeover restart puts --seconds 3": {"parts": ["takeover", "restart", "puts"], "keys": 20_000},
+    "idle a b --warm-up 8": {"binaries": ["a", "b"], "warm_up": 8, "nodes": 50},
+    "import": {"keys": 1_000_000, "value_bytes": 100},
+    "join --rounds 3": {"rounds": 3, "partitions": 64},
+    "locks --seconds 0.5": {"seconds": 0.5, "contenders": 20},
+    "redis-failover --setups redis kv-local --faults kill": {"setups": ["redis", "kv-local"], "faults": ["kill"]},
+    "redis-protocol ratios --rounds 3 --rows set queue": {"rows": ["set", "queue"], "seconds": 1.5},
+    "redis-protocol memory": {"keys": 5_000_000, "folder": f"{ROOT}/.build"},
+    "redis-protocol delete --types zset": {"types": ["zset"], "elements": 1_000_000},
+    "redis-protocol jobs": {"backends": ["lmdb", "sqlite", "file"], "backlog": 10_000},
+    "../System/Nemesis/availability r.json --etcd-kills 0 --backend mixed": {"json": "r.json", "kills": 100},
+}
+INVALID = ("run --only latency", "run --keys 5", "run compar", "compare a", "compare a b --rounds 0", "smoke")
+INVALID += ("idle a --nodes 3", "controller", "redis-protocol", "redis-protocol jobs --jobs 0")
+
+
+@mock.patch("os.geteuid", lambda: 0)
+@mock.patch.dict(os.environ, KV_EXECUTABLE="kv")
+class CommandLineTests(unittest.TestCase):
+    def test_each_program_path_is_the_same_as_its_scenario(self):
+        for command, expected in COMMANDS.items():
+            with self.subTest(command):
+                program, *words = command.split()
+                path = pathlib.Path(ROOT, "Tests/Bench", program)
+                self.assertTrue(path.samefile(f"{ROOT}/Tests/Bench/run"))
+                _, given = scenarios.parse([str(path), *words])
+                self.assertEqual({name: getattr(given, name) for name in expected}, expected)
+                name = "suite" if program == "run" else path.name
+                self.assertEqual(scenarios.parse(["run", name, *words]), (scenarios.module(name), given))
+
+    def test_invalid_command_lines_exit_with_status_2(self):
+        for command in INVALID:
+            with self.subTest(command), contextlib.redirect_stderr(io.StringIO()):
+                with self.assertRaises(SystemExit) as caught:
+                    scenarios.parse(command.split())
+                self.assertEqual(caught.exception.code, 2)
+
+    def test_generator_options(self):
+        with mock.patch("load.generator", "kv"):
+            words = load.command([7], warm_up=0, no_load=True, check=False, rate=None)
+        self.assertEqual(words, ["kv", "bench", "cluster", "127.0.0.1:7", "--warm-up", "0", "--no-load"])
+
+
+if __name__ == "__main__":
+    unittest.main()
