@@ -171,14 +171,10 @@ public final class Ballast: Sendable {
 
     /// Bytes that can't be compressed: the output of SplitMix64.
     private static func noise() -> [UInt8] {
-        var (bytes, state) = ([UInt8](), UInt64(1))
+        var (bytes, random) = ([UInt8](), SplitMix64(seed: 1))
         bytes.reserveCapacity(pieceBytes)
         while bytes.count < pieceBytes {
-            state &+= 0x9E37_79B9_7F4A_7C15
-            var word = (state ^ state >> 30) &* 0xBF58_476D_1CE4_E5B9
-            word = (word ^ word >> 27) &* 0x94D0_49BB_1331_11EB
-            word ^= word >> 31
-            withUnsafeBytes(of: word) { bytes.append(contentsOf: $0) }
+            withUnsafeBytes(of: random.next()) { bytes.append(contentsOf: $0) }
         }
         return bytes
     }
