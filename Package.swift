@@ -93,7 +93,8 @@ let package = Package(
         .systemLibrary(name: "CChecksum", path: "Sources/KVProtocols/CChecksum"),
         room("KVProtocols", "KVProtocols/Contracts", ["CChecksum"]),
         .target(name: "CAssets", path: "Sources/CAssets"),
-        room("KVConfiguration", "KVProtocols/Configuration", ["KVProtocols", "KVJSON", "CAssets"], exclude: ["Assets"]),
+        room(
+            "KVConfiguration", "KVProtocols/Configuration", ["KVProtocols", "KVJSON", "CAssets"], exclude: ["Assets"]),
         .systemLibrary(name: "CTrace", path: "Sources/KVProtocols/CTrace"),
         room("KVConformance", "KVProtocols/Conformance", ["KVProtocols", "KVSystem", "CTrace"]),
         room("KVDocuments", "KVProtocols/Documents"),
