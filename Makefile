@@ -14,6 +14,9 @@ BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 build_tests = TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
     $(BUILD) --build-tests -debug-info-format none --disable-index-store --scratch-path $1
 
+# Compiling each module in one process speeds up a full build. `make unit` compiles by file, which is faster after an edit.
+WHOLE_MODULES := $(addprefix -Xswiftc ,-whole-module-optimization -no-emit-module-separately-wmo -disable-batch-mode -num-threads 2)
+
 SEEDS ?= 0...4999
 JOBS ?= 2
 ROUNDS ?= 60
@@ -40,10 +43,7 @@ help: ## List the targets
 # Without line numbers, which only debuggers read, it compiles faster and has half the size.
 # The LLVM option prevents a miscompile. Package.swift explains it and sets it for our modules; here it covers dependencies too.
 RELEASE := -c release -debug-info-format none -Xswiftc -cross-module-optimization \
-    -Xswiftc -enforce-exclusivity=unchecked -Xswiftc -Xllvm -Xswiftc -dse-memoryssa-otherbb-cost=1000
-ifeq ($(shell uname),Linux)
-RELEASE += --static-swift-stdlib
-endif
+    -Xswiftc -enforce-exclusivity=unchecked -Xswiftc -Xllvm -Xswiftc -dse-memoryssa-otherbb-cost=1000 --static-swift-stdlib
 
 .PHONY: build
 build: dependencies ## Build the release binary: .build/release/kv
@@ -117,7 +117,7 @@ unit: test-dependencies ## Build and run one test target: make unit T=KVStorageT
 
 .PHONY: debug-build
 debug-build: dependencies ## Build the debug binary and all Swift tests
-	$(call build_tests,.build)
+	$(call build_tests,.build) $(WHOLE_MODULES) 2>&1 | sed -u '/^remark: Incremental compilation/d'
 
 # The failover tests expect the client driver next to kv.
 .PHONY: release-tools

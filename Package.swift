@@ -22,7 +22,7 @@ func room(
         swiftSettings: strict + settings)
 }
 
-/// The Makefile builds without an index, which is faster. SwiftPM still needs one of the test targets, to discover tests.
+/// The Makefile builds without an index, which is faster. SwiftPM's test discovery still needs one for test targets.
 let testIndex: [SwiftSetting] =
     Context.environment["TEST_INDEX_STORE"].map {
         [.unsafeFlags(["-index-store-path", $0, "-index-ignore-system-modules"])]

@@ -2,6 +2,7 @@
 
 The order matters: suites start in it, so the longest come first."""
 
+import dataclasses
 import shlex
 
 from suites import ROOT, Options, Program, Python, Suite, Swift
@@ -9,7 +10,7 @@ from suites import ROOT, Options, Program, Python, Suite, Swift
 GROUPS = {
     "short": "`make test`: the group `unit` and a short run on real processes",
     "unit": "unit tests, and conformance and comparison of the built-in backends",
-    "extended": "example plugins, deliberately broken backends, and the simulators' full seed counts",
+    "extended": "example backends, deliberately broken backends, and the simulators' full seed counts",
     "tools": "the protocol model, and tests of the test tools; they need no build",
     "system": "real processes",
     "all": "`make test-all`: the groups unit, extended, tools and system",
@@ -19,10 +20,16 @@ GROUPS = {
 }
 PARTS_OF_ALL = {"unit", "extended", "tools", "system"}
 SHORT = {"TEST_SHORT": "1"}
-"""Leaves out the example plugins, and runs one seed per profile of the cluster simulator."""
+"""Leaves out the example backends, and runs a sample of the slowest tests' seeds and arguments."""
 SIMULATION = "ClusterSimulationTests"
 BROKEN = "BrokenEngineTests/"
-CLUSTER_SMOKE = "CrashTests/|RecordedFolderTests/"
+CONFORMANCE = r"ConformanceTests/conformance\("
+DIVIDED = {
+    "KVControllerTests": "SimulationTests/|ControllerTests/",
+    "KVReplicationTests": "SimulationTests/|MembershipTests/",
+    "KVStorageTests": "CrashTests/|HandingOverTests/",
+}
+"""Suites that take half of their target's time. They get their own process, so that `make unit` uses two cores."""
 
 
 def system(name: str, directory: str, groups: str = "system", **more) -> Python:
@@ -52,24 +59,42 @@ def cluster(name: str, groups: str, **more) -> Swift:
     return Swift(name=name, groups=groups, target="KVClusterTests", is_serial=False, **more)
 
 
+def conformance(name: str, groups: str, types: str, environment: dict[str, str]) -> Swift:
+    return backends(
+        f"conformance-{name}", groups, only=CONFORMANCE, environment=environment | {"TEST_CONFORMANCE": types}
+    )
+
+
+def unit(target: str) -> list[Swift]:
+    whole = Swift(name=target, groups="unit short", target=target, environment=SHORT)
+    if not (part := DIVIDED.get(target)):
+        return [whole]
+    return [
+        dataclasses.replace(whole, name=f"{target}-1", only=part),
+        dataclasses.replace(whole, name=f"{target}-2", omit=part),
+    ]
+
+
 EXTENDED = [
-    backends("plugin-conformance", "extended", only="ConformanceTests/"),
-    backends("plugin-backends", "extended", omit=f"ConformanceTests/|{BROKEN}"),
+    backends("plugin-backends", "extended", omit=f"{CONFORMANCE}|{BROKEN}"),
+    conformance("rocksdb", "extended", "^plugin:rocksdb$", {}),
+    conformance("plugins", "extended", "^plugin:(?!rocksdb$)", {}),
     backends("broken-backends", "extended", only=BROKEN),
     Swift(name="cluster-simulation", groups="extended", target=SIMULATION),
+    Swift(name="controller-simulation", groups="extended", target="KVControllerTests", only="SimulationTests/"),
 ]
+SLOW_TARGETS = ["KVNodeTests", "KVNodeHTTPTests", "KVBackendBenchTests", *DIVIDED]
+OTHER_TARGETS = {path.name for path in (ROOT / "Tests/Unit").glob("*Tests")} - {*SLOW_TARGETS, "KVBackendsTests"}
 UNIT = [
-    backends("conformance", "unit short", only="ConformanceTests/", environment=SHORT),
-    backends("backends", "unit short", omit=f"ConformanceTests/|{BROKEN}", environment=SHORT),
+    conformance("file", "unit short", "^file$", SHORT),
+    conformance("sqlite", "unit short", "^sqlite$", SHORT),
+    conformance("lmdb-memory", "unit short", "^(?!file$|sqlite$)", SHORT),
+    backends("backends", "unit short", omit=f"{CONFORMANCE}|{BROKEN}", environment=SHORT),
     Swift(name="cluster-simulation-short", groups="unit short", target=SIMULATION, environment=SHORT),
-    *(
-        Swift(name=path.name, groups="unit short", target=path.name)
-        for path in sorted((ROOT / "Tests/Unit").iterdir())
-        if path.is_dir() and path.name != "KVBackendsTests"
-    ),
+    *(suite for target in SLOW_TARGETS for suite in unit(target)),
 ]
 SYSTEM = [
-    cluster("cluster", "system", omit=CLUSTER_SMOKE),
+    cluster("cluster", "system"),
     system("redis", "Redis", python="redis-clients"),
     system("failover", "Failover"),
     system("python-client", "PythonClient"),
@@ -90,7 +115,7 @@ SYSTEM = [
     system("packages", "Packages"),
     Program(name="http-api", groups="system", line="Tests/System/API/run"),
     Program(name="job-queue", groups="system", line="Tests/System/Redis/queues huey --seed 1"),
-    cluster("crashes-and-old-data", "system short", only=CLUSTER_SMOKE),
+    cluster("crashes-and-old-data", "short", only="CrashTests/|RecordedFolderTests/", environment=SHORT),
     Program(name="readme", groups="system short", line="Tests/System/Docs/readme"),
     Program(
         name="killed-nodes",
@@ -126,7 +151,8 @@ LONG = [
     system("embedded-faults", "Embedded", "faults", omit="test_operation.py", minutes=60),
     system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),
 ]
-SUITES: list[Suite] = [*EXTENDED, *UNIT, *SYSTEM, *TOOLS, *SEEDS, *LONG]
+QUICK_UNIT = [suite for target in sorted(OTHER_TARGETS) for suite in unit(target)]
+SUITES: list[Suite] = [*EXTENDED, *UNIT, *SYSTEM, *TOOLS, *QUICK_UNIT, *SEEDS, *LONG]
 
 
 def select(names: list[str]) -> list[Suite]:
@@ -138,7 +164,7 @@ def select(names: list[str]) -> list[Suite]:
         groups = PARTS_OF_ALL if name == "all" else {name}
         found = [suite for suite in SUITES if suite.name == name or groups & set(suite.groups.split())]
         of_target = [suite for suite in SUITES if isinstance(suite, Swift) and suite.target == name]
-        chosen += found or [suite for suite in of_target if suite in UNIT] or of_target
+        chosen += found or [suite for suite in of_target if "unit" in suite.groups] or of_target
         if not found + of_target:
             raise KeyError(name)
     return [suite for suite in SUITES if suite in chosen]

@@ -70,7 +70,9 @@ class Result:
 
     def row(self) -> str:
         counts = "".join(f"{count or '':>8}" for count in (self.passed, self.failed, self.skipped))
-        return f"{self.name:28}{duration(self.seconds):>8}{duration(self.cpu_seconds):>8}{counts}  {self.problem}".rstrip()
+        return (
+            f"{self.name:28}{duration(self.seconds):>8}{duration(self.cpu_seconds):>8}{counts}  {self.problem}".rstrip()
+        )
 
     def excerpt(self) -> str:
         """The lines that report failures, with those that follow them, and the end of the log."""

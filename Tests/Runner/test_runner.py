@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+import itertools
 import os
 import pathlib
 import re
@@ -106,10 +107,21 @@ class CatalogTests(unittest.TestCase):
         targets = re.findall(r'\btests\(\s*"(\w+)"', (ROOT / "Package.swift").read_text())
         self.assertEqual({suite.target for suite in suites}, set(targets))
         for target in targets:
-            full = [suite for suite in suites if suite.target == target and not suite.environment]
+            own = [suite for suite in suites if suite.target == target]
+            selected = {
+                "",
+                *(suite.only for suite in own),
+                *("|".join(s.only for s in pair) for pair in itertools.permutations(own, 2)),
+            }
             # One suite takes whatever the others leave.
-            [rest] = [suite for suite in full if not suite.only]
-            self.assertEqual(set(rest.omit.split("|")), set("|".join(s.only for s in full if s.only).split("|")))
+            omitted = {suite.omit for suite in own if not suite.only}
+            self.assertTrue(omitted and omitted <= selected, target)
+
+    def test_every_backend_has_one_conformance_suite(self):
+        for backend in ("file", "sqlite", "lmdb", "memory", "new", "plugin:rocksdb", "plugin:new"):
+            suites = catalog.select(["extended" if ":" in backend else "short"])
+            patterns = [suite.environment.get("TEST_CONFORMANCE") for suite in suites]
+            self.assertEqual(sum(bool(pattern and re.search(pattern, backend)) for pattern in patterns), 1, backend)
 
     def test_the_workflow_runs_every_long_job(self):
         jobs = re.search(r"job: \[(.*?)\]", (ROOT / ".github/workflows/ci.yml").read_text(), re.DOTALL)[1]

@@ -39,7 +39,7 @@ import Testing
         }
     }
 
-    @Test(arguments: levels, ["stopped", "killed"])
+    @Test(arguments: levels, TestRun.isShort ? ["killed"] : ["stopped", "killed"])
     func `folders of a release are read, written and stay of their level`(level: Int, ending: String) async throws {
         var settings = ClusterSettings.withoutMoves
         settings.backends = ["file", "sqlite", "lmdb"]
@@ -75,7 +75,8 @@ import Testing
         }
     }
 
-    @Test(arguments: levels) func `a snapshot of a release is restored`(level: Int) async throws {
+    @Test(arguments: TestRun.isShort ? Array(levels.prefix(1)) : levels)
+    func `a snapshot of a release is restored`(level: Int) async throws {
         try await Cluster.with { cluster in
             let restored = try await cluster.command("snapshot", "restore", Self.recording(level, "all.kvsnap"))
             #expect(restored.status == 0, "\(restored.errors)")

@@ -1,10 +1,17 @@
+import Foundation
 import KVConformance
 import KVProtocols
 import KVTestSupport
 import Testing
 
 @Suite struct ConformanceTests {
-    @Test("every backend passes every case", arguments: Engine.all, ConformanceSuite.cases)
+    /// Tests/run divides the backends among processes with a pattern for their types.
+    private static let selected = Engine.all.filter { engine in
+        let pattern = ProcessInfo.processInfo.environment["TEST_CONFORMANCE", default: "."]
+        return engine.factory.type.range(of: pattern, options: .regularExpression) != nil
+    }
+
+    @Test("every backend passes every case", arguments: selected, ConformanceSuite.cases)
     func conformance(engine: Engine, test: ConformanceCase) throws {
         // An engine whose checksums cover many records may lose others too: see docs/plugins.md.
         guard engine.isolatesDamage || test.need != .damage else { return }

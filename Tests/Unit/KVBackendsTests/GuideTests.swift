@@ -30,7 +30,7 @@ import Testing
         for block in blocks { #expect(code.contains(block), "\(block)") }
     }
 
-    @Test("the engine of the guide passes", arguments: ConformanceSuite.cases)
+    @Test("the engine of the guide passes", .needsExamples, arguments: ConformanceSuite.cases)
     func conformance(test: ConformanceCase) throws {
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
         // With so few files, batches of every case compact them.

@@ -6,7 +6,8 @@ import KVProtocols
 import Testing
 
 extension Trait where Self == ConditionTrait {
-    static var needsExamples: Self { .enabled(if: PluginExamples.areIncluded, "`make test-all` runs it") }
+    /// The short run needs no RocksDB, and leaves out all example backends.
+    static var needsExamples: Self { .enabled(if: !TestRun.isShort, "`make test-all` runs it") }
 }
 
 /// The engines in `Sources/Backends/PluginExamples`, built as the guide says, and one more that a person wants to test.
@@ -14,9 +15,6 @@ enum PluginExamples {
     static let root = Repository.root.path
 
     private static let names = ["memory", "tiny", "page", "rocksdb"]
-
-    /// The short run needs no RocksDB, so it leaves the examples out.
-    static let areIncluded = ProcessInfo.processInfo.environment["TEST_SHORT"] == nil
 
     /// What kept the examples from being built; `nil` when they are there.
     static let failure: String? = {
@@ -28,7 +26,7 @@ enum PluginExamples {
 
     /// Empty when the examples can't be built, which a test reports. `KV_TEST_PLUGIN` is the path of another library.
     static let engines: [Engine] = {
-        var libraries = areIncluded && failure == nil ? names.map(path) : []
+        var libraries = !TestRun.isShort && failure == nil ? names.map(path) : []
         if let mine = ProcessInfo.processInfo.environment["KV_TEST_PLUGIN"] { libraries.append(mine) }
         return libraries.map(engine)
     }()

@@ -5,7 +5,7 @@ import KVProtocols
 import Testing
 
 /// An engine in Swift that a program loads which knows nothing of it.
-@Suite struct SwiftPluginTests {
+@Suite(.needsExamples) struct SwiftPluginTests {
     /// SwiftPM puts products beside each other.
     private static let library = URL(filePath: CommandLine.arguments[0]).resolvingSymlinksInPath()
         .deletingLastPathComponent().appending(path: "libkv_swift_plugin.so").path

@@ -2,6 +2,7 @@ import KVController
 import KVDocuments
 import KVPlacement
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// Random failures, and what must hold whatever happens. Deterministic per seed.
@@ -28,7 +29,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 1...12)
+    @Test(arguments: 1...(TestRun.isShort ? 2 : 12))
     func everyMapFollowsFromTheOneBeforeAndAllHealsInTheEnd(seed: Int) async throws {
         var random = Random(state: UInt64(seed))
         let count = 4 + random.next(below: 4)
