@@ -80,28 +80,30 @@ packages: deb tarball wheel ## Build all three packages
 plugins: plugin-dependencies ## Build the example backend plugins into .build/plugins
 	$(MAKE) $(PLUGINS)/libkv_memory.so $(PLUGINS)/libkv_tiny.so $(PLUGINS)/libkv_page.so $(PLUGINS)/libkv_rocksdb.so
 
+# Test processes build these concurrently, so a library gets its name only when it is complete.
+define build_plugin
+mkdir -p $(PLUGINS)
+$1 $(PLUGIN_FLAGS) -o $@.$$$$ $< $2 && mv $@.$$$$ $@
+endef
+
 $(PLUGINS)/libkv_memory.so: Sources/Backends/PluginExamples/memory/kv_memory.c $(PLUGIN_HEADER)
-	mkdir -p $(PLUGINS)
-	$(CC) $(PLUGIN_FLAGS) -o $@ $< -pthread
+	$(call build_plugin,$(CC),-pthread)
 
 $(PLUGINS)/libkv_tiny.so: Sources/Backends/PluginExamples/tiny/kv_tiny.c $(PLUGIN_HEADER)
-	mkdir -p $(PLUGINS)
-	$(CC) $(PLUGIN_FLAGS) -o $@ $< -llmdb
+	$(call build_plugin,$(CC),-llmdb)
 
 $(PLUGINS)/libkv_page.so: Sources/Backends/PluginExamples/page/kv_page.c $(PLUGIN_HEADER)
-	mkdir -p $(PLUGINS)
-	$(CC) $(PLUGIN_FLAGS) -o $@ $< -pthread
+	$(call build_plugin,$(CC),-pthread)
 
 $(PLUGINS)/libkv_rocksdb.so: Sources/Backends/PluginExamples/rocksdb/kv_rocksdb.cc $(PLUGIN_HEADER)
-	mkdir -p $(PLUGINS)
-	$(CXX) -std=c++17 $(PLUGIN_FLAGS) -o $@ $< -lrocksdb -pthread
+	$(call build_plugin,$(CXX) -std=c++17,-lrocksdb -pthread)
 
 .PHONY: test
 test: test-dependencies debug-build ## Build and run the unit tests and a short test of real processes
 	KV_EXECUTABLE=.build/debug/kv Tests/run short
 
 .PHONY: test-all
-test-all: all-test-dependencies debug-build release-tools ## Run every test except the long ones, with processes on the release binary
+test-all: all-test-dependencies plugins debug-build release-tools ## Run every test except the long ones, with processes on the release binary
 	KV_EXECUTABLE=.build/release/kv Tests/run all
 
 .PHONY: test-long

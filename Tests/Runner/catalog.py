@@ -111,7 +111,7 @@ SYSTEM = [
     ),
     system("embedded", "Embedded", only="test_operation.py"),
     system("joining", "Joining"),
-    Program(name="rollback", groups="system", line="Tests/System/Rollback/run"),
+    system("rollback", "Rollback"),
     system("packages", "Packages"),
     Program(name="http-api", groups="system", line="Tests/System/API/run"),
     Program(name="job-queue", groups="system", line="Tests/System/Redis/queues huey --seed 1"),

@@ -21,8 +21,7 @@ def parser_for(description: str) -> argparse.ArgumentParser:
     parser.add_argument("-k", dest="patterns", action="append", default=[], metavar="PATTERN", help="select tests")
     parser.add_argument("--seed", type=int, help="the first seed of the random tests")
     parser.add_argument("--seconds", type=int, help="how long the Python client's test kills nodes")
-    cores = len(os.sched_getaffinity(0))
-    parser.add_argument("--jobs", type=int, default=min(cores + 1, 8), help="suites at a time (%(default)s)")
+    parser.add_argument("--jobs", type=int, help="suites at a time; the default depends on the cores")
     parser.add_argument("--products", type=pathlib.Path, default=Options.products, help="of the Swift test build")
     parser.add_argument("--list", action="store_true", help="list the groups and their suites")
     return parser
@@ -61,6 +60,13 @@ def left_out(names: list[str], chosen: list[Suite]) -> list[str]:
         if missing and {"short", "all"} & set(names):
             lines.append(wrapped(f"Left out, see `make {target}`: {', '.join(missing)}"))
     return lines
+
+
+def default_jobs(chosen: list[Suite]) -> int:
+    """Unit tests wait for disks and timers about half of the time. A cluster has several busy processes."""
+    cores = len(os.sched_getaffinity(0))
+    are_light = all({"short", "extended"} & set(suite.groups.split()) for suite in chosen)
+    return min(2 * cores + 1 if are_light else cores + 1, schedule.MAXIMUM_JOBS)
 
 
 def choose_executable() -> str:
@@ -103,7 +109,7 @@ def main(description: str) -> int:
     if given.list:
         print(listing())
         return 0
-    if not 1 <= given.jobs <= schedule.MAXIMUM_JOBS:
+    if given.jobs is not None and not 1 <= given.jobs <= schedule.MAXIMUM_JOBS:
         parser.error(f"--jobs must be between 1 and {schedule.MAXIMUM_JOBS}")
     try:
         chosen = catalog.select(given.names)
@@ -118,7 +124,7 @@ def main(description: str) -> int:
     os.environ["KV_EXECUTABLE"] = choose_executable()
     if given.seconds is not None:
         os.environ["TEST_SECONDS"] = str(given.seconds)
-    if any(suite.groups.split()[0] != "unit" for suite in chosen):
+    if any(not {"unit", "extended", "tools"} & set(suite.groups.split()) for suite in chosen):
         print(f"Processes run {os.environ['KV_EXECUTABLE']}", flush=True)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
@@ -128,4 +134,4 @@ def main(description: str) -> int:
         seed=given.seed,
         unittest_options=tuple(unknown),
     )
-    return run(chosen, options, given.jobs, left_out(given.names, chosen))
+    return run(chosen, options, given.jobs or default_jobs(chosen), left_out(given.names, chosen))
