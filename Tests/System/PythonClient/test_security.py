@@ -21,6 +21,9 @@ class SecurityTests(unittest.TestCase):
         cls.ca = os.path.join(cls.store.folder, "security", "ca.crt")
         with open(os.path.join(cls.store.folder, "security", "admin.token")) as file:
             cls.token = file.read().strip()
+        # A client that fetched the map before the node had registered would still be using only the controller.
+        with Client(f"https://{cls.store.addresses[0]}", ca=cls.ca, token=cls.token, timeout=60) as client:
+            client.put("ready", b"")
 
     def test_encrypted_calls(self):
         for address in (self.store.front, f"https://{self.store.addresses[0]}"):

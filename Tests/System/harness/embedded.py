@@ -65,10 +65,15 @@ class EmbeddedCluster(Cluster):
         return eventually(active, "an active controller")
 
 
+def is_turned_away(problem):
+    return problem.get("outcome") == "not_applied" and problem["detail"].startswith("the server is shutting down")
+
+
 class Traffic:
     """While it is entered, puts new keys and reads the policy through all control ports in turn.
 
-    Only a refused connection is skipped. Any other request without a 200 is added to `failures`."""
+    Only a refused connection is skipped, or one that a stopping server turns away because the kernel had already
+    accepted it. Any other request without a 200 is added to `failures`."""
 
     def __init__(self, cluster):
         self.cluster, self.keys, self.failures, self.requests = cluster, [], [], 0
@@ -92,12 +97,16 @@ class Traffic:
                 return
 
     def _send(self, name, *call):
+        server = self.cluster.servers[name]
+        start = server.starts
         try:
             status, _, body = request(self.cluster.control[name], *call)
         except NotSent:
             return False
         except OSError as error:
             status, body = None, error
+        if status == 503 and server.terminated_start >= start and is_turned_away(json.loads(body)):
+            return False
         self.requests += 1
         if status != 200:
             self.failures.append(f"{name}: {call[0]} {call[1]}: {status} {body}")

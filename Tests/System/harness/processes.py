@@ -71,6 +71,8 @@ class Server:
         self.name, self.command, self.log = name, command, log
         self.environment, self.namespace = environment or {}, namespace
         self.process, self.is_paused, self.starts = None, False, 0
+        self.terminated_start = 0
+        """The last of the `starts` that got SIGTERM."""
 
     @property
     def runs(self):
@@ -140,6 +142,7 @@ class Server:
         """Sends SIGTERM without waiting."""
         if self.runs:
             self.resume()
+            self.terminated_start = self.starts
             self.process.terminate()
 
     def await_exit(self, patience):
