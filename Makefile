@@ -103,17 +103,19 @@ test: test-dependencies debug-build ## Build and run the unit tests and a short 
 	KV_EXECUTABLE=.build/debug/kv Tests/run short
 
 .PHONY: test-all
-test-all: all-test-dependencies plugins debug-build release-tools ## Run every test except the long ones, with processes on the release binary
+test-all: all-test-dependencies plugins debug-build release-tools ## Run all suites with fixed seeds, with real processes on the release binary
 	KV_EXECUTABLE=.build/release/kv Tests/run all
 
 .PHONY: test-long
-test-long: fault-dependencies debug-build release-tools ## Run the long jobs, which take hours [ONLY='mutants upgrade'] [SEED=1]
+test-long: test-dependencies ## Run the long jobs, which take hours [ONLY='mutants upgrade'] [SEED=1]
+	Tests/run --list $(or $(ONLY),long)
+	$(MAKE) debug-build release-tools
 	KV_EXECUTABLE=.build/release/kv Tests/run $(or $(ONLY),long) $(if $(SEED),--seed $(SEED))
 
 # It has its own build directory, because a different set of targets would invalidate the main build's plan.
 .PHONY: unit
 unit: test-dependencies ## Build and run one test target: make unit T=KVStorageTests [F=PATTERN]
-	$(if $(T),,$(error Name a test target, as in `make unit T=KVStorageTests`. They are the directories in Tests/Unit))
+	$(if $(wildcard Tests/*/$(filter %Tests,$(T))/*.swift),,$(error Name a test target, as in `make unit T=KVStorageTests`. They are the directories in Tests/Unit))
 	ONLY_TESTS='$(T)' $(call build_tests,.build/unit) 2>&1 | sed -u '/is not used by any target/d'
 	Tests/run '$(T)' --products .build/unit/debug $(if $(F),-k '$(F)')
 

@@ -12,18 +12,20 @@ import time
 import catalog
 import results
 import schedule
-from suites import ROOT, Options, Program, Python, Suite
+from suites import ROOT, Options, Program, Python, Suite, Swift
 
 
 def parser_for(description: str) -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        prog=sys.argv[0], description=description, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("names", nargs="*", metavar="NAME", help="a suite, a group or a Swift test target")
     parser.add_argument("-k", dest="patterns", action="append", default=[], metavar="PATTERN", help="select tests")
     parser.add_argument("--seed", type=int, help="the first seed of the random tests")
     parser.add_argument("--seconds", type=int, help="how long the Python client's test kills nodes")
     parser.add_argument("--jobs", type=int, help="suites at a time; the default depends on the cores")
     parser.add_argument("--products", type=pathlib.Path, default=Options.products, help="of the Swift test build")
-    parser.add_argument("--list", action="store_true", help="list the groups and their suites")
+    parser.add_argument("--list", action="store_true", help="list the named suites, or all groups")
     return parser
 
 
@@ -75,6 +77,37 @@ def choose_executable() -> str:
     return os.path.abspath(os.environ.get("KV_EXECUTABLE") or newest)
 
 
+def choose(parser: argparse.ArgumentParser, given: argparse.Namespace) -> list[Suite]:
+    try:
+        chosen = catalog.select(given.names)
+    except KeyError as error:
+        parser.error(f"{error} is not a suite, a group or a test target. See --list")
+    if not chosen:
+        parser.error("name a suite or a group. See --list")
+    whole = [suite.name for suite in chosen if isinstance(suite, Program)] if given.patterns else []
+    if named := [name for name in whole if name in given.names or len(whole) == len(chosen)]:
+        parser.error(f"{named[0]} is a single test, so -k cannot select a part of it")
+    return [suite for suite in chosen if suite.name not in whole]
+
+
+def runs_kv(suite: Suite) -> bool:
+    return not {"unit", "extended", "tools"} & set(suite.groups.split())
+
+
+def missing_file(chosen: list[Suite], products: pathlib.Path) -> str | None:
+    """The first prerequisite that does not exist, and the command that provides it."""
+    for suite in chosen:
+        needed = {os.environ["KV_EXECUTABLE"]: "`make build`, or set KV_EXECUTABLE"} if runs_kv(suite) else {}
+        if isinstance(suite, Swift):
+            needed[suite.command(Options(products=products))[0]] = f"`make debug-build` or `make unit T={suite.target}`"
+        elif isinstance(suite, Python) and suite.python:
+            needed[suite.command(Options())[0]] = f"`.ci/install-{suite.python}`"
+        for path, remedy in needed.items():
+            if not os.path.exists(path):
+                return f"{suite.name} needs {path}. Run {remedy}"
+    return None
+
+
 def run(chosen: list[Suite], options: Options, jobs: int, notes: list[str]) -> int:
     began, done = time.monotonic(), []
 
@@ -83,7 +116,7 @@ def run(chosen: list[Suite], options: Options, jobs: int, notes: list[str]) -> i
         if result.is_empty and not options.patterns:
             result = dataclasses.replace(result, failed=1, problem="no test ran")
         done.append(result)
-        verdict = "FAILED" if result.failed else "ok"
+        verdict = "FAILED" if result.failed else "no match" if result.is_empty else "ok"
         print(f"[{len(done)}/{len(chosen)}] {result.name}: {verdict} ({results.duration(result.seconds)})", flush=True)
 
     try:
@@ -93,7 +126,7 @@ def run(chosen: list[Suite], options: Options, jobs: int, notes: list[str]) -> i
     for result in done:
         if result.failed and len(chosen) > 1:
             print(f"\n--- {result.name} failed. Its output is in {result.log}\n{result.excerpt()}")
-    if is_empty := all(result.is_empty for result in done):
+    if is_empty := len(done) == len(chosen) and all(result.is_empty for result in done):
         notes.append("No test ran.")
     print("", results.table(done, time.monotonic() - began), *notes, results.totals(done), sep="\n")
     return int(is_empty or len(done) < len(chosen) or any(result.failed for result in done))
@@ -106,25 +139,18 @@ def main(description: str) -> int:
         given = parser.parse_intermixed_args()
     else:
         given, unknown = linked_arguments(directory, description)
-    if given.list:
-        print(listing())
-        return 0
     if given.jobs is not None and not 1 <= given.jobs <= schedule.MAXIMUM_JOBS:
         parser.error(f"--jobs must be between 1 and {schedule.MAXIMUM_JOBS}")
-    try:
-        chosen = catalog.select(given.names)
-    except KeyError as error:
-        parser.error(f"{error} is not a suite, a group or a test target. See --list")
-    if given.patterns:
-        chosen = [suite for suite in chosen if not isinstance(suite, Program)]
-    if not chosen:
-        parser.error(
-            "name a suite or a group; see --list" + ", and note that -k selects no programs" * bool(given.names)
-        )
+    if given.list:
+        print(*(suite.name for suite in choose(parser, given)) if given.names else [listing()], sep="\n")
+        return 0
+    chosen = choose(parser, given)
     os.environ["KV_EXECUTABLE"] = choose_executable()
     if given.seconds is not None:
         os.environ["TEST_SECONDS"] = str(given.seconds)
-    if any(not {"unit", "extended", "tools"} & set(suite.groups.split()) for suite in chosen):
+    if missing := missing_file(chosen, given.products):
+        parser.error(missing)
+    if any(map(runs_kv, chosen)):
         print(f"Processes run {os.environ['KV_EXECUTABLE']}", flush=True)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)

@@ -137,6 +137,21 @@ class CatalogTests(unittest.TestCase):
             self.assertEqual(bounds, sorted(set(bounds)))
             self.assertLess(bounds[-1], 32_768)
 
-    def test_an_unknown_name_is_a_usage_error(self):
-        done = subprocess.run([ROOT / "Tests/run", "lock"], capture_output=True, text=True, cwd=os.sep)
-        self.assertEqual((done.returncode, "'lock' is not a suite" in done.stderr), (2, True))
+    def test_usage_errors_name_the_remedy(self):
+        expected = {
+            "lock": "'lock' is not a suite",
+            "--list lock": "'lock' is not a suite",
+            "runner doc-links -k x": "doc-links is a single test",
+            "locks": "Run `make build`",
+            "KVStorageTests --products /missing": "Run `make debug-build`",
+        }
+        options = {
+            "capture_output": True,
+            "text": True,
+            "cwd": os.sep,
+            "env": os.environ | {"KV_EXECUTABLE": "/missing"},
+        }
+        for arguments, message in expected.items():
+            done = subprocess.run([ROOT / "Tests/run", *arguments.split()], **options)
+            self.assertEqual(done.returncode, 2, arguments)
+            self.assertIn(message, done.stderr)
