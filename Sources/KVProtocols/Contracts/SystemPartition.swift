@@ -45,6 +45,9 @@ package enum SystemRequest: Sendable {
     /// again, so absence alone would not fence an old controller.
     case create(Int, [UInt8], Ballot)
 
+    /// The value of a record whose first write was never committed, because the partition cannot store a tombstone.
+    /// It is an empty JSON list, which is how every release reads absent positions and events.
+    package static let emptyValue: [UInt8] = Array("[]".utf8)
     package static let maximumRecords = 16
     package static let maximumValueLength = 32 << 20
 }

@@ -103,7 +103,7 @@ extension Leadership {
                 becameKnown(key, of: &replica, in: &turn)
             } else if closing == nil {
                 // A record that only this node holds, or held before it was damaged, must not be taken for chosen.
-                propose(key, value: nil, expiresAt: 0, of: &replica, in: &turn)
+                propose(key, value: turn.store.valueOfAbsentKey, expiresAt: 0, of: &replica, in: &turn)
             }
             return
         }

@@ -234,7 +234,8 @@ extension Leadership {
         // The member alone has a record, or a newer one: it was not chosen, or a purge was lost on its way there; or
         // the member's record is damaged and the leader has none.
         guard own == nil ? their != nil : their ?? .zero > own?.version ?? .zero else { return .nothing }
-        propose(key, value: own?.value, expiresAt: own?.expiresAt ?? 0, of: &replica, in: &turn)
+        let value = own == nil ? turn.store.valueOfAbsentKey : own?.value
+        propose(key, value: value, expiresAt: own?.expiresAt ?? 0, of: &replica, in: &turn)
         return .proposed(bytes: own?.value?.count ?? 0)
     }
 

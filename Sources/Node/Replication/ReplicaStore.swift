@@ -49,6 +49,9 @@ public protocol ReplicaStore {
     /// Whether this step has started or met a fetch. Scans that need one report the store as unreadable.
     var isPrefetching: Bool { get }
 
+    /// The value that replaces an uncommitted record of an absent key. `nil` writes a tombstone.
+    var valueOfAbsentKey: [UInt8]? { get }
+
     /// Whether scans that no request waits for may run now.
     var hasTimeForScans: Bool { get }
 
@@ -67,6 +70,7 @@ public protocol ReplicaStore {
 extension ReplicaStore {
     public func prefetch(_ key: Key, value: Bool) -> Bool { true }
     public var isPrefetching: Bool { false }
+    public var valueOfAbsentKey: [UInt8]? { nil }
 
     /// Whether there are records without a state. The replica has forgotten its promises and must not be started: it
     /// would take the partition for new and wipe it.

@@ -28,6 +28,12 @@ private let isShort = environment["TEST_SHORT"] != nil
         #expect(run(seed, .prefetch).counts[Activity.purges.rawValue] != nil)
     }
 
+    /// A deposed controller's first write of a record reached only its own replica. The new leader's repair replaced it
+    /// with a tombstone, which the system partition cannot store, and crashed.
+    @Test func anUncommittedFirstWriteOfTheControllerIsRepaired() {
+        #expect(run(137_476_751_900_013, .embedded).violations.isEmpty)
+    }
+
     /// The second process has a different hash seed, so its dictionaries have a different order.
     @Test(arguments: [ClusterProfile.swarm, .prefetch, .membership, .takeovers, .redis])
     func aSeedRepeatsInAnotherProcess(profile: ClusterProfile) throws {

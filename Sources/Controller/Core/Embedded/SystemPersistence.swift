@@ -34,7 +34,7 @@ final class SystemPersistence: StatePersistence {
     func load() throws(StorageError) -> StoredState {
         for number in 0..<Self.eventRecords.upperBound { try read(number) }
         var head: Head
-        if let record = records[Self.headRecord] {
+        if let record = records[Self.headRecord], record.value != SystemRequest.emptyValue {
             head = try StateCoding.decode(record.value)
         } else {
             head = try writeSeed()

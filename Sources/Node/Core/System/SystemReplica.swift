@@ -103,7 +103,8 @@ final class SystemReplica {
             return requests.add(request, now: context.now, completion: completion)
         }
         let record = turn.store.record(of: SystemImage.keys[number]).value
-        completion(record.map { .value($0.value ?? [], $0.version) } ?? .absent)
+        guard let record, record.value != SystemRequest.emptyValue else { return completion(.absent) }
+        completion(.value(record.value ?? [], record.version))
     }
 
     func endTurn() {

@@ -22,6 +22,7 @@ struct SystemStore: ReplicaStore {
     var isStateDurable: Bool { storage.durable >= savedAt }
     var digestSeed: UInt64 { storage.digestSeed }
     var hasTimeForScans: Bool { true }
+    var valueOfAbsentKey: [UInt8]? { SystemRequest.emptyValue }
 
     func sum(ofBucket bucket: Int) -> UInt64 { digest.buckets[bucket] }
     func version(of key: Key) -> Found<Version> { image.records[key].map { .found($0.version) } ?? .absent }
