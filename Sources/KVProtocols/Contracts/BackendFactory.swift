@@ -36,6 +36,9 @@ public struct BackendContext: Sendable {
     /// The number of partitions of the cluster; the same at every open of a folder.
     public var partitions: Int
     public var options: [String: OptionValue]
+    /// The highest `ClusterLevel` whose formats a new store may use. It is below the newest while the cluster can still
+    /// be rolled back to an older release. An existing store keeps its format.
+    public var level: Int = ClusterLevel.newest
 
     public init(path: String, partitions: Int, options: [String: OptionValue] = [:]) {
         self.path = path

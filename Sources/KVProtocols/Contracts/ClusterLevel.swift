@@ -31,6 +31,8 @@ public enum ClusterLevel {
     public static let transactionLimits = 8
     /// The first level at which nodes carry requests to the application of a partition, such as a Redis database.
     package static let applications = 8
+    /// The first level at which `sqlite` keeps its records in a rowid table.
+    package static let sqliteRowids = 9
     /// The highest level that this program knows.
-    public static let newest = 8
+    public static let newest = 9
 }

@@ -72,6 +72,10 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var conditions: [NodeCondition]?
     /// Absent until the node detects corruption.
     package var corruption: CorruptionReport?
+    /// The latest conversion or compaction since the process started.
+    package var backendChange: BackendChange?
+    /// Set if a compaction would move the data to a better disk format.
+    package var gainsFromMigration: Bool?
 
     public struct Health: Hashable, Sendable, Codable {
         /// `false` when the node's storage failed: it is then treated as failed.
@@ -169,6 +173,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case weight, level, policy, unreachable, unnamed, holdings, traffic, unflushed, conditions, corruption
         case clusterName = "cluster_name"
         case setAside = "set_aside"
+        case backendChange = "backend_change"
+        case gainsFromMigration = "gains_from_migration"
         case system
         case controlAddress = "control_address"
         case pendingFence = "pending_fence"
@@ -226,6 +232,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     public var missedBy: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.
     package var isYielding: Bool?
+    /// The number of an operator's request to compact the backend, until a heartbeat reports a change with that ID.
+    package var compaction: UInt64?
 
     public init(
         verdict: Verdict, reason: String = "", cluster: UInt64, node: NodeID, map: ClusterMap? = nil,

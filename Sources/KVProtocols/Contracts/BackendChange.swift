@@ -1,0 +1,23 @@
+/// A conversion of a running node's data to another backend, or a compaction, which is a conversion to the same one.
+package struct BackendChange: Hashable, Sendable, Codable {
+    package enum State: String, Hashable, Sendable, Codable { case running, finished, failed }
+
+    /// Tells this change from the node's others. For a compaction it is the number of the request.
+    package var id: UInt64
+    package var from: String
+    package var to: String
+    package var state: State = .running
+    /// From 0 to 100, estimated from the number of records.
+    package var percent: Int = 0
+    package var bytesBefore: UInt64 = 0
+    /// The size on disk once the change has finished.
+    package var bytesAfter: UInt64?
+    /// Why it failed. The node still serves all its data.
+    package var error: String?
+
+    package init(id: UInt64, from: String, to: String) {
+        (self.id, self.from, self.to) = (id, from, to)
+    }
+
+    package var isCompaction: Bool { from == to }
+}
