@@ -76,6 +76,12 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var backendChange: BackendChange?
     /// Set if a compaction would move the data to a better disk format.
     package var gainsFromMigration: Bool?
+    /// The backend's own name, if it differs from the type in `backend`, as a plugin's does.
+    package var backendName: String?
+    /// See `BackendStatistics.bytesReusable`.
+    package var bytesReusable: UInt64?
+    /// Covers about the last minute, and changes every few seconds.
+    package var latency: LatencyReport?
 
     public struct Health: Hashable, Sendable, Codable {
         /// `false` when the node's storage failed: it is then treated as failed.
@@ -175,6 +181,9 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case setAside = "set_aside"
         case backendChange = "backend_change"
         case gainsFromMigration = "gains_from_migration"
+        case backendName = "backend_name"
+        case bytesReusable = "bytes_reusable"
+        case latency
         case system
         case controlAddress = "control_address"
         case pendingFence = "pending_fence"

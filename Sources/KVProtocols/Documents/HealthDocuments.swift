@@ -126,6 +126,8 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     package var controller: String?
     package var mapEpoch: UInt64
     package var backend: String
+    /// See `NodeDocument.backendName`.
+    package var backendName: String?
     package var partitions: Partitions
     package var peers: Peers
     package var keys: UInt64
@@ -153,6 +155,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
         case mapEpoch = "map_epoch"
         case bytesOnDisk = "bytes_on_disk"
         case bytesFree = "bytes_free"
+        case backendName = "backend_name"
     }
 }
 

@@ -46,9 +46,16 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var zone = ""
     /// The node's share of replicas compared with other nodes.
     package var weight: Int
+    /// The type in the node's configuration, such as `lmdb` or `plugin`.
     package var backend = ""
+    /// The backend's own name, which for a plugin differs from `backend`. Older releases don't send it.
+    package var backendName: String?
     package var keys: UInt64 = 0
     package var bytesOnDisk: UInt64 = 0
+    /// The part of `bytesOnDisk` that the backend can overwrite without growing its files. Absent for older nodes.
+    package var bytesReusable: UInt64?
+    /// Absent for older nodes, for nodes that are down, and in the first seconds after a start.
+    package var storageLatency: LatencyDocument?
     /// Changed keys that its engine doesn't have yet, and doesn't count: they are in the journal.
     package var unflushed: UInt64?
     /// The highest cluster level that the node supports; absent for level 5.
@@ -83,6 +90,9 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         case verificationMismatches = "verification_mismatches"
         case peerAddress = "peer_address"
         case bytesOnDisk = "bytes_on_disk"
+        case backendName = "backend_name"
+        case bytesReusable = "bytes_reusable"
+        case storageLatency = "storage_latency"
         case lastHeartbeatMsAgo = "last_heartbeat_ms_ago"
     }
 }

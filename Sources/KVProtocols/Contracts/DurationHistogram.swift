@@ -1,0 +1,58 @@
+/// Counts of durations in fixed buckets, as in a Prometheus histogram. All durations are in nanoseconds.
+package struct DurationHistogram: Hashable, Sendable {
+    /// From 0.5 µs to 10 s, six buckets for each power of ten.
+    package static let storageBounds: [UInt64] =
+        [500, 700]
+        + sequence(first: UInt64(100)) { $0 * 10 }.prefix(7).flatMap { unit in
+            [10, 15, 20, 30, 50, 70].map { (factor: UInt64) in factor * unit }
+        } + [10_000_000_000]
+
+    /// The inclusive upper bound of each bucket but the last, in ascending order.
+    package let bounds: [UInt64]
+    /// One count for each bound, and a last one for longer durations. Not cumulative.
+    package private(set) var buckets: [UInt64]
+    /// The sum of all durations. It wraps after 584 years.
+    package private(set) var sum: UInt64 = 0
+
+    package init(bounds: [UInt64] = storageBounds) {
+        self.bounds = bounds
+        buckets = [UInt64](repeating: 0, count: bounds.count + 1)
+    }
+
+    /// O(buckets).
+    package var count: UInt64 { buckets.reduce(0, &+) }
+
+    /// O(log buckets). Allocates only on the first call after the histogram was copied.
+    package mutating func record(_ nanoseconds: UInt64) {
+        var (low, high) = (0, bounds.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if nanoseconds <= bounds[middle] { high = middle } else { low = middle + 1 }
+        }
+        buckets[low] &+= 1
+        sum &+= nanoseconds
+    }
+
+    /// The durations that were recorded after `earlier`, which must be an earlier copy of this histogram.
+    package func since(_ earlier: DurationHistogram) -> DurationHistogram {
+        var rest = self
+        for (index, count) in zip(buckets.indices, earlier.buckets) { rest.buckets[index] &-= count }
+        rest.sum &-= earlier.sum
+        return rest
+    }
+
+    /// Estimates the duration that this fraction (above 0, up to 1) of operations did not exceed. Like Prometheus'
+    /// `histogram_quantile`, it interpolates within a bucket and never exceeds the last bound. `nil` if empty.
+    package func quantile(_ fraction: Double) -> UInt64? {
+        let rank = fraction * Double(count)
+        var seen = 0.0
+        for (index, number) in buckets.enumerated() where number > 0 {
+            defer { seen += Double(number) }
+            guard seen + Double(number) >= rank else { continue }
+            guard index < bounds.count else { return bounds.last }
+            let lower = index == 0 ? 0 : bounds[index - 1]
+            return lower + UInt64((Double(bounds[index] - lower) * (rank - seen) / Double(number)).rounded())
+        }
+        return nil
+    }
+}
