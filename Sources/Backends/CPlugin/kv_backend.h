@@ -2,7 +2,7 @@
  * A storage engine as a shared library, for C99, C++11 and whatever can call C. This file is all that an author needs;
  * docs/plugins.md says how to build, configure and test an engine.
  *
- * The library exports one function, kv_backend_plugin, which returns a table of functions. The host is the process of
+ * The library must export one function, kv_backend_plugin, which returns a table of functions. The host is the process of
  * a node or of the controller; it loads the library once and never unloads it.
  *
  * WHAT IS STORED. Maps from keys to values, one map for each pair of space and partition. Keys, of 1 to 480 bytes, and
@@ -98,7 +98,10 @@ enum {
     KV_DURABLE = 1 << 1,
     /* 1 << 2 is reserved. */
     /* scan costs what it visits, not what the partition holds. */
-    KV_ORDERED_SCAN = 1 << 3
+    KV_ORDERED_SCAN = 1 << 3,
+    /* The backend checksums several records together. If one is corrupt, reads of its neighbors and scans across them may
+     * return KV_DAMAGED. They must still never return wrong bytes, or report a stored key as absent. */
+    KV_BLOCK_CHECKSUMS = 1 << 4
 };
 
 /* Some bytes; bytes may be NULL when count is 0. */
@@ -240,9 +243,42 @@ typedef struct kv_backend_table {
 #define KV_EXPORT
 #endif
 
-/* The one function that the library exports. host_abi is the host's KV_BACKEND_ABI; an engine that can't work with it
+/* The one function that the library must export. host_abi is the host's KV_BACKEND_ABI; an engine that can't work with it
  * returns NULL. The table is constant. Called before anything else, possibly more than once and by several threads. */
 KV_EXPORT const kv_backend_table *kv_backend_plugin(uint32_t host_abi);
+
+/* Types of options. */
+enum {
+    KV_OPTION_INTEGER = 0,
+    /* A decimal number, with or without a fraction. */
+    KV_OPTION_NUMBER = 1,
+    /* true or false. */
+    KV_OPTION_BOOLEAN = 2,
+    KV_OPTION_STRING = 3
+};
+
+#define KV_MAXIMUM_OPTIONS 256
+
+/* The type, range and default of one option. The name has at most 64 bytes, and the other strings at most 1024. */
+typedef struct kv_option_declaration {
+    const char *name;
+    /* KV_OPTION_INTEGER or another of the types. */
+    uint32_t type;
+    /* The inclusive range of an integer or a number; otherwise unused. */
+    int64_t minimum;
+    int64_t maximum;
+    /* The values that a string can have, separated by spaces; NULL for any string, and for other types. */
+    const char *choices;
+    /* The value that applies when the option is absent, in the form of kv_option.value. Required. */
+    const char *default_value;
+    /* One line for people, including the unit. */
+    const char *summary;
+} kv_option_declaration;
+
+/* Optional. Returns a constant array of all the backend's options, at most KV_MAXIMUM_OPTIONS, followed by an entry whose
+ * name is NULL. With it, `kv config check` finds invalid options before a node starts. open must still validate its
+ * options and apply the defaults, because the host passes them on unchanged. */
+KV_EXPORT const kv_option_declaration *kv_backend_options(void);
 
 #ifdef __cplusplus
 }

@@ -32,6 +32,7 @@ final class ExportedTable: Sendable {
         if capabilities.atomicBatches { bits |= UInt64(KV_ATOMIC_BATCHES) }
         if capabilities.durable { bits |= UInt64(KV_DURABLE) }
         if capabilities.orderedScan { bits |= UInt64(KV_ORDERED_SCAN) }
+        if capabilities.blockChecksums { bits |= UInt64(KV_BLOCK_CHECKSUMS) }
         return kv_backend_table(
             abi: UInt32(KV_BACKEND_ABI), table_size: UInt32(MemoryLayout<kv_backend_table>.size),
             type: lasting(factory.type), summary: lasting(factory.summary), capabilities: bits,

@@ -15,13 +15,16 @@ import Darwin
 /// is one transaction, and `apply` returns after its fsync. The map is sparse and grows by itself. Each read has a read
 /// transaction only for its own duration, waits for nothing but a growing map, and copies a value once.
 public final class LMDBBackend: StorageBackend {
-    /// The entry for the registry: type `lmdb`, option `map_bytes` (the first size of the map, 64 KiB or more;
-    /// 1 GiB unless given; never a limit).
+    /// The entry for the registry: type `lmdb`, option `map_bytes`.
     public static let factory = BackendFactory(
-        type: "lmdb", summary: "memory-mapped B+tree: the fastest reads", options: ["map_bytes"]
+        type: "lmdb", summary: "memory-mapped B+tree: the fastest reads", declaring: [mapOption]
     ) { context throws(StorageError) in
         try LMDBBackend(context)
     }
+
+    private static let mapOption = OptionDeclaration(
+        "map_bytes", .integer(Int64(smallestMap)...1 << 46), default: .integer(1 << 30),
+        summary: "the initial size of the memory map, which grows as needed")
 
     /// Constant: atomic batches, reads in microseconds, scans in O(limit).
     public let capabilities = BackendCapabilities(
@@ -41,14 +44,7 @@ public final class LMDBBackend: StorageBackend {
         guard 1...Slot.count ~= partitions else {
             throw StorageError(.invalid, "the number of partitions must be 1 to \(Slot.count), not \(partitions)")
         }
-        var mapSize = 1 << 30
-        if let option = context.options["map_bytes"] {
-            guard let bytes = option.integer, bytes >= LMDBBackend.smallestMap, bytes <= 1 << 46 else {
-                throw StorageError(
-                    .invalid, "option map_bytes must be an integer of at least \(LMDBBackend.smallestMap)")
-            }
-            mapSize = Int(bytes)
-        }
+        let mapSize = Int(try LMDBBackend.mapOption.integer(in: context.options))
         environment = try LMDBEnvironment(path: context.path, mapSize: mapSize)
     }
 

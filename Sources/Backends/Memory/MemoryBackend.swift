@@ -9,10 +9,9 @@ import Synchronization
 public final class MemoryBackend: StorageBackend {
     /// The entry for the registry: type `memory`, no options.
     public static let factory = BackendFactory(
-        type: "memory", summary: "in memory only, for tests: data is lost when the process exits"
-    ) { context throws(StorageError) in
-        MemoryBackend(partitions: context.partitions)
-    }
+        type: "memory", summary: "in memory only, for tests: data is lost when the process exits", declaring: [],
+        describe: { _ in BackendDescription(durable: false) },
+        open: { context in MemoryBackend(partitions: context.partitions) })
 
     /// Constant: not durable, everything else at its best.
     public let capabilities = BackendCapabilities(

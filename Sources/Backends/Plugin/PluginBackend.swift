@@ -16,11 +16,15 @@ import Darwin
 public final class PluginBackend: StorageBackend {
     /// The entry for the registry: type `plugin`; option `library` names the shared library, others are the engine's.
     public static let factory = BackendFactory(
-        type: "plugin", summary: "a backend loaded from a shared library: docs/plugins.md", options: [libraryOption],
-        loadsLibrary: true
-    ) { context throws(StorageError) in
-        try PluginBackend(context)
-    }
+        type: "plugin", summary: "a backend loaded from a shared library: docs/plugins.md", declaring: [],
+        loadsLibrary: true,
+        describe: { options throws(StorageError) in
+            let library = try PluginBackend.library(BackendContext(path: "", partitions: 1, options: options))
+            var description = BackendDescription(durable: library.capabilities.durable)
+            if let entry = library.options { description.libraryOptions = try PluginOptions.read(entry) }
+            return description
+        },
+        open: { context throws(StorageError) in try PluginBackend(context) })
 
     /// The option that names the library: a path with a slash, relative to the working directory, or a bare name, which
     /// is looked for where the system looks for libraries.

@@ -16,6 +16,8 @@ struct PluginLibrary: Sendable {
     let type: String
     let capabilities: BackendCapabilities
     let functions: Functions
+    /// `kv_backend_options`, which a library may omit.
+    let options: PluginOptions.Entry?
 
     /// The function pointers of the table, none of which is missing.
     struct Functions: Sendable {
@@ -72,7 +74,8 @@ struct PluginLibrary: Sendable {
     /// - Throws: `.invalid` when there is no such library or it can't be loaded, `.unsupported` when it is none of ours
     ///   or of another version.
     init(_ name: String) throws(StorageError) {
-        let table = try PluginLibrary.table(PluginLibrary.symbol(PluginLibrary.load(name), name), name)
+        let handle = try PluginLibrary.load(name)
+        let table = try PluginLibrary.table(PluginLibrary.symbol(handle, name), name)
         func unusable(_ what: String) -> StorageError { PluginLibrary.unusable(name, what) }
         guard let functions = Functions(table) else { throw unusable("its table lacks a required function") }
         guard let type = PluginText.bounded(table.type, 32), PluginText.isWord(type) else {
@@ -86,11 +89,14 @@ struct PluginLibrary: Sendable {
         self.name = name
         self.type = type
         self.functions = functions
-        capabilities = BackendCapabilities(
+        options = dlsym(handle, "kv_backend_options").map { unsafeBitCast($0, to: PluginOptions.Entry.self) }
+        var capabilities = BackendCapabilities(
             atomicBatches: has(Int(KV_ATOMIC_BATCHES)), durable: has(Int(KV_DURABLE)),
             orderedScan: has(Int(KV_ORDERED_SCAN)),
             // The header of a record is part of what the engine takes for the value.
             maximumValueLength: Int(min(longest - UInt64(RecordHeader.length), UInt64(64 << 20))))
+        capabilities.blockChecksums = has(Int(KV_BLOCK_CHECKSUMS))
+        self.capabilities = capabilities
     }
 
     /// A value of 1 MiB, which every cluster may have, and room for the header in front of it.

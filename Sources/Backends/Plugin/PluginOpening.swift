@@ -9,7 +9,7 @@ enum PluginOpening {
         let path = try texts.append(context.path, "the path of the data directory")
         var places: [(name: Int, value: Int)] = []
         for (name, value) in options {
-            places.append((try texts.append(name, "an option's name"), try texts.append(text(value), "option \(name)")))
+            places.append((try texts.append(name, "an option's name"), try texts.append(value.text, "option \(name)")))
         }
         guard let partitions = UInt32(exactly: context.partitions), 1...Slot.count ~= context.partitions else {
             throw StorageError(
@@ -41,16 +41,6 @@ enum PluginOpening {
                 """, path: context.path)
         }
         return handle
-    }
-
-    /// An option as the engine gets it: numbers in decimal, and `true` or `false`.
-    static func text(_ value: OptionValue) -> String {
-        switch value {
-        case .string(let text): text
-        case .integer(let number): "\(number)"
-        case .number(let number): "\(number)"
-        case .boolean(let value): value ? "true" : "false"
-        }
     }
 
     /// Texts one after the other, each with its final NUL.

@@ -16,7 +16,7 @@ import KVSQLiteBackend
 /// Factories of this list (all but `memory`) write a small file `.backend-type` into a data folder, and refuse a folder
 /// that holds another backend's data or was made for another number of partitions; see `FolderMarker`.
 public enum BackendRegistry {
-    /// Every compiled-in backend, in the order of `kv backend list`.
+    /// Every backend type, in the order of `kv backend list`. `rocksdb` also needs its library; see `isInstalled`.
     public static let standard: [BackendFactory] = {
         var list = [MemoryBackend.factory, FolderMarker.guarding(FileBackend.factory)]
         #if SQLite
@@ -25,12 +25,40 @@ public enum BackendRegistry {
         #if LMDB
         list.append(FolderMarker.guarding(LMDBBackend.factory))
         #endif
+        // The marker is that of `plugin` with the same library, so either configuration opens the directory.
+        list.append(FolderMarker.guarding(RocksDBPlugin.factory()) { _ in RocksDBPlugin.marker })
         list.append(
             FolderMarker.guarding(PluginBackend.factory) { context throws(StorageError) in
                 try PluginBackend.folderType(context)
             })
         return list
     }()
+
+    /// The backend for new configurations: `lmdb`, unless it was not compiled in.
+    public static let defaultType = ["lmdb", "sqlite"].first { isInstalled(type: $0) } ?? "file"
+
+    /// Whether this machine can use the type: true for compiled-in types, including `plugin`, and for `rocksdb` if its
+    /// library loads. False for an unknown type.
+    public static func isInstalled(type: String, in list: [BackendFactory] = standard) -> Bool {
+        guard let factory = list.first(where: { $0.type == type }) else { return false }
+        return factory.loadsLibrary || (try? factory.describe([:])) != nil
+    }
+
+    /// The type that opens a directory with this `FolderMarker` and needs no `library` setting; `nil` for the marker of
+    /// any plugin but RocksDB.
+    public static func type(forMarker marker: String) -> String? {
+        if marker == RocksDBPlugin.marker { return RocksDBPlugin.type }
+        return marker.hasPrefix("plugin:") ? nil : marker
+    }
+
+    /// The `FolderMarker` that a backend writes with these options. Loads the library of a `plugin`.
+    package static func marker(
+        type: String, options: [String: OptionValue], in list: [BackendFactory] = standard
+    ) throws(StorageError) -> String {
+        if type == RocksDBPlugin.type { return RocksDBPlugin.marker }
+        guard type == PluginBackend.factory.type, try factory(type: type, in: list).loadsLibrary else { return type }
+        return try PluginBackend.folderType(BackendContext(path: "", partitions: 1, options: options))
+    }
 
     /// Backends that exist but may have been left out when the program was compiled: type and package trait.
     private static let traits = ["sqlite": "SQLite", "lmdb": "LMDB"]

@@ -25,9 +25,7 @@ public enum FolderMarker {
     public static func guarding(
         _ factory: BackendFactory, type: (@Sendable (BackendContext) throws(StorageError) -> String)? = nil
     ) -> BackendFactory {
-        BackendFactory(
-            type: factory.type, summary: factory.summary, options: factory.options, loadsLibrary: factory.loadsLibrary
-        ) { context throws(StorageError) in
+        factory.opening { context throws(StorageError) in
             var context = context
             // The folder may be a link or lie behind one, which SQLite refuses. Links inside are the engines' business.
             if let place = realpath(context.path, nil) {

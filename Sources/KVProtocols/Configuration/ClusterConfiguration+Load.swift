@@ -13,6 +13,14 @@ extension ClusterConfiguration {
     public static func load(
         text: String, source: String, overrides: Overrides = Overrides(), knownBackends: [BackendFactory]
     ) throws(ConfigurationProblems) -> ClusterConfiguration {
+        try load(text: text, source: source, overrides: overrides, knownBackends: knownBackends) { _ in [] }
+    }
+
+    /// - Parameter furtherProblems: an additional check, whose problems are reported with the others.
+    static func load(
+        text: String, source: String, overrides: Overrides, knownBackends: [BackendFactory],
+        furtherProblems: (ClusterDraft) -> [ConfigurationProblem]
+    ) throws(ConfigurationProblems) -> ClusterConfiguration {
         var problems = ProblemLog()
         problems.add(overrides.problems)
         var root: JSONNode
@@ -25,6 +33,7 @@ extension ClusterConfiguration {
         overrides.apply(to: &root, &problems)
         let draft = ClusterDraft(root, factories: knownBackends, &problems)
         draft.checkRelations(&problems)
+        problems.add(furtherProblems(draft))
         guard problems.problems.isEmpty, let configuration = draft.value else {
             throw ConfigurationProblems(source: source, problems: problems.problems)
         }

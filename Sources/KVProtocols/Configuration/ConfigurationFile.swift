@@ -7,14 +7,17 @@ extension ClusterConfiguration {
     public static func load(
         path: String, overrides: Overrides = Overrides(), knownBackends: [BackendFactory]
     ) throws(ConfigurationProblems) -> ClusterConfiguration {
-        let text: String
+        try load(text: text(ofFile: path), source: path, overrides: overrides, knownBackends: knownBackends)
+    }
+
+    /// Reads a configuration file without parsing it. Blocks.
+    package static func text(ofFile path: String) throws(ConfigurationProblems) -> String {
         do throws(FileFault) {
-            text = try readText(path)
+            return try readText(path)
         } catch {
             let problem = ConfigurationProblem(path: "", message: error.message, origin: nil)
             throw ConfigurationProblems(source: path, problems: [problem])
         }
-        return try load(text: text, source: path, overrides: overrides, knownBackends: knownBackends)
     }
 
     private struct FileFault: Error {

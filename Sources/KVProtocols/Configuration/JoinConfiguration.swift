@@ -27,6 +27,9 @@ package struct JoinConfiguration {
         let limits = cluster.nodes.map(\.limits)
         template.set(node: "limits", "max_value_bytes", to: limits.map(\.maxValueBytes).max())
         template.set(node: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
+        let types = cluster.nodes.map(\.backend.type)
+        let counts = Dictionary(types.map { ($0, 1) }, uniquingKeysWith: +)
+        template.set(node: "backend", "type", to: types.first { counts[$0] == counts.values.max() })
         return template.text
     }
 
@@ -50,6 +53,11 @@ package struct JoinConfiguration {
         return hosts.compactMap { host -> String? in
             if case .string(let name) = host.value, NetworkAddress.isHostName(name) { name } else { nil }
         }
+    }
+
+    /// In a template, the most common backend of the configured nodes; `nil` if an older release wrote the template.
+    package var backendType: String? {
+        if case .string(let type) = node.member("backend")?.member("type")?.value { type } else { nil }
     }
 
     package var isSecured: Bool { root.member("cluster")?.member("security_folder") != nil }

@@ -105,6 +105,7 @@ struct BackendDraft {
     private(set) var path: Located<String>?
     private(set) var library: Located<String>?
     private(set) var options: [String: OptionValue]?
+    private(set) var optionOrigins: [String: Origin] = [:]
 
     static let keys = ["type", "path", "library", "options"]
 
@@ -119,6 +120,7 @@ struct BackendDraft {
         let factory = factories.first { $0.type == type?.value }
         library = BackendDraft.library(fields, factory, &problems)
         options = BackendDraft.options(fields, factory, &problems)
+        for name in (options ?? [:]).keys { optionOrigins[name] = fields.node("options")?.member(name)?.origin }
     }
 
     var value: BackendConfiguration? {

@@ -58,6 +58,16 @@ public final class ConformanceStore {
         try open()
     }
 
+    /// Runs a check of data that is stored next to corrupt bytes. A backend with block checksums may throw `.damaged`
+    /// instead of returning that data.
+    func besideCorruption(_ check: () throws -> Void) throws {
+        do {
+            try check()
+        } catch let error as StorageError where error.code == .damaged && backend.capabilities.blockChecksums {
+            return
+        }
+    }
+
     func discard() {
         do { try backend.close() } catch { /* The case has said what matters; the folder goes either way. */  }
         FileTree.remove(folder)

@@ -6,26 +6,95 @@ public struct BackendFactory: Sendable {
     public let summary: String
     /// The names that `options` may have.
     public let options: [String]
+    /// The type, range and default of each option. Empty for a factory that only names its options.
+    public let declaredOptions: [OptionDeclaration]
     /// Whether the engine is loaded from a shared library. The option `library` names it, which is a field beside
     /// `options` in the configuration file. Only the library knows which other options exist.
     public let loadsLibrary: Bool
     /// Opens the engine in `context.path`, which exists, belongs to this process alone and has mode 0700. Creates the
     /// engine when the folder is empty.
     public let open: @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
+    /// Reports what is known about the backend without opening a store. It may load a library, but writes nothing.
+    public let describe: Describe
 
+    /// Takes the configured options. Throws if the backend is unavailable on this machine, as when its library is
+    /// missing.
+    public typealias Describe = @Sendable ([String: OptionValue]) throws(StorageError) -> BackendDescription
+
+    /// A factory that only names its options, so their values are not checked until it opens a store.
     public init(
         type: String, summary: String, options: [String] = [], loadsLibrary: Bool = false,
         open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
     ) {
+        self.init(type, summary, options, [], loadsLibrary, { _ in BackendDescription() }, open)
+    }
+
+    /// A factory whose options can be checked before a node starts. `open` should read them through the declarations.
+    public init(
+        type: String, summary: String, declaring declarations: [OptionDeclaration], loadsLibrary: Bool = false,
+        describe: @escaping Describe = { _ in BackendDescription() },
+        open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
+    ) {
+        let names = (loadsLibrary ? [Self.libraryOption] : []) + declarations.map(\.name)
+        self.init(type, summary, names, declarations, loadsLibrary, describe, open)
+    }
+
+    private init(
+        _ type: String, _ summary: String, _ options: [String], _ declaredOptions: [OptionDeclaration],
+        _ loadsLibrary: Bool, _ describe: @escaping Describe,
+        _ open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
+    ) {
         self.type = type
         self.summary = summary
         self.options = options
+        self.declaredOptions = declaredOptions
         self.loadsLibrary = loadsLibrary
+        self.describe = describe
         self.open = open
+    }
+
+    /// This factory with another `open`, for wrappers. Everything else is kept, including the declarations.
+    public func opening(
+        with open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
+    ) -> BackendFactory {
+        BackendFactory(type, summary, options, declaredOptions, loadsLibrary, describe, open)
+    }
+
+    /// The options that the declarations reject, sorted by name. Each message names its option.
+    /// - Parameter description: the result of `describe`, which adds the declarations of a library.
+    public func rejectedOptions(
+        _ given: [String: OptionValue], _ description: BackendDescription = BackendDescription()
+    ) -> [(name: String, message: String)] {
+        given.sorted { $0.key < $1.key }.compactMap { name, value in
+            if let declared = declaredOptions.first(where: { $0.name == name }) {
+                return declared.accepts(value) ? nil : (name, "option \(name) must be \(declared.expectation)")
+            }
+            guard let known = description.libraryOptions, name != Self.libraryOption else { return nil }
+            guard let declared = known.first(where: { $0.name == name }) else {
+                let names = known.isEmpty ? "none" : known.map(\.name).joined(separator: ", ")
+                return (name, "the plugin has no option \(name); available options: \(names)")
+            }
+            // A plugin receives text, so it cannot distinguish 8 from "8".
+            let isValid = declared.kind.parse(value.text).map(declared.accepts) ?? false
+            return isValid ? nil : (name, "option \(name) must be \(declared.expectation)")
+        }
     }
 
     /// The option that names the library for a factory that `loadsLibrary`.
     public static let libraryOption = "library"
+}
+
+/// The facts about a backend that are available without opening a store.
+public struct BackendDescription: Hashable, Sendable {
+    /// The value of `capabilities.durable`; `nil` if unknown.
+    public var durable: Bool?
+    /// All options of a backend in a shared library; `nil` if there is no library or it does not declare them.
+    public var libraryOptions: [OptionDeclaration]?
+
+    public init(durable: Bool? = nil, libraryOptions: [OptionDeclaration]? = nil) {
+        self.durable = durable
+        self.libraryOptions = libraryOptions
+    }
 }
 
 /// The parameters with which an engine is opened.
@@ -62,5 +131,15 @@ public enum OptionValue: Hashable, Sendable {
     }
     public var boolean: Bool? {
         if case .boolean(let value) = self { value } else { nil }
+    }
+
+    /// The value as a plugin receives it: a string unchanged, a number in decimal, `true` or `false`.
+    public var text: String {
+        switch self {
+        case .string(let text): text
+        case .integer(let number): "\(number)"
+        case .number(let number): "\(number)"
+        case .boolean(let value): value ? "true" : "false"
+        }
     }
 }

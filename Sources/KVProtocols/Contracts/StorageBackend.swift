@@ -136,6 +136,9 @@ public struct BackendCapabilities: Hashable, Sendable {
     public var orderedScan: Bool
     /// The longest value in bytes.
     public var maximumValueLength: Int
+    /// The backend checksums several records together, so corruption of one can make its neighbors and scans across
+    /// them throw `.damaged`. It must still never return a wrong record or report a stored one as absent.
+    public var blockChecksums = false
 
     public init(
         atomicBatches: Bool, durable: Bool, orderedScan: Bool,

@@ -25,7 +25,10 @@ public struct Server: Sendable {
     ///   - engines: their types must differ from each other and from those of this package.
     /// - Throws: `Failure` with all problems of the file.
     public init(configuration path: String, engines: [BackendFactory] = []) throws(Failure) {
-        self.engines = BackendRegistry.standard + engines.map { FolderMarker.guarding($0) }
+        // Programs could register their own `rocksdb` before this package had that type, and theirs takes precedence.
+        let hasOwnRocksDB = engines.contains { $0.type == "rocksdb" }
+        let standard = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
+        self.engines = standard + engines.map { FolderMarker.guarding($0) }
         let types = self.engines.map(\.type)
         if let twice = types.first(where: { type in types.count { $0 == type } > 1 }) {
             throw Failure(description: "two backends are registered with the type \"\(twice)\"")

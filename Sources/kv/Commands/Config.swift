@@ -1,4 +1,5 @@
 import ArgumentParser
+import KVBackends
 import KVConfiguration
 import KVController
 import KVProtocols
@@ -15,25 +16,35 @@ struct Config: AsyncParsableCommand {
         @Argument(help: "The configuration file. Equivalent to --config.", completion: .file(extensions: ["json"]))
         var file: String?
 
-        func load() throws -> (configuration: ClusterConfiguration, name: String) {
+        func chosen() throws -> ConfigurationOptions {
             guard file == nil || options.config == nil else {
                 throw ValidationError("specify the file either as an argument or with --config, not both")
             }
             var options = options
             options.config = file ?? options.config
-            let overrides = options.overrides()
-            return (try options.load(overrides), options.path(overrides) ?? "the built-in configuration")
+            return options
         }
     }
 
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Validate a configuration and report every error with its location.")
+            abstract: "Validate a configuration and report every error with its location.",
+            discussion: """
+                Also checks each backend's options, and loads the libraries of plugins. A library that does not load is \
+                an error for a process whose address belongs to this machine, and a warning for other processes.
+                """)
 
         @OptionGroup var source: Source
 
         func run() async throws {
-            let (configuration, name) = try source.load()
+            let options = try source.chosen()
+            let overrides = options.overrides()
+            let file = try options.read(overrides)
+            let (configuration, warnings) = try BackendCheck.load(
+                text: file.text, source: file.source, overrides: overrides, knownBackends: BackendRegistry.standard,
+                isLocal: ThisMachine.has)
+            if let warnings { Output.note(warnings.description) }
+            let name = options.path(overrides) ?? "the built-in configuration"
             Output.note(
                 """
                 \(name) is valid: \(counted(configuration.nodes.count, "node")), \
@@ -53,7 +64,8 @@ struct Config: AsyncParsableCommand {
         @OptionGroup var source: Source
 
         func run() async throws {
-            Terminal.write(Output.json(Array(try source.load().configuration.json.utf8)))
+            let options = try source.chosen()
+            Terminal.write(Output.json(Array(try options.load(options.overrides()).json.utf8)))
         }
     }
 

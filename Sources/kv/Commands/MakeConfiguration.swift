@@ -18,7 +18,8 @@ struct MakeConfiguration: AsyncParsableCommand {
     @Argument(help: "The file to write.", completion: .file(extensions: ["json"])) var file = "cluster.json"
     @Option(help: "The cluster's name.") var name = "demo"
     @Option(help: "The number of nodes on this machine. (default: 3)") var nodes: Int?
-    @Option(help: "The storage backend: file, sqlite or lmdb.") var backend = "sqlite"
+    @Option(help: "The storage backend: lmdb, sqlite, file, rocksdb or, for tests, memory.")
+    var backend = BackendRegistry.defaultType
     @Option(
         parsing: .upToNextOption,
         help: "The address of each machine. The first also runs a separate controller, if any.")
@@ -41,13 +42,19 @@ struct MakeConfiguration: AsyncParsableCommand {
             throw ValidationError("--nodes and --hosts cannot be combined, because --hosts creates one node per host")
         }
         guard 1...50 ~= nodes ?? max(1, hosts.count) else { throw ValidationError("a cluster must have 1 to 50 nodes") }
+        guard backend != "plugin" else {
+            throw ValidationError(
+                "a plugin needs a library; create the file with another backend, then set its type and library")
+        }
     }
 
     func run() async throws {
+        // One message is clearer than an error for each process of a file that does not exist yet.
+        if hosts.isEmpty { _ = try BackendRegistry.factory(type: backend).describe([:]) }
         let text = self.text
         // A configuration that this program would refuse must not be written.
-        _ = try ClusterConfiguration.load(
-            text: text, source: file, overrides: Overrides(), knownBackends: BackendRegistry.standard)
+        let (_, warnings) = try BackendCheck.load(
+            text: text, source: file, knownBackends: BackendRegistry.standard, isLocal: ThisMachine.has)
         do {
             try Data(text.utf8).write(to: URL(fileURLWithPath: file), options: .withoutOverwriting)
         } catch {
@@ -60,8 +67,17 @@ struct MakeConfiguration: AsyncParsableCommand {
                 """
             )
         }
+        if let warnings { Output.note(warnings.description) }
+        if isVolatile {
+            Output.note("warning: the backend memory loses all data when the processes exit; use it only for tests")
+        }
         Output.note("Created \(file). \(next)")
     }
+
+    private var isVolatile: Bool { backend == "memory" }
+
+    /// Not `data` itself, which belongs to the built-in configuration of `kv up`.
+    private var dataDirectory: String { hosts.isEmpty ? "data/\(name)" : "/var/lib/kv" }
 
     private var next: String {
         hosts.isEmpty
@@ -87,7 +103,7 @@ struct MakeConfiguration: AsyncParsableCommand {
             return """
                 {\(own)
                       "listen": "\(host):\(port)",\(peerListen)\(controlListen)
-                      "backend": { "type": "\(backend)", "path": "\(hosts.isEmpty ? "data" : "/var/lib/kv")/\(name)" }
+                      "backend": { "type": "\(backend)", "path": "\(dataDirectory)/\(name)" }
                     }
                 """
         }
@@ -103,9 +119,10 @@ struct MakeConfiguration: AsyncParsableCommand {
             ? "{ \"embedded\": true }"
             : process("controller", hosts.first ?? "127.0.0.1", 8000, peer: nil).replacing("\n  ", with: "\n")
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
+        let volatile = isVolatile ? ", \"allow_volatile_storage\": true" : ""
         return """
             {
-              "cluster": { "name": "\(name)"\(security) },
+              "cluster": { "name": "\(name)"\(security)\(volatile) },
               "controller": \(controller),
               "nodes": [
                 \(members.joined(separator: ",\n    "))

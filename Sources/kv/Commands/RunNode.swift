@@ -48,7 +48,7 @@ struct RunNode: AsyncParsableCommand {
 
     @Option(help: "The node's zone, such as rack2 or rack2/m7.") var zone: String?
 
-    @Option(help: ArgumentHelp("With --join, the storage backend. Defaults to sqlite.", valueName: "type"))
+    @Option(help: ArgumentHelp("With --join, the storage backend. Defaults to the cluster's.", valueName: "type"))
     var backend: String?
 
     @Option(help: ArgumentHelp("With --join, an option for the backend. Can be repeated.", valueName: "name=value"))

@@ -19,7 +19,7 @@ struct VerifyBackend: AsyncParsableCommand {
     var type: String
 
     @Option(name: .customLong("path"), help: ArgumentHelp("A directory on the disk to test.", valueName: "dir"))
-    var path: String
+    var path = "."
 
     @Option(
         name: .customLong("option"),
@@ -45,6 +45,7 @@ struct VerifyBackend: AsyncParsableCommand {
     func run() async throws {
         let factory = try BackendRegistry.factory(type: type)
         let parsed = try VerifyBackend.parse(options, for: factory)
+        try VerifyBackend.check(parsed, for: factory)
         let folder = try VerifyBackend.newFolder(below: path)
         defer { VerifyBackend.remove(folder) }
         var suite = ConformanceSuite(
@@ -83,6 +84,15 @@ struct VerifyBackend: AsyncParsableCommand {
             throw ValidationError("the backend \"\(factory.type)\" has no option \(name); available options: \(known)")
         }
         return parsed
+    }
+
+    /// Reports a missing library or an invalid option once, instead of as a failure of every case.
+    static func check(_ options: [String: OptionValue], for factory: BackendFactory) throws {
+        guard !factory.loadsLibrary || options[BackendFactory.libraryOption] != nil else {
+            throw ValidationError("the backend \"\(factory.type)\" needs a library; add --option library=PATH")
+        }
+        let rejected = factory.rejectedOptions(options, try factory.describe(options))
+        guard rejected.isEmpty else { throw ValidationError(rejected.map(\.message).joined(separator: "; ")) }
     }
 
     private static func newFolder(below path: String) throws -> String {

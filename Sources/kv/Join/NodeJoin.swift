@@ -129,11 +129,24 @@ struct NodeJoin {
         {
             configuration.set(redisAdvertise: advertised)
         }
-        configuration.set(node: "backend", "type", to: "sqlite")
+        let backend = Self.defaultBackend(cluster: configuration.backendType, options: Array(backendOptions.keys))
+        configuration.set(node: "backend", "type", to: backend)
         configuration = directory.located(configuration)
         let cluster = try applyFlags(to: &configuration)
         for node in cluster.nodes { try await addresses.check(node) }
         return (configuration, cluster)
+    }
+
+    /// The backend without `--backend`: the cluster's, if this machine can use it without further settings.
+    static func defaultBackend(
+        cluster: String?, options: [String], in list: [BackendFactory] = BackendRegistry.standard
+    ) -> String {
+        // Earlier releases defaulted to sqlite, so existing commands can pass its options without naming it.
+        let candidates = [cluster, BackendRegistry.defaultType, "sqlite"]
+            .compactMap { type in list.first { $0.type == type } }
+            .filter { !$0.loadsLibrary && BackendRegistry.isInstalled(type: $0.type, in: list) }
+        let chosen = candidates.first { options.allSatisfy($0.options.contains) } ?? candidates.first
+        return chosen?.type ?? BackendRegistry.defaultType
     }
 
     static func template(_ offer: JoinDocument) throws -> JoinConfiguration {

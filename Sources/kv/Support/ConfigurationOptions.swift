@@ -26,16 +26,23 @@ struct ConfigurationOptions: ParsableArguments {
     /// Reads and validates the file, or the default configuration without one.
     /// - Throws: `ConfigurationProblems`, all at once.
     func load(_ overrides: Overrides, warns: Bool = true) throws(ConfigurationProblems) -> ClusterConfiguration {
+        let (text, source) = try read(overrides, warns: warns)
+        return try ClusterConfiguration.load(
+            text: text, source: source, overrides: overrides, knownBackends: BackendRegistry.standard)
+    }
+
+    /// The text of the file or of the default configuration, and its name in messages.
+    func read(
+        _ overrides: Overrides, warns: Bool = true
+    ) throws(ConfigurationProblems) -> (text: String, source: String) {
         guard let path = path(overrides) else {
             if warns, FileManager.default.fileExists(atPath: "cluster.json") {
                 Output.note(
                     "warning: using the built-in configuration; to use ./cluster.json, add --config cluster.json")
             }
-            return try ClusterConfiguration.load(
-                text: ClusterConfiguration.standardText, source: "(built-in configuration)", overrides: overrides,
-                knownBackends: BackendRegistry.standard)
+            return (ClusterConfiguration.standardText, "(built-in configuration)")
         }
-        return try ClusterConfiguration.load(path: path, overrides: overrides, knownBackends: BackendRegistry.standard)
+        return (try ClusterConfiguration.text(ofFile: path), path)
     }
 }
 

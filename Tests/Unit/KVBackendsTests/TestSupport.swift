@@ -11,8 +11,9 @@ struct Engine: Sendable, CustomTestStringConvertible {
     /// The shared library of a plugin.
     var library: String?
 
-    /// Every backend that was compiled in, but for the one that is nothing without a library.
-    static let builtIn = BackendRegistry.standard.filter { !$0.loadsLibrary }.map { Engine(factory: $0) }
+    /// Every backend that was compiled in, except those that need a library.
+    static let builtIn = BackendRegistry.standard.filter { !$0.loadsLibrary && $0.type != "rocksdb" }
+        .map { Engine(factory: $0) }
     /// The built-in engines and the plugins of this repository.
     static let all = builtIn + PluginExamples.engines
     /// The engines that keep data on a disk.
@@ -32,13 +33,9 @@ struct Engine: Sendable, CustomTestStringConvertible {
     /// The suite for this engine, in which a worker finds it, too.
     func suite(seed: UInt64 = 1, worker: ConformanceWorker? = nil) throws -> ConformanceSuite {
         let registered = library == nil ? factory : try BackendRegistry.factory(type: "plugin")
-        var damage: ConformanceSuite.Damage = StoredBytes.flipBit
-        if !isolatesDamage {
-            damage = { _, _, _ in throw ConformanceSkip("a checksum of this engine covers many records") }
-        }
         return ConformanceSuite(
             registered, options: library.map { [BackendFactory.libraryOption: .string($0)] } ?? [:], seed: seed,
-            damage: damage, worker: worker)
+            worker: worker)
     }
 
     func open(

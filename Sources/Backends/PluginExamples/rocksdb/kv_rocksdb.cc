@@ -17,12 +17,13 @@
  * acknowledged, u64 in the byte order of the machine, not synced: the log is read up to the first place that makes no sense,
  * and open fails with KV_DAMAGED when that was before the number.
  *
- * Options: cache_bytes, for blocks in memory, 32 MiB unless given; write_buffer_bytes, before new data is sorted into a
- * file, 64 MiB unless given; compression, none (unless given), lz4 or zstd.
+ * Memory is bounded by the options in `declarations`: the block cache, which also holds indexes and filters, and two
+ * memtables. RocksDBPlugin.swift repeats the declarations for the type `rocksdb`, and a test compares the two.
  */
 #include "kv_backend.h"
 
 #include <rocksdb/cache.h>
+#include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
 #include <rocksdb/env.h>
 #include <rocksdb/filter_policy.h>
@@ -153,45 +154,78 @@ class NoLog : public rocksdb::Logger {
     void Logv(const char *, va_list) override {}
 };
 
-bool parse(const char *text, uint64_t *number) {
+enum { CACHE_BYTES, WRITE_BUFFER_BYTES, COMPRESSION, OPTION_COUNT };
+
+const kv_option_declaration declarations[OPTION_COUNT + 1] = {
+    {"cache_bytes", KV_OPTION_INTEGER, 1 << 20, int64_t{1} << 46, nullptr, "33554432", "the size of the block cache"},
+    {"write_buffer_bytes", KV_OPTION_INTEGER, 1 << 20, int64_t{1} << 46, nullptr, "67108864",
+     "the size of a memtable; there are at most two"},
+    {"compression", KV_OPTION_STRING, 0, 0, "none lz4 zstd", "none", "the compression of new table files"},
+    {},
+};
+
+int32_t parse_size(const kv_option_declaration &option, const char *text, uint64_t *size, kv_error *error) {
     char *end = nullptr;
-    errno = 0;
-    const unsigned long long value = std::strtoull(text, &end, 10);
-    *number = value;
-    return errno == 0 && end != text && *end == '\0' && text[0] != '-' && value <= uint64_t{1} << 46;
+    const long long value = std::strtoll(text, &end, 10);
+    *size = static_cast<uint64_t>(value);
+    /* An empty text and an overflow are outside the range too. */
+    if (*end == '\0' && value >= option.minimum && value <= option.maximum) return KV_OK;
+    return fail(
+        error, KV_INVALID,
+        std::string("option ") + option.name + " must be an integer from " + std::to_string(option.minimum) + " to " +
+            std::to_string(option.maximum));
 }
 
-int32_t configure(const kv_open *request, rocksdb::Options *options, kv_error *error) {
-    uint64_t cache_bytes = 32 << 20, write_buffer_bytes = 64 << 20;
-    options->compression = rocksdb::kNoCompression;
-    for (uint32_t i = 0; i < request->option_count; i++) {
-        const std::string name = request->options[i].name, value = request->options[i].value;
-        bool is_legal = true;
-        if (name == "cache_bytes") is_legal = parse(value.c_str(), &cache_bytes) && cache_bytes >= 1 << 20;
-        else if (name == "write_buffer_bytes") {
-            is_legal = parse(value.c_str(), &write_buffer_bytes) && write_buffer_bytes >= 1 << 20;
-        } else if (name == "compression" && value == "none") options->compression = rocksdb::kNoCompression;
-        else if (name == "compression" && value == "lz4") options->compression = rocksdb::kLZ4Compression;
-        else if (name == "compression" && value == "zstd") options->compression = rocksdb::kZSTD;
-        else if (name == "compression") is_legal = false;
-        else {
-            return fail(
-                error, KV_INVALID, "there is no option " + name + "; valid options: cache_bytes, write_buffer_bytes, compression");
-        }
-        if (!is_legal) {
-            return fail(
-                error, KV_INVALID,
-                "option " + name + ": sizes must be integers of at least 1048576; compression must be none, lz4 or zstd");
-        }
-    }
+int32_t parse_compression(const std::string &text, rocksdb::CompressionType *type, kv_error *error) {
+    if (text == "none") *type = rocksdb::kNoCompression;
+    else if (text == "lz4") *type = rocksdb::kLZ4Compression;
+    else if (text == "zstd") *type = rocksdb::kZSTD;
+    else return fail(error, KV_INVALID, "option compression must be one of none, lz4, zstd");
+    const auto supported = rocksdb::GetSupportedCompressions();
+    if (text == "none" || std::count(supported.begin(), supported.end(), *type) > 0) return KV_OK;
+    return fail(error, KV_UNSUPPORTED, "this build of RocksDB lacks " + text + "; choose another compression");
+}
+
+/* By default RocksDB keeps the index and filter of every open file outside the cache, so memory grows with the data.
+ * They are partitioned because whole ones would evict each other from a small cache. */
+rocksdb::TableFactory *new_table_factory(uint64_t cache_bytes) {
     rocksdb::BlockBasedTableOptions table;
     table.block_cache = rocksdb::NewLRUCache(cache_bytes);
     table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
-    options->table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+    table.cache_index_and_filter_blocks = true;
+    table.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
+    table.partition_filters = true;
+    return rocksdb::NewBlockBasedTableFactory(table);
+}
+
+int32_t configure(const kv_open *request, rocksdb::Options *options, kv_error *error) {
+    const char *values[OPTION_COUNT];
+    for (int index = 0; index < OPTION_COUNT; index++) values[index] = declarations[index].default_value;
+    for (uint32_t i = 0; i < request->option_count; i++) {
+        const std::string name = request->options[i].name;
+        int index = 0;
+        while (index < OPTION_COUNT && name != declarations[index].name) index++;
+        if (index == OPTION_COUNT) {
+            return fail(
+                error, KV_INVALID, "there is no option " + name + "; valid options: cache_bytes, write_buffer_bytes, compression");
+        }
+        values[index] = request->options[i].value;
+    }
+    uint64_t cache_bytes = 0, write_buffer_bytes = 0;
+    int32_t code = parse_size(declarations[CACHE_BYTES], values[CACHE_BYTES], &cache_bytes, error);
+    if (code == KV_OK) {
+        code = parse_size(declarations[WRITE_BUFFER_BYTES], values[WRITE_BUFFER_BYTES], &write_buffer_bytes, error);
+    }
+    if (code == KV_OK) code = parse_compression(values[COMPRESSION], &options->compression, error);
+    if (code != KV_OK) return code;
+    options->table_factory.reset(new_table_factory(cache_bytes));
     options->write_buffer_size = write_buffer_bytes;
-    options->create_if_missing = true;
+    /* A log is kept until both column families have flushed it, and `counts` fills slowly. The default limit is 16
+     * memtables, all of which a restart would have to read. */
+    options->max_total_wal_size = 2 * write_buffer_bytes;
+    options->max_manifest_file_size = 16 << 20;
     options->create_missing_column_families = true;
-    /* What this mode might forget is found out by check_acknowledged. */
+    /* What this mode might forget is found out by open_store. */
     options->wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;
     options->listeners.push_back(std::make_shared<NoRecovery>());
     /* Room is taken when it is needed: otherwise a disk seems full early. */
@@ -235,16 +269,20 @@ int32_t load_counts(kv_store *store, kv_error *error) {
     return each->status().ok() ? KV_OK : fail_of(error, each->status(), "cannot read the number of records");
 }
 
-int32_t check_acknowledged(kv_store *store, kv_error *error) {
+/* Sets *number to the sequence number of the last acknowledged batch, or to 0 if none is known. */
+int32_t read_acknowledged(kv_store *store, uint64_t *number, kv_error *error) {
     store->acknowledged = open((store->folder + "/acknowledged").c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    uint64_t number = 0;
-    const ssize_t size = store->acknowledged < 0 ? -1 : pread(store->acknowledged, &number, sizeof number, 0);
+    const ssize_t size = store->acknowledged < 0 ? -1 : pread(store->acknowledged, number, sizeof *number, 0);
     if (size < 0) return fail_of_system(error, "cannot read the file rocksdb/acknowledged");
     /* A shorter one is from before the first batch, or from before a power cut. */
-    if (size < static_cast<ssize_t>(sizeof number) || number <= store->db->GetLatestSequenceNumber()) return KV_OK;
+    if (size < static_cast<ssize_t>(sizeof *number)) *number = 0;
+    return KV_OK;
+}
+
+int32_t fail_of_lost_writes(kv_error *error, const std::string &cause = "") {
     return fail(
         error, KV_DAMAGED,
-        "the database has lost its latest writes; wipe the data directory to resync from other replicas");
+        "the database has lost its latest writes; wipe the data directory to resync from other replicas", cause);
 }
 
 /* A process that was killed leaves files that the next one sees and no disk has. RocksDB reads them, and removes what they
@@ -260,6 +298,8 @@ int32_t sync_files(const std::string &folder, kv_error *error) {
             is_durable = errno == 0;
             break;
         }
+        /* Closing any descriptor of this file would release the lock of a store that this process has open. */
+        if (std::strcmp(entry->d_name, "LOCK") == 0) continue;
         const int file = openat(dirfd(entries), entry->d_name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
         is_durable = file >= 0 && fsync(file) == 0;
         if (file >= 0) close(file);
@@ -277,22 +317,31 @@ int32_t open_store(const kv_open *request, kv_store **result, kv_error *error) {
         int32_t code = configure(request, &store->options, error);
         if (code == KV_OK) code = make_folder(request, store->folder, error);
         if (code == KV_OK) code = sync_files(store->folder, error);
+        uint64_t acknowledged = 0;
+        if (code == KV_OK) code = read_acknowledged(store.get(), &acknowledged, error);
         if (code != KV_OK) return code;
+        /* If only CURRENT is missing, a new database would delete the table files of the old one. */
+        store->options.create_if_missing = acknowledged == 0;
+        rocksdb::ColumnFamilyOptions counts(store->options);
+        counts.write_buffer_size = std::min<size_t>(counts.write_buffer_size, 4 << 20);
         rocksdb::DB *db = nullptr;
         const Status status = rocksdb::DB::Open(
             store->options, store->folder,
-            {{rocksdb::kDefaultColumnFamilyName, store->options}, {"counts", store->options}}, &store->families, &db);
+            {{rocksdb::kDefaultColumnFamilyName, store->options}, {"counts", counts}}, &store->families, &db);
         if (!status.ok()) {
             /* There is no code for it. */
             const std::string text = status.ToString();
             const bool is_in_use = text.find("lock hold by current process") != std::string::npos ||
                                    text.find("While lock file") != std::string::npos;
             if (is_in_use) return fail(error, KV_IN_USE, "another store has the database open", text);
+            if (status.IsInvalidArgument() && text.find("create_if_missing") != std::string::npos) {
+                return fail_of_lost_writes(error, "rocksdb/CURRENT is missing");
+            }
             return fail_of(error, status, "cannot open the database");
         }
         store->db.reset(db);
-        code = check_acknowledged(store.get(), error);
-        if (code == KV_OK) code = load_counts(store.get(), error);
+        if (acknowledged > db->GetLatestSequenceNumber()) return fail_of_lost_writes(error);
+        code = load_counts(store.get(), error);
         if (code == KV_OK) *result = store.release();
         return code;
     });
@@ -365,7 +414,9 @@ class Counter {
             was_there = !status.IsNotFound();
         }
         touched[key] = is_put;
-        if (is_put != was_there) set(partition, records[partition] + (is_put ? 1 : -1));
+        if (is_put && !was_there) set(partition, records[partition] + 1);
+        /* An absent key in a corrupt block counts as present, so the count can already be 0. */
+        if (!is_put && was_there && records[partition] > 0) set(partition, records[partition] - 1);
         return Status::OK();
     }
 
@@ -477,6 +528,22 @@ int32_t apply(kv_store *store, const kv_operation *operations, size_t count, kv_
 
 /* Figures and the end. */
 
+/* Adds the sizes of the logs and RocksDB's other small files. It reports those of the many table files itself. */
+int32_t add_other_files(const std::string &folder, uint64_t *bytes, kv_error *error) {
+    std::unique_ptr<DIR, int (*)(DIR *)> entries(opendir(folder.c_str()), closedir);
+    while (entries != nullptr) {
+        errno = 0;
+        const dirent *entry = readdir(entries.get());
+        if (entry == nullptr && errno == 0) return KV_OK;
+        if (entry == nullptr) break;
+        if (entry->d_name[0] == '.' || Slice(entry->d_name).ends_with(".sst")) continue;
+        struct stat file;
+        if (fstatat(dirfd(entries.get()), entry->d_name, &file, AT_SYMLINK_NOFOLLOW) == 0) *bytes += file.st_size;
+        else if (errno != ENOENT) break;
+    }
+    return fail_of_system(error, "cannot list the rocksdb directory");
+}
+
 int32_t statistics(kv_store *store, kv_statistics *statistics, kv_error *error) {
     return guarded(error, KV_IO, [&] {
         const struct {
@@ -493,10 +560,9 @@ int32_t statistics(kv_store *store, kv_statistics *statistics, kv_error *error) 
             std::snprintf(target->name, sizeof target->name, "%s", figure.name);
             store->db->GetIntProperty(figure.property, &target->value);
         }
-        (void)error;
         statistics->keys = store->total;
-        statistics->bytes_on_disk = statistics->figures[0].value + statistics->figures[1].value;
-        return static_cast<int32_t>(KV_OK);
+        store->db->GetAggregatedIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize, &statistics->bytes_on_disk);
+        return add_other_files(store->folder, &statistics->bytes_on_disk, error);
     });
 }
 
@@ -532,7 +598,7 @@ const kv_backend_table table = {
     sizeof(kv_backend_table),
     "rocksdb",
     "RocksDB: a log-structured merge tree for data much larger than memory",
-    KV_ATOMIC_BATCHES | KV_DURABLE | KV_ORDERED_SCAN,
+    KV_ATOMIC_BATCHES | KV_DURABLE | KV_ORDERED_SCAN | KV_BLOCK_CHECKSUMS,
     uint64_t{1} << 30,
     open_store,
     read_value,
@@ -546,3 +612,5 @@ const kv_backend_table table = {
 } // namespace
 
 const kv_backend_table *kv_backend_plugin(uint32_t host_abi) { return host_abi == KV_BACKEND_ABI ? &table : nullptr; }
+
+const kv_option_declaration *kv_backend_options(void) { return declarations; }

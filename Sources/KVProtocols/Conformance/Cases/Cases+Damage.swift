@@ -15,7 +15,7 @@ extension ConformanceSuite {
             store.figures.damages += 1
             try store.open()
             for key in keys { try store.expect(.damaged, "read of \(key)") { _ = try store.read(key) } }
-            try store.expectEqual(store.read(other)?.value, [9], "an unaffected record")
+            try store.besideCorruption { try store.expectEqual(store.read(other)?.value, [9], "an unaffected record") }
         },
         ConformanceCase("metadata damaged on the disk is noticed", needs: .damage) { store in
             let value = Array("metadata that occurs nowhere else: 3d0f77aa".utf8)
@@ -25,7 +25,9 @@ extension ConformanceSuite {
             store.figures.damages += 1
             try store.open()
             try store.expect(.damaged, "metadata") { _ = try store.backend.metadata(.node, "identity") }
-            try store.expectEqual(store.backend.metadata(.node, "other"), [1], "unaffected metadata")
+            try store.besideCorruption {
+                try store.expectEqual(store.backend.metadata(.node, "other"), [1], "unaffected metadata")
+            }
         },
         ConformanceCase(
             "when any file was cut off the store is refused, or each record is right, an error, or gone with all newer ones",

@@ -39,7 +39,10 @@ extension ConformanceSuite {
             try store.put(other, [9])
             try store.put(key, Array("a value that occurs nowhere else in this store: 7c1f0e55".utf8))
             try store.damage(key)
-            try expectDamage(of: key, beside: other, store)
+            guard store.backend.capabilities.blockChecksums else {
+                return try expectDamage(of: key, beside: other, store)
+            }
+            try expectCorruptBlock(of: key, beside: other, store)
         },
     ]
 
@@ -51,6 +54,25 @@ extension ConformanceSuite {
             try store.expectEqual(entry.record == nil, entry.key == key, "absence of the record of \(entry.key)")
         }
         try store.expectEqual(store.read(other) != nil, true, "an unaffected record is readable")
+        try expectRepair(of: key, store)
+    }
+
+    /// The other record may be unreadable too, but must not be wrong or missing.
+    private static func expectCorruptBlock(of key: Key, beside other: Key, _ store: ConformanceStore) throws {
+        try store.expect(.damaged, "read") { _ = try store.read(key) }
+        try store.besideCorruption {
+            let entries = try store.scan(ScanRequest(partition: key.partition, limit: 10))
+            try store.expectEqual(entries.map(\.key), [key, other].sorted(), "keys of a scan")
+            for entry in entries where entry.record != nil {
+                try store.expect(entry.key == other, "a scan returned the corrupt record")
+                try store.expectEqual(entry.record?.value, [9], "an unaffected record in a scan")
+            }
+        }
+        try store.besideCorruption { try store.expectEqual(store.read(other)?.value, [9], "an unaffected record") }
+        try expectRepair(of: key, store)
+    }
+
+    private static func expectRepair(of key: Key, _ store: ConformanceStore) throws {
         let record = try store.put(key, [5])
         try store.expectEqual(store.read(key), record, "the record after an overwrite")
         try store.backend.apply([.purge(key.partition, key)])

@@ -1,0 +1,64 @@
+package import KVProtocols
+
+/// Finds the backend settings with which a process would fail to start.
+///
+/// This is not part of `ClusterConfiguration.load`, because every process loads the whole file, and a mistake in one
+/// node's backend must not stop the other nodes.
+package struct BackendCheck {
+    private let isLocal: (NetworkAddress) -> Bool
+    private let factories: [BackendFactory]
+    private var errors = ProblemLog()
+    private var unverified = ProblemLog()
+
+    /// Loads a configuration as `ClusterConfiguration.load` does, and checks every backend. This loads the libraries of
+    /// plugins.
+    /// - Parameter isLocal: whether a process with this advertised address runs on this machine. A backend that is
+    ///   unavailable here is an error for such a process, and a warning for any other.
+    /// - Throws: all errors, with their locations.
+    package static func load(
+        text: String, source: String, overrides: Overrides = Overrides(), knownBackends: [BackendFactory],
+        isLocal: @escaping (NetworkAddress) -> Bool
+    ) throws(ConfigurationProblems) -> (configuration: ClusterConfiguration, warnings: ConfigurationProblems?) {
+        var check = BackendCheck(isLocal: isLocal, factories: knownBackends)
+        let configuration = try ClusterConfiguration.load(
+            text: text, source: source, overrides: overrides, knownBackends: knownBackends
+        ) { draft in
+            for server in [draft.controller].compactMap({ $0 }) + draft.nodes.map(\.server) {
+                check.check(server, allowsVolatile: draft.allowVolatileStorage?.value ?? true)
+            }
+            return check.errors.problems
+        }
+        let warnings = check.unverified.problems
+        return (configuration, warnings.isEmpty ? nil : ConfigurationProblems(source: source, problems: warnings))
+    }
+
+    private mutating func check(_ server: ServerDraft, allowsVolatile: Bool) {
+        let backend = server.backend
+        guard let type = backend.type, let options = backend.value?.options,
+            let factory = factories.first(where: { $0.type == type.value }),
+            !factory.loadsLibrary || backend.library != nil
+        else { return }
+        var description = BackendDescription()
+        do throws(StorageError) {
+            description = try factory.describe(options)
+        } catch {
+            let message = error.message + (error.cause.isEmpty ? "" : " (\(error.cause))")
+            if let address = server.advertise?.value, !isLocal(address) {
+                unverified.report(
+                    backend.library ?? type, "warning: run this check on \(address.host) too, because here: \(message)")
+            } else {
+                errors.report(backend.library ?? type, message)
+            }
+        }
+        for (name, message) in factory.rejectedOptions(options, description) {
+            errors.report("\(server.path).backend.options.\(name)", message, at: backend.optionOrigins[name])
+        }
+        guard description.durable == false, !allowsVolatile else { return }
+        errors.report(
+            type,
+            """
+            the backend \(quoted(type.value)) loses all data when the process exits; choose a durable backend, or set \
+            $.cluster.allow_volatile_storage to true for testing
+            """)
+    }
+}

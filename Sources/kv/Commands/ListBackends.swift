@@ -1,0 +1,100 @@
+import ArgumentParser
+import Foundation
+import KVBackends
+import KVProtocols
+import KVServer
+
+/// `kv backend list`
+struct ListBackends: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the available backends and their options.", aliases: ["ls"])
+
+    @OptionGroup var output: OutputOptions
+
+    @Option(
+        help: ArgumentHelp("Load this plugin and list the options that it declares.", valueName: "file"),
+        completion: .file(extensions: ["so"]))
+    var library: String?
+
+    /// One backend type. `options` also names those without a declaration.
+    struct Entry {
+        let type: String
+        let summary: String
+        let isInstalled: Bool
+        let options: [String]
+        let declarations: [OptionDeclaration]
+    }
+
+    func run() async throws {
+        let entries = try entries()
+        switch output.output {
+        case .raw: for entry in entries where entry.isInstalled { Output.line(entry.type) }
+        case .json: Terminal.write(Output.json(try Self.json(entries)))
+        default:
+            let (types, options) = Self.tables(entries)
+            types.print()
+            Output.line("")
+            options.print()
+        }
+    }
+
+    func entries() throws -> [Entry] {
+        try BackendRegistry.standard.map { factory in
+            var loaded: [OptionDeclaration] = []
+            if let library, factory.loadsLibrary {
+                let declared = try factory.describe([BackendFactory.libraryOption: .string(library)]).libraryOptions
+                if declared == nil { Output.note("\(library) does not declare its options; see its documentation") }
+                loaded = declared ?? []
+            }
+            return Entry(
+                type: factory.type, summary: factory.summary,
+                isInstalled: BackendRegistry.isInstalled(type: factory.type),
+                options: (factory.options + loaded.map(\.name)).sorted(), declarations: factory.declaredOptions + loaded
+            )
+        }
+    }
+
+    static func tables(_ entries: [Entry]) -> (types: Table, options: Table) {
+        var types = Table("type", "options", "summary")
+        var options = Table("type", "option", "values", "default", "meaning")
+        for entry in entries {
+            let summary = entry.isInstalled ? entry.summary : "not installed: \(entry.summary)"
+            types.add(entry.type, entry.options.joined(separator: " "), summary)
+            for option in entry.declarations {
+                options.add(entry.type, option.name, option.expectation, option.defaultValue.text, option.summary)
+            }
+        }
+        return (types, options)
+    }
+
+    static func json(_ entries: [Entry]) throws -> [UInt8] {
+        let backends = entries.map { entry -> [String: Any] in
+            let options = entry.options.map { name in
+                entry.declarations.first { $0.name == name }.map(fields) ?? ["name": name]
+            }
+            return ["type": entry.type, "summary": entry.summary, "installed": entry.isInstalled, "options": options]
+        }
+        let style: JSONSerialization.WritingOptions = [.sortedKeys, .withoutEscapingSlashes]
+        return Array(try JSONSerialization.data(withJSONObject: ["backends": backends], options: style))
+    }
+
+    private static func fields(_ option: OptionDeclaration) -> [String: Any] {
+        var fields: [String: Any] =
+            switch option.kind {
+            case .integer(let range): ["type": "integer", "minimum": range.lowerBound, "maximum": range.upperBound]
+            case .number(let range): ["type": "number", "minimum": range.lowerBound, "maximum": range.upperBound]
+            case .boolean: ["type": "boolean"]
+            case .string: ["type": "string"]
+            case .choice(let words): ["type": "string", "choices": words]
+            }
+        fields["name"] = option.name
+        fields["summary"] = option.summary
+        switch option.defaultValue {
+        case .string(let value): fields["default"] = value
+        case .integer(let value): fields["default"] = value
+        case .number(let value): fields["default"] = value
+        case .boolean(let value): fields["default"] = value
+        }
+        return fields
+    }
+}

@@ -1,0 +1,75 @@
+import Foundation
+import KVBackends
+import KVPluginBackend
+import KVProtocols
+import KVTestSupport
+import Testing
+
+@Suite struct RocksDBTests {
+    private func installed() throws -> Engine {
+        try #require(PluginExamples.failure == nil)
+        let factory = RocksDBPlugin.factory(searching: ["/nonexistent", "\(PluginExamples.root)/.build/plugins"])
+        return Engine(factory: FolderMarker.guarding(factory) { _ in RocksDBPlugin.marker })
+    }
+
+    @Test func `the library is searched next to an installed or built binary, then in the system`() {
+        let system = ["/usr/local/lib/kvstore", "/usr/lib/kvstore"]
+        #expect(RocksDBPlugin.directories(binary: "/opt/kv/bin/kv") == ["/opt/kv/lib/kvstore"] + system)
+        #expect(RocksDBPlugin.directories(binary: "/usr/bin/kv") == system.reversed())
+        #expect(RocksDBPlugin.directories(binary: "/src/.build/linux/release/kv") == ["/src/.build/plugins"] + system)
+        for binary in ["/tmp/download/kv", "/kv", nil] { #expect(RocksDBPlugin.directories(binary: binary) == system) }
+    }
+
+    @Test func `without the library, the error names the package`() {
+        let factory = RocksDBPlugin.factory(searching: ["/nonexistent"])
+        #expect(!BackendRegistry.isInstalled(type: "rocksdb", in: [factory]))
+        let error = #expect(throws: StorageError.self) { try factory.open(BackendContext(path: "", partitions: 1)) }
+        #expect(error?.code == .unsupported && error?.message.contains("kvstore-rocksdb") == true)
+        #expect(BackendRegistry.isInstalled(type: "file") && !BackendRegistry.isInstalled(type: "rocks"))
+    }
+
+    @Test(.needsExamples) func `the type and the library declare the same options`() throws {
+        let factory = try installed().factory
+        let description = try PluginBackend.factory.describe(["library": .string(PluginExamples.path("rocksdb"))])
+        #expect(description.libraryOptions == factory.declaredOptions)
+    }
+
+    @Test(.needsExamples) func `the types rocksdb and plugin open each other's directories`() throws {
+        let (folder, plugin) = (try TestFolder(), try #require(Engine.named("plugin:rocksdb")))
+        for (round, engine) in try [plugin, installed(), plugin].enumerated() {
+            let backend = try engine.open(folder)
+            #expect(try backend.value(Key("k")) == (round == 0 ? nil : [UInt8(round - 1)]))
+            try backend.put(Key("k"), [UInt8(round)])
+            try backend.close()
+        }
+        #expect(try FolderMarker.type(of: folder.path).flatMap(BackendRegistry.type(forMarker:)) == "rocksdb")
+    }
+
+    @Test(.needsExamples) func `a missing CURRENT file does not destroy the data`() throws {
+        let (folder, engine) = (try TestFolder(), try installed())
+        let backend = try engine.open(folder)
+        try backend.put(Key("k"), [1])
+        try backend.close()
+        let (current, saved) = ("\(folder.path)/rocksdb/CURRENT", "\(folder.path)/saved")
+        try FileManager.default.moveItem(atPath: current, toPath: saved)
+        #expect(code { _ = try engine.open(folder) } == .damaged)
+        try FileManager.default.moveItem(atPath: saved, toPath: current)
+        let reopened = try engine.open(folder)
+        #expect(try reopened.value(Key("k")) == [1])
+        try reopened.close()
+        withExtendedLifetime(folder) {}
+    }
+
+    @Test(.needsExamples) func `the size on disk is that of the files`() throws {
+        let folder = try TestFolder()
+        let backend = try installed().open(folder)
+        try backend.put(Key("k"), [UInt8](repeating: 7, count: 100_000))
+        let reported = try backend.statistics().bytesOnDisk
+        let sizes = try FileManager.default.contentsOfDirectory(atPath: "\(folder.path)/rocksdb").map {
+            try Data(contentsOf: URL(filePath: "\(folder.path)/rocksdb/\($0)")).count
+        }
+        #expect(reported == UInt64(sizes.reduce(0, +)))
+        try backend.close()
+        withExtendedLifetime(folder) {}
+    }
+}
