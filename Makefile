@@ -35,7 +35,7 @@ PLUGIN_FLAGS := -shared -fPIC -O2 -Wall -Wextra -Werror -fvisibility=hidden -I$(
 
 .PHONY: help
 help: ## List the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-13s %s\n", $$1, $$2 }'
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-15s %s\n", $$1, $$2 }'
 
 # What the servers are built with. Calls into the standard library cost less when it is part of the program, and code that is
 # generic over other modules' types is specialised. That nobody reads what somebody else is changing is checked where
@@ -61,9 +61,16 @@ DESTDIR ?=
 install: build ## Install kv, its documentation and shell completions [PREFIX=/usr/local]
 	Sources/Packaging/install .build/release/kv '$(PREFIX)' '$(DESTDIR)'
 
+.PHONY: install-rocksdb
+install-rocksdb: rocksdb ## Install the optional RocksDB backend [PREFIX=/usr/local]
+	Sources/Packaging/install-rocksdb $(PLUGINS)/libkv_rocksdb.so '$(PREFIX)' '$(DESTDIR)'
+
+ROCKSDB ?= yes
+
 .PHONY: deb
-deb: build package-dependencies ## Build a Debian package with systemd units: .build/kvstore_*.deb
+deb: build package-dependencies $(if $(filter yes,$(ROCKSDB)),rocksdb) ## Build the Debian packages kvstore and kvstore-rocksdb in .build [ROCKSDB=no]
 	Sources/Packaging/deb .build/release/kv
+	$(if $(filter yes,$(ROCKSDB)),Sources/Packaging/deb-rocksdb .build/release/kv $(PLUGINS)/libkv_rocksdb.so)
 
 .PHONY: tarball
 tarball: build ## Build a binary archive: .build/kvstore-*.tar.gz
@@ -74,11 +81,15 @@ wheel: python-dependencies ## Build the Python client: .build/kvstore-*.whl
 	.build/python/bin/python -m pip wheel --no-index --no-build-isolation --wheel-dir .build Sources/Clients/Python
 
 .PHONY: packages
-packages: deb tarball wheel ## Build all three packages
+packages: deb tarball wheel ## Build all packages
+
+.PHONY: rocksdb
+rocksdb: plugin-dependencies
+	$(MAKE) $(PLUGINS)/libkv_rocksdb.so
 
 .PHONY: plugins
-plugins: plugin-dependencies ## Build the example backend plugins into .build/plugins
-	$(MAKE) $(PLUGINS)/libkv_memory.so $(PLUGINS)/libkv_tiny.so $(PLUGINS)/libkv_page.so $(PLUGINS)/libkv_rocksdb.so
+plugins: rocksdb ## Build the RocksDB backend and the example plugins into .build/plugins
+	$(MAKE) $(PLUGINS)/libkv_memory.so $(PLUGINS)/libkv_tiny.so $(PLUGINS)/libkv_page.so
 
 # Test processes build these concurrently, so a library gets its name only when it is complete.
 define build_plugin
@@ -121,7 +132,7 @@ unit: test-dependencies ## Build and run one test target: make unit T=KVStorageT
 
 .PHONY: debug-build
 debug-build: dependencies ## Build the debug binary and all Swift tests
-	$(call build_tests,.build) $(WHOLE_MODULES) 2>&1 | sed -u '/^remark: Incremental compilation/d'
+	$(call build_tests,.build) $(WHOLE_MODULES) $(shell .ci/precompile-headers) 2>&1 | sed -u '/^remark: Incremental compilation/d'
 
 # The failover tests expect the client driver next to kv.
 .PHONY: release-tools

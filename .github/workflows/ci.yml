@@ -82,7 +82,7 @@ jobs:
       - name: Collect the packages
         run: |
           mkdir dist
-          cp .build/kvstore_*.deb .build/kvstore-*.tar.gz .build/kvstore-*.whl dist
+          cp .build/kvstore*.deb .build/kvstore-*.tar.gz .build/kvstore-*.whl dist
           cd dist
           sha256sum kvstore* > SHA256SUMS
       - uses: actions/upload-artifact@v4

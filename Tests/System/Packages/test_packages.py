@@ -96,6 +96,30 @@ class ServerTests(PackageCase):
         self.assertTrue((root / "usr/share/doc/kvstore/changelog.gz").exists())
         self.check_removal(root)
 
+    @unittest.skipUnless(shutil.which("dpkg"), "requires a Debian-based system")
+    def test_rocksdb_package_provides_the_backend(self):
+        if subprocess.run(["pkg-config", "--exists", "rocksdb"]).returncode != 0:
+            self.skipTest("requires the RocksDB headers from `make plugins`")
+        library = ".build/plugins/libkv_rocksdb.so"
+        run("make", "--silent", library, cwd=ROOT)
+        run(PACKAGING / "deb-rocksdb", KV, ROOT / library, self.directory)
+        [package] = self.directory.glob(f"kvstore-rocksdb_{self.version}_*.deb")
+        dependencies = run("dpkg-deb", "--field", package, "Depends")
+        self.assertIn("librocksdb", dependencies)
+        self.assertIn(f"kvstore (>= {self.version})", dependencies)
+        self.assertNotIn("rocksdb", run("readelf", "--dynamic", KV))
+
+        root = self.directory / "root"
+        run("dpkg-deb", "--extract", package, root)
+        self.assertEqual([path for path in root.rglob("*") if path.stat().st_mode & 0o777 not in (0o644, 0o755)], [])
+        (root / "usr/bin").mkdir()
+        kv = shutil.copy(KV, root / "usr/bin/kv")
+        verify = (kv, "backend", "verify", "rocksdb", "--only", "damaged on the disk")
+        self.assertIn("2 cases passed, 0 skipped, 0 failed", run(*verify, cwd=self.directory))
+        # This shows that the packaged library was used, even if the machine has another.
+        (root / "usr/lib/kvstore/libkv_rocksdb.so").write_text("not a library")
+        self.assertEqual(run(*verify, cwd=self.directory, status=1), "")
+
     def test_tarball(self):
         run(PACKAGING / "tarball", KV, self.directory)
         [archive] = self.directory.glob(f"kvstore-{self.version}-linux-*.tar.gz")
