@@ -103,6 +103,11 @@ extension Node {
         var heartbeat = exchange.heartbeat(from: report)
         noteLinks(in: &heartbeat)
         heartbeat.traffic?.disk = report.statistics.flatMap { disk.disk($0.backend) }
+        let (backend, now) = (settings.backendLabel, Clocks.monotonicMilliseconds())
+        heartbeat.backend = backend.type
+        if backend.name != backend.type { heartbeat.backendName = backend.name }
+        heartbeat.bytesReusable = report.statistics?.backend.bytesReusable
+        heartbeat.latency = latencyWindow.locked { $0.report(report.latency, of: backend, now: now) }
         return heartbeat
     }
 

@@ -12,10 +12,11 @@ extension Node {
         let reasons = reasons(report)
         let peers = (report.map?.nodes.count ?? 1) - 1
         let backend = report.statistics?.backend
+        let label = settings.backendLabel
         let isIsolated = isCutOff(report)
         var status = NodeStatus(
             name: settings.name, id: report.identity.flatMap { $0.node == NodeID(0) ? nil : $0.node },
-            clusterName: settings.clusterName, mapEpoch: report.map?.epoch ?? 0, backend: settings.backend,
+            clusterName: settings.clusterName, mapEpoch: report.map?.epoch ?? 0, backend: label.type,
             isReady: report.failure == nil && report.map != nil && !isAbandoned(report) && !report.isLeaving
                 && !isIsolated && report.storageHealth.isReady,
             reasons: reasons.map(\.message),
@@ -25,12 +26,14 @@ extension Node {
             overlayBytes: report.overlayBytes, journalDurable: report.durable, counters: counters(report),
             backendFigures: (backend?.details ?? []).map {
                 NodeStatus.Counter(
-                    name: $0.name, help: "Statistic of the \(settings.backend) backend.", value: $0.value)
+                    name: $0.name, help: "Statistic of the \(label.name) backend.", value: $0.value)
             }, gauges: gauges(report))
         status.reasonCodes = reasons.map(\.code)
         status.conditions = report.storageHealth.conditions + (isIsolated ? [Self.isolation] : [])
         status.stallMilliseconds = report.storageHealth.longestStallMilliseconds
         status.clusterID = report.map?.cluster
+        (status.backendName, status.histograms) = (label.name, histograms(report.latency))
+        status.bytesReusable = min(backend?.bytesReusable ?? 0, status.bytesOnDisk)
         return status
     }
 
@@ -61,13 +64,24 @@ extension Node {
     }
 
     private var stoppedStatus: NodeStatus {
+        let label = settings.backendLabel
         var status = NodeStatus(
-            name: settings.name, id: nil, clusterName: settings.clusterName, mapEpoch: 0, backend: settings.backend,
+            name: settings.name, id: nil, clusterName: settings.clusterName, mapEpoch: 0, backend: label.type,
             isReady: false, reasons: ["the node is stopping"], replicas: 0, leading: 0, leaderless: 0,
             connectedPeers: 0, peers: 0, keys: 0, bytesOnDisk: 0, bytesFree: 0, overlayBytes: 0, journalDurable: 0,
             counters: [], backendFigures: [])
         status.reasonCodes = ["stopping"]
+        status.backendName = label.name
         return status
+    }
+
+    /// No name starts with `backend_`: that prefix belongs to the backend's own statistics, which a plugin names.
+    private func histograms(_ latency: StorageLatency) -> [NodeStatus.Histogram] {
+        [
+            .init(name: "storage_commit", help: "Time to commit one batch to the backend.", durations: latency.commits),
+            .init(name: "storage_read", help: "Time to look up one key in the backend.", durations: latency.reads),
+            .init(name: "journal_sync", help: "Time of one fsync of the journal.", durations: latency.journalSyncs),
+        ]
     }
 
     private func gauges(_ report: CoreReport) -> [NodeStatus.Counter] {
@@ -122,6 +136,9 @@ extension Node {
             counter("blocking_reads", "Reads of a slow backend that ran on the event loop.", core.blockingReads),
             counter("journal_syncs", "Syncs of the journal.", report.statistics?.journalSyncs ?? 0),
             counter("flushes", "Batches flushed to the backend.", report.statistics?.flushes ?? 0),
+            counter(
+                "storage_committed_operations", "Operations in the batches committed to the backend.",
+                report.latency.committedOperations),
             counter("peer_messages_sent", "Messages sent to peers.", network.messagesOut),
             counter("peer_sent_bytes", "Bytes sent to peers, excluding keepalives.", network.bytesOut),
             counter(

@@ -22,6 +22,7 @@ public final class Node: Sendable {
     let bond: ControllerBond
     let exchange: HeartbeatExchange
     let disk: DiskSize
+    let latencyWindow = Mutex(LatencyWindow())
     let systemAccess: SystemAccess
     /// The level in the newest map.
     let knownLevel = Atomic(ClusterLevel.oldest)

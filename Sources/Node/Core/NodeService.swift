@@ -245,6 +245,22 @@ public struct NodeStatus: Hashable, Sendable {
     package var conditions: [NodeCondition] = []
     /// The duration of the longest disk stall in progress.
     package var stallMilliseconds: UInt64 = 0
+    /// See `BackendLabel.name`; `nil` stands for `backend`.
+    package var backendName: String?
+    /// At most `bytesOnDisk`.
+    package var bytesReusable: UInt64 = 0
+    package var histograms: [Histogram] = []
+
+    /// Durations since the start of the process. The name has no prefix and no unit.
+    package struct Histogram: Hashable, Sendable {
+        package var name: String
+        package var help: String
+        package var durations: DurationHistogram
+
+        package init(name: String, help: String, durations: DurationHistogram) {
+            (self.name, self.help, self.durations) = (name, help, durations)
+        }
+    }
 
     public struct Counter: Hashable, Sendable {
         public var name: String

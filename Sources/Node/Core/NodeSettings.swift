@@ -19,6 +19,8 @@ public struct NodeSettings: Sendable {
     public var weight: Int?
     /// The type of the backend, for people.
     public var backend: String
+    /// Takes precedence over `backend`. Called on any thread for each heartbeat and status; it must not block.
+    package var currentBackend: (@Sendable () -> BackendLabel)?
     public var heartbeatMilliseconds: UInt64
     public var maximumValueLength: Int
     /// The limit of client operations that wait or run at the same time; further ones are refused as overloaded.
@@ -51,6 +53,8 @@ public struct NodeSettings: Sendable {
         self.version = version
         self.machine = machine ?? MachineSettings(partitions: partitions)
     }
+
+    var backendLabel: BackendLabel { currentBackend?() ?? BackendLabel(type: backend) }
 
     /// The key of the digests' hash: the same on every node of a cluster, and known before the cluster's id is.
     public var digestSeed: UInt64 {

@@ -38,6 +38,7 @@ struct StatusEndpoints {
         document.conditions = Self.conditions(of: status)
         document.reasonCodes = status.reasonCodes
         document.controller = controllerURL
+        document.backendName = status.backendName ?? status.backend
         document.clusterID = status.clusterID.map { String($0) }
         return try JSON.response(document, status: status.isReady ? .ok : .serviceUnavailable)
     }
@@ -56,7 +57,11 @@ struct StatusEndpoints {
         text.family("kv_node_info", "The node, its backend and its version.", "gauge")
         let name = PrometheusText.escaped(status.name)
         let backend = PrometheusText.escaped(status.backend)
-        text.sample("kv_node_info", "node=\"\(name)\",backend=\"\(backend)\",version=\"\(KVVersion.current)\"", 1)
+        let backendName = PrometheusText.escaped(status.backendName ?? status.backend)
+        text.sample(
+            "kv_node_info",
+            "node=\"\(name)\",backend=\"\(backend)\",version=\"\(KVVersion.current)\",backend_name=\"\(backendName)\"",
+            1)
         text.gauge("kv_ready", "1 when the node is ready to serve requests.", status.isReady ? 1 : 0)
         text.gauge("kv_problems", "Problems that the node reports in /health.", status.reasons.count)
         text.family("kv_node_condition", "1 while the node has this condition.", "gauge")
@@ -75,6 +80,12 @@ struct StatusEndpoints {
         text.gauge("kv_peers_connected", "Peers with a working connection.", status.connectedPeers)
         text.gauge("kv_keys", "Records in the backend, tombstones included.", status.keys)
         text.gauge("kv_backend_bytes", "Bytes that the backend uses on disk.", status.bytesOnDisk)
+        text.gauge(
+            "kv_storage_reusable_bytes", "The part of kv_backend_bytes that the backend reports as free for reuse.",
+            status.bytesReusable)
+        text.gauge(
+            "kv_storage_live_bytes", "The part of kv_backend_bytes that is not reusable.",
+            status.bytesOnDisk - min(status.bytesReusable, status.bytesOnDisk))
         text.gauge("kv_disk_free_bytes", "Free bytes on the disk of the data directory.", status.bytesFree)
         text.gauge("kv_overlay_bytes", "Bytes of buffered writes not yet flushed to the backend.", status.overlayBytes)
         text.gauge(
@@ -82,6 +93,11 @@ struct StatusEndpoints {
             status.journalDurable)
         for gauge in status.gauges { text.gauge("kv_\(gauge.name)", gauge.help, gauge.value) }
         for counter in status.counters { text.counter("kv_\(counter.name)_total", counter.help, counter.value) }
+        for histogram in status.histograms {
+            let name = "kv_\(histogram.name)_duration_seconds"
+            text.family(name, histogram.help, "histogram")
+            text.histogram(name, "", histogram.durations)
+        }
         for figure in status.backendFigures { text.gauge("kv_backend_\(figure.name)", figure.help, figure.value) }
         request.metrics.write(to: &text)
         return text.response

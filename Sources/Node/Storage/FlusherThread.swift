@@ -44,7 +44,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     /// The number of failed attempts that are not reported: other programs may briefly read an engine's files.
     private static let quietAttempts = 4
 
-    private let backend: any StorageBackend
+    private let backend: CommitTimer
     private let monitor = Monitor(State())
     private let retryMilliseconds: Int
     private let ballast: Ballast?
@@ -58,7 +58,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         _ backend: any StorageBackend, driver: WorkerDriver, retryMilliseconds: Int, ballast: Ballast? = nil,
         clock: NodeClock = .system, notify: @escaping @Sendable (StorageEvent) -> Void
     ) throws(StorageError) {
-        self.backend = backend
+        self.backend = CommitTimer(backend, clock: clock)
         self.retryMilliseconds = retryMilliseconds
         self.ballast = ballast
         self.clock = clock
@@ -68,6 +68,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     /// The number of completed flushes.
     var flushes: UInt64 { monitor.look { $0.flushes } }
+
+    var commits: CommitTimer.Totals { backend.totals }
 
     /// The backend's most recently measured figures: some engines count every key, which the node's core can't wait
     /// for. Only the first call measures; later ones request new figures from the flusher's thread if they are

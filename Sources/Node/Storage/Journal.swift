@@ -29,6 +29,9 @@ final class Journal {
     /// Every entry up to here is on the disk.
     private(set) var durable: UInt64
     private(set) var syncs: UInt64 = 0
+    /// The duration of the latest of those syncs.
+    private(set) var syncNanoseconds: UInt64 = 0
+    private let clock: NodeClock
     private var hasFreedRest = false
 
     /// Takes the result of `JournalRecovery` and starts a new segment after it, so that the rest of a torn write can
@@ -36,10 +39,11 @@ final class Journal {
     /// - Parameter relieve: makes room on a full disk, and returns whether there is more than before.
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
-        _ recovered: JournalRecovery, segmentBytes: Int, relieve: () -> Bool = { false }
+        _ recovered: JournalRecovery, segmentBytes: Int, clock: NodeClock = .system, relieve: () -> Bool = { false }
     ) throws(StorageError) {
         files = recovered.files
         folder = recovered.folder
+        self.clock = clock
         self.segmentBytes = max(segmentBytes, SegmentHeader.length * 2)
         segments = recovered.segments
         spares = recovered.spares
@@ -89,7 +93,9 @@ final class Journal {
             let group = frames.prefix(parts.count)
             try segments[active].file.write(parts, at: segments[active].end)
             try Journal.writeAhead(of: length, in: &segments[active])
+            let began = clock.monotonicNanoseconds()
             try Journal.sync(segments[active].file)
+            syncNanoseconds = clock.monotonicNanoseconds() &- began
             syncs += 1
             segments[active].end += length
             frames = frames.dropFirst(parts.count)

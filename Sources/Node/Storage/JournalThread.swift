@@ -26,6 +26,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var released: UInt64?
         var isStopping = false
         var figures: Figures
+        var syncTimes = DurationHistogram()
         /// Frames are being written.
         var isBusy = false
         var pacing = JournalPacing()
@@ -69,6 +70,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     }
 
     var figures: Figures { monitor.look { $0.figures } }
+    var syncTimes: DurationHistogram { monitor.look { $0.syncTimes } }
 
     /// Queues the frames and returns an empty one for reuse, if there is any. O(frames), without waiting for the disk.
     func submit(_ frames: [JournalFrame]) -> JournalFrame? {
@@ -194,6 +196,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
                 frame.reset(firstPosition: 0)
                 state.free.append(frame)
             }
+            state.syncTimes.record(journal.syncNanoseconds)
             state.pacing.synced(entries: durable - state.figures.durable)
             state.figures = Figures(
                 durable: durable, syncs: journal.syncs, segments: journal.segmentCount, bytes: journal.bytes)

@@ -148,7 +148,8 @@ public final class NodeStorage {
         manifest = StorageManifest(opening.view)
         changedPartitions = opening.changed.sorted().map { PartitionID(UInt16($0)) }
         let ballast = folder.ballast
-        let core = try Journal(recovered, segmentBytes: settings.segmentBytes, relieve: { ballast.give() })
+        let core = try Journal(
+            recovered, segmentBytes: settings.segmentBytes, clock: clock, relieve: { ballast.give() })
         appended = core.durable
         durable = core.durable
         flushed = opening.applied ?? core.durable

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 package import HummingbirdCore
+package import KVProtocols
 internal import NIOCore
 
 /// Writes Prometheus' text exposition format, version 0.0.4.
@@ -29,6 +30,18 @@ package struct PrometheusText {
 
     package mutating func sample(_ name: String, _ value: some CustomStringConvertible) {
         text += "\(name) \(value)\n"
+    }
+
+    /// Writes the samples of one histogram, in seconds. Call `family` first.
+    package mutating func histogram(_ name: String, _ labels: String = "", _ durations: DurationHistogram) {
+        let bounds = durations.bounds.map { "\(Double($0) / 1e9)" } + ["+Inf"]
+        var total: UInt64 = 0
+        for (bound, count) in zip(bounds, durations.buckets) {
+            total += count
+            sample(name + "_bucket", (labels.isEmpty ? "" : labels + ",") + "le=\"\(bound)\"", total)
+        }
+        sample(name + "_sum", labels, Double(durations.sum) / 1e9)
+        sample(name + "_count", labels, total)
     }
 
     /// The text escaped as the value of a label.

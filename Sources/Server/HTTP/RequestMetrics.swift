@@ -1,5 +1,6 @@
 internal import Foundation
 internal import KVLimits
+internal import KVProtocols
 internal import KVSecurity
 internal import KVSystem
 internal import Synchronization
@@ -15,8 +16,7 @@ package final class RequestMetrics: Sendable {
 
     private struct Row {
         var statuses = [UInt64](repeating: 0, count: RequestMetrics.statuses.count)
-        var buckets = [UInt64](repeating: 0, count: RequestMetrics.bounds.count + 1)
-        var microseconds: UInt64 = 0
+        var durations = DurationHistogram(bounds: RequestMetrics.bounds.map { $0 * 1_000 })
     }
 
     private let labels: [String]
@@ -33,11 +33,9 @@ package final class RequestMetrics: Sendable {
     }
 
     func count(label: Int, status: Int, microseconds: UInt64) {
-        let bucket = RequestMetrics.bounds.firstIndex { microseconds <= $0 } ?? RequestMetrics.bounds.count
         rows.locked { rows in
             rows[label].statuses[min(max(status / 100, 1), 5) - 1] += 1
-            rows[label].buckets[bucket] += 1
-            rows[label].microseconds &+= microseconds
+            rows[label].durations.record(microseconds &* 1_000)
         }
     }
 
@@ -53,17 +51,7 @@ package final class RequestMetrics: Sendable {
         }
         let name = "kv_http_request_duration_seconds"
         text.family(name, "Time from receiving the request headers to writing the response.", "histogram")
-        for (route, row) in zip(labels, rows) {
-            var total: UInt64 = 0
-            for (index, count) in row.buckets.enumerated() {
-                total += count
-                let bound =
-                    index < RequestMetrics.bounds.count ? "\(Double(RequestMetrics.bounds[index]) / 1_000_000)" : "+Inf"
-                text.sample(name + "_bucket", "route=\"\(route)\",le=\"\(bound)\"", total)
-            }
-            text.sample(name + "_sum", "route=\"\(route)\"", Double(row.microseconds) / 1_000_000)
-            text.sample(name + "_count", "route=\"\(route)\"", total)
-        }
+        for (route, row) in zip(labels, rows) { text.histogram(name, "route=\"\(route)\"", row.durations) }
     }
 
     private func writeSecurity(to text: inout PrometheusText) {

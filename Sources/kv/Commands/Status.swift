@@ -1,6 +1,7 @@
 import ArgumentParser
 import KVClient
 import KVDocuments
+import KVMeasure
 import KVServer
 
 /// `kv status`
@@ -83,15 +84,27 @@ extension HealthDocument {
     }
 }
 
+extension NodeDocument {
+    /// A plugin chooses its own name, so it is marked to tell it from a built-in backend of that name.
+    fileprivate var backendText: String {
+        guard let backendName, backendName != backend else { return backend }
+        return "\(backendName) (\(backend))"
+    }
+
+    fileprivate var sizeText: String {
+        bytesOnDisk < 1_024 ? "\(bytesOnDisk) B" : BenchFormat.bytes(Double(min(bytesOnDisk, 1 << 62)))
+    }
+}
+
 extension NodesDocument {
     var table: Table {
         var table = Table(
-            "node", "state", "address", "backend", "keys", "bytes", "replicas", "leading", "last seen", "reason")
+            "node", "state", "address", "backend", "keys", "size", "replicas", "leading", "last seen", "reason")
         for node in nodes {
             let isDrained = node.state == .draining && node.replicas == 0
             table.add(
-                node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backend, String(node.keys),
-                String(node.bytesOnDisk),
+                node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
+                BenchFormat.thousands(Int64(clamping: node.keys)), node.sizeText,
                 String(node.replicas), String(node.leading), node.lastHeartbeatMsAgo.map { "\($0) ms ago" } ?? "never",
                 node.reasons.joined(separator: "; "))
         }

@@ -26,6 +26,25 @@ import Testing
         }
     }
 
+    @Test func `health and metrics describe the backend`() async throws {
+        try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
+            #expect(try await get("/health", http)["backend_name"] as? String == "memory")
+            node.script.withLock { $0.backendName = "a\"\nb" }
+            let health = try await get("/health", http)
+            #expect(health["backend"] as? String == "memory" && health["backend_name"] as? String == "a\"\nb")
+            let lines = try await http("GET", "/metrics").body.split(separator: "\n")
+            #expect(lines.first { $0.hasPrefix("kv_node_info") }?.hasSuffix(#",backend_name="a\"\nb"} 1"#) == true)
+            #expect(
+                lines.filter { $0.hasPrefix("kv_storage_") } == [
+                    "kv_storage_reusable_bytes 1000", "kv_storage_live_bytes 3096",
+                    #"kv_storage_read_duration_seconds_bucket{le="5e-07"} 0"#,
+                    #"kv_storage_read_duration_seconds_bucket{le="0.002"} 2"#,
+                    #"kv_storage_read_duration_seconds_bucket{le="+Inf"} 3"#,
+                    "kv_storage_read_duration_seconds_sum 0.5", "kv_storage_read_duration_seconds_count 3",
+                ])
+        }
+    }
+
     @Test func `the 404 for each controller route names the controller`() async throws {
         try await withServer { (http: RawHTTP, _: ScriptedNode) async throws in
             let all = try #require(try await get("/openapi.json", http)["paths"] as? [String: [String: Any]])

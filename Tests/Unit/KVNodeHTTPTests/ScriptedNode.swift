@@ -24,6 +24,7 @@ final class ScriptedNode: NodeService {
         var isReady = true
         var reasons: [String] = []
         var reasonCodes: [String] = []
+        var backendName: String?
         var operations: [Operation] = []
         var timeouts: [Int] = []
         var lists: [ListRequest] = []
@@ -121,6 +122,10 @@ final class ScriptedNode: NodeService {
             backendFigures: [.init(name: "pages", help: "Pages.", value: 1)])
         status.reasonCodes = script.withLock { $0.reasonCodes }
         status.clusterID = .max
+        (status.backendName, status.bytesReusable) = (script.withLock { $0.backendName }, 1_000)
+        var durations = DurationHistogram(bounds: [500, 2_000_000])
+        for nanoseconds: UInt64 in [1_000_000, 2_000_000, 497_000_000] { durations.record(nanoseconds) }
+        status.histograms = [.init(name: "storage_read", help: "Reads.", durations: durations)]
         return status
     }
 

@@ -42,6 +42,13 @@ import Testing
         (heartbeat.settings, heartbeat.controlAddress) = ("{}", "127.0.0.1:3")
         heartbeat.system = .init(partition: .system, ballot: .zero, epoch: 26, synced: true, lagging: [])
         (heartbeat.pendingFence, heartbeat.settingsChecksum) = (27, 28)
+        (heartbeat.backendChange, heartbeat.gainsFromMigration) = (BackendChange(id: 29, from: "a", to: "b"), true)
+        (heartbeat.backendName, heartbeat.bytesReusable) = ("page", 30)
+        var latency = LatencyReport(milliseconds: 31)
+        let summary = LatencyReport.Summary(count: 32, p50: 33, p99: 34)
+        (latency.commit, latency.read, latency.journalSync) = (summary, summary, summary)
+        latency.committedOperations = 35
+        heartbeat.latency = latency
         try arrives(heartbeat)
     }
 
@@ -51,6 +58,7 @@ import Testing
             verdict: .welcome, reason: "because", cluster: 1, node: NodeID(2), map: map, nextMilliseconds: 3)
         (reply.controller, reply.mapEpoch, reply.fence, reply.missedBy) = (4, 5, 6, [NodeID(7)])
         reply.isYielding = true
+        reply.compaction = 10
         (reply.tokens, reply.ballot, reply.isRelay) = (ledger, Ballot(counter: 8, node: NodeID(9)), true)
         try arrives(reply)
     }

@@ -104,6 +104,7 @@ struct NodesReport {
         if let report {
             (answer.backend, answer.version) = (report.backend, report.version)
             (answer.keys, answer.bytesOnDisk) = (report.keys, report.bytesOnDisk)
+            answer.describeBackend(from: report)
             answer.unflushed = report.unflushed
             answer.level = report.level
             answer.quarantines = report.corruption?.quarantines
@@ -128,6 +129,7 @@ struct NodesReport {
         (answer.address, answer.peerAddress) = (heartbeat.address, heartbeat.peerAddress)
         (answer.zone, answer.backend, answer.version) = (heartbeat.zone, heartbeat.backend, heartbeat.version)
         (answer.keys, answer.bytesOnDisk) = (heartbeat.keys, heartbeat.bytesOnDisk)
+        answer.describeBackend(from: heartbeat)
         (answer.leading, answer.lastHeartbeatMsAgo) = (heartbeat.leading.count, silent)
         (answer.incarnation, answer.boot) = (String(heartbeat.incarnation, radix: 16), heartbeat.boot)
         return answer

@@ -22,7 +22,8 @@ struct CoreReporter {
             leading: members.compactMap { Self.leading($0, statistics, replicas: members.count) },
             leaders: core.replicas.partitions.map(core.operations.leader), connected: core.peers.connected.sorted(),
             isLeaving: core.shutdown.hasBegun, operations: core.operations.count, counters: Self.counters(core),
-            traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading)
+            traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading,
+            latency: storage.latency)
     }
 
     /// The node's map and replicas, for a recovery of the cluster.

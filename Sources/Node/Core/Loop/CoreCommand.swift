@@ -58,6 +58,7 @@ struct CoreReport: Sendable {
     var traffic: Traffic
     var storageHealth: StorageHealth
     var system: Heartbeat.Leading?
+    var latency = StorageLatency()
 }
 
 /// Counters since the start of the process.

@@ -26,6 +26,8 @@ package final class Prefetcher {
     package private(set) var completedReads: UInt64 = 0
     /// The number of reads that ran inline although the backend was known to be slow.
     package private(set) var blockingReads: UInt64 = 0
+    /// The durations of all lookups in the backend since recovery, inline or on the pool.
+    private(set) var lookupTimes = DurationHistogram()
 
     init(_ backend: any StorageBackend, partitions: Int) {
         self.backend = backend
@@ -36,6 +38,7 @@ package final class Prefetcher {
     func enable(driver: WorkerDriver, clock: NodeClock, notify: @escaping @Sendable () -> Void) {
         self.clock = clock
         (lookups, scans, blockingReads) = (ReadLatency(), ReadLatency(), 0)
+        lookupTimes = DurationHistogram()
         pool = ReaderPool(backend, driver: driver, clock: clock, notify: notify)
     }
 
@@ -65,7 +68,7 @@ package final class Prefetcher {
         if lookups.isSlow { blockingReads += 1 }
         let began = clock.monotonicNanoseconds()
         let record = try backend.read(partition, key)
-        lookups.observeLookup(nanoseconds: clock.monotonicNanoseconds() &- began, bytes: record?.value?.count ?? 0)
+        observeLookup(nanoseconds: clock.monotonicNanoseconds() &- began, bytes: record?.value?.count ?? 0)
         return record
     }
 
@@ -77,8 +80,13 @@ package final class Prefetcher {
         if lookups.isSlow { blockingReads += 1 }
         let began = clock.monotonicNanoseconds()
         let version = try backend.version(partition, key)
-        lookups.observeLookup(nanoseconds: clock.monotonicNanoseconds() &- began, bytes: 0)
+        observeLookup(nanoseconds: clock.monotonicNanoseconds() &- began, bytes: 0)
         return version
+    }
+
+    private func observeLookup(nanoseconds: UInt64, bytes: Int) {
+        lookups.observeLookup(nanoseconds: nanoseconds, bytes: bytes)
+        lookupTimes.record(nanoseconds)
     }
 
     /// Always reads the backend.
@@ -152,7 +160,7 @@ package final class Prefetcher {
             switch completion.response {
             case .page(let page): scans.observeScan(nanoseconds: completion.nanoseconds, entries: page.entries.count)
             case .record, .version:
-                lookups.observeLookup(nanoseconds: completion.nanoseconds, bytes: completion.response.bytes)
+                observeLookup(nanoseconds: completion.nanoseconds, bytes: completion.response.bytes)
             case .failure: break
             }
             guard let fetch = scheduler.complete(completion.id, pool: pool, now: now), !fetch.isDone else { continue }

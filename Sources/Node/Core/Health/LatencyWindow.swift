@@ -1,0 +1,36 @@
+import KVProtocols
+import KVStorage
+
+/// Turns a storage's running totals into a summary of the last minute, which changes every five seconds.
+struct LatencyWindow {
+    private static let stepMilliseconds: UInt64 = 5_000
+    private static let steps: UInt64 = 12
+
+    private var start: (at: UInt64, backend: BackendLabel)?
+    /// At most `steps + 1`, oldest first.
+    private var samples: [(step: UInt64, totals: StorageLatency)] = []
+    private var summary: LatencyReport?
+
+    /// Starts over when the backend changes, so that its predecessor's times are not attributed to it.
+    /// - Parameter now: milliseconds of a monotonic clock.
+    /// - Returns: `nil` during the first step.
+    mutating func report(_ totals: StorageLatency, of backend: BackendLabel, now: UInt64) -> LatencyReport? {
+        guard let start, start.backend == backend, now >= start.at else {
+            (self.start, samples, summary) = ((now, backend), [(0, totals)], nil)
+            return nil
+        }
+        let step = (now - start.at) / Self.stepMilliseconds
+        guard let newest = samples.last, step > newest.step else { return summary }
+        // After a long pause, the window extends back to the last sample before it.
+        samples.removeAll { $0.step + Self.steps < step && $0.step != newest.step }
+        let oldest = samples.first ?? newest
+        samples.append((step, totals))
+        var report = LatencyReport(milliseconds: (step - oldest.step) * Self.stepMilliseconds)
+        report.commit = .init(totals.commits.since(oldest.totals.commits))
+        report.read = .init(totals.reads.since(oldest.totals.reads))
+        report.journalSync = .init(totals.journalSyncs.since(oldest.totals.journalSyncs))
+        report.committedOperations = totals.committedOperations &- oldest.totals.committedOperations
+        summary = report
+        return report
+    }
+}

@@ -1,0 +1,45 @@
+internal import KVProtocols
+internal import Synchronization
+
+/// Measures a backend's successful batches and forwards everything else.
+final class CommitTimer: StorageBackend {
+    typealias Totals = (times: DurationHistogram, operations: UInt64)
+
+    private let backend: any StorageBackend
+    private let clock: NodeClock
+    private let measured = Mutex<Totals>((DurationHistogram(), 0))
+
+    init(_ backend: any StorageBackend, clock: NodeClock) { (self.backend, self.clock) = (backend, clock) }
+
+    var totals: Totals { measured.withLock { $0 } }
+
+    func apply(_ batch: [StorageOperation]) throws(StorageError) {
+        let began = clock.monotonicNanoseconds()
+        try backend.apply(batch)
+        let nanoseconds = clock.monotonicNanoseconds() &- began
+        measured.withLock { totals in
+            totals.times.record(nanoseconds)
+            totals.operations &+= UInt64(batch.count)
+        }
+    }
+
+    var capabilities: BackendCapabilities { backend.capabilities }
+
+    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? { try backend.read(partition, key) }
+
+    func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
+        try backend.version(partition, key)
+    }
+
+    func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage { try backend.scan(request) }
+
+    func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
+        try backend.metadata(scope, name)
+    }
+
+    func statistics() throws(StorageError) -> BackendStatistics { try backend.statistics() }
+
+    func close() throws(StorageError) { try backend.close() }
+
+    func destroy() throws(StorageError) { try backend.destroy() }
+}

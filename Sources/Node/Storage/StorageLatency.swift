@@ -1,0 +1,26 @@
+package import KVProtocols
+
+/// How long the operations of a node's storage have taken since it was opened. Failed operations are not counted.
+package struct StorageLatency: Hashable, Sendable {
+    /// Batches that the flusher applied to the backend, including the backend's own fsync.
+    package var commits = DurationHistogram()
+    /// The operations in all those batches together.
+    package var committedOperations: UInt64 = 0
+    /// Lookups of one record or version that reached the backend. Scans and the scrub are excluded.
+    package var reads = DurationHistogram()
+    /// Each fsync that made journal entries durable.
+    package var journalSyncs = DurationHistogram()
+
+    package init() {}
+}
+
+extension NodeStorage {
+    /// O(1), without waiting for the disk.
+    package var latency: StorageLatency {
+        var latency = StorageLatency()
+        (latency.commits, latency.committedOperations) = flusher.commits
+        latency.reads = view.prefetcher.lookupTimes
+        latency.journalSyncs = journal.syncTimes
+        return latency
+    }
+}
