@@ -12,6 +12,9 @@ static const unsigned char alarm_js[] = {
 static const unsigned char api_js[] = {
 #embed "../Controller/WebUI/Assets/api.js"
 };
+static const unsigned char backends_js[] = {
+#embed "../Controller/WebUI/Assets/backends.js"
+};
 static const unsigned char base_css[] = {
 #embed "../Controller/WebUI/Assets/base.css"
 };
@@ -35,6 +38,9 @@ static const unsigned char conflict_js[] = {
 };
 static const unsigned char connection_js[] = {
 #embed "../Controller/WebUI/Assets/connection.js"
+};
+static const unsigned char conversions_js[] = {
+#embed "../Controller/WebUI/Assets/conversions.js"
 };
 static const unsigned char crumbs_js[] = {
 #embed "../Controller/WebUI/Assets/crumbs.js"
@@ -157,6 +163,7 @@ static const kv_asset assets[] = {
     ASSET(index, html),
     ASSET(alarm, js),
     ASSET(api, js),
+    ASSET(backends, js),
     ASSET(base, css),
     ASSET(cells, js),
     ASSET(change, js),
@@ -165,6 +172,7 @@ static const kv_asset assets[] = {
     ASSET(compare, js),
     ASSET(conflict, js),
     ASSET(connection, js),
+    ASSET(conversions, js),
     ASSET(crumbs, js),
     ASSET(details, css),
     ASSET(dialog, js),

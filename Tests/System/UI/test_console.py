@@ -3,6 +3,7 @@
 import unittest
 
 import test_access
+import test_backends
 import test_embedded
 import test_failures
 import test_key
@@ -12,7 +13,16 @@ import test_redis
 from console import DEMO, open_console
 from page import Page
 
-MODULES = (test_overview, test_key, test_listing, test_redis, test_access, test_embedded, test_failures)
+MODULES = (
+    test_overview,
+    test_key,
+    test_listing,
+    test_backends,
+    test_redis,
+    test_access,
+    test_embedded,
+    test_failures,
+)
 # Replicas stay in place while a test keeps a node down, and a busy node is not mistaken for a dead one.
 STABLE = DEMO | {"replace_after_ms": 3_600_000, "fail_after_ms": 5000}
 

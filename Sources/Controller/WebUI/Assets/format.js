@@ -48,6 +48,21 @@ export function lasting(milliseconds) {
     : `${Math.round(milliseconds / 86_400_000)} days`;
 }
 
+/** A short duration, to two or three digits. */
+export function latency(nanoseconds) {
+  const [unit, size] = [
+    ["s", 1e9],
+    ["ms", 1e6],
+    ["µs", 1e3],
+  ].find(([, each]) => nanoseconds >= each * 0.9995) ?? ["ns", 1];
+  const value = nanoseconds / size;
+  return `${value.toFixed(value < 9.95 && size > 1 ? 1 : 0)} ${unit}`;
+}
+
+/** A plugin chooses its own name, so it is marked to tell it from a built-in backend of that name. */
+export const backendOf = ({ backend = "", backend_name: name }) =>
+  visible(name && name !== backend ? `${name} (${backend})` : backend);
+
 /** An ISO time, or milliseconds since 1970, as local time. What cannot be read is shown as it came. */
 export function moment(value) {
   const date = new Date(value);

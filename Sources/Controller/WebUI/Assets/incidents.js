@@ -74,6 +74,10 @@ const tell = {
       nodes.length && `${plural(new Set(nodes).size, "node")} ${created ? "joined" : "connected"}`,
     ];
   },
+  backend(incident) {
+    const { events, doneAt } = incident;
+    return [events.at(-1).message, doneAt && `after ${since(incident, doneAt)}`];
+  },
   other: ({ events }) => [events[0].message],
 };
 
@@ -83,6 +87,7 @@ const opens = {
   node_draining: "drain",
   rebalance_started: "spread",
   controller_started: "start",
+  backend_change_started: "backend",
 };
 
 function begin(event) {
@@ -141,6 +146,12 @@ const joins = {
     if (!isForming && at(event) - incident.startsAt > together) return false;
     if (!/^(node_up|node_joined|node_returned|cluster_created)$/.test(event.kind)) return false;
     if (event.node) incident.nodes.push(event.node);
+    return true;
+  },
+  backend(incident, event) {
+    if (incident.doneAt || event.node !== incident.nodes[0]) return false;
+    if (!/^backend_change_(finished|failed)$/.test(event.kind)) return false;
+    incident.doneAt = at(event);
     return true;
   },
   other: () => false,

@@ -1,8 +1,9 @@
 // The picture of nodes by partitions. Places are fixed: a row is a node, a column a partition, whatever happens.
 
 import { describe, drawRow, legend, roles, rowPicture } from "./cells.js";
+import { activityOf } from "./conversions.js";
 import { el, reconcile, setAttribute, setData, setText } from "./dom.js";
-import { number, short, words } from "./format.js";
+import { backendOf, number, short, words } from "./format.js";
 import { cluster, watch } from "./live.js";
 import { toNode } from "./route.js";
 import { awayNames, role, stateOf } from "./sentence.js";
@@ -84,7 +85,7 @@ export function matrix({ only = null, signal }) {
       (row, node) => {
         const [, state, picture, keys] = row.children;
         setData(row, "away", away.has(node.name));
-        setText(state, stateOf(node) === "up" ? node.backend : words(stateOf(node)));
+        setText(state, stateOf(node) === "up" ? (activityOf(node) ?? backendOf(node)) : words(stateOf(node)));
         setText(keys, `${short(node.keys)} ${node.keys === 1 ? "key" : "keys"}`);
         if (columns)
           drawRow(

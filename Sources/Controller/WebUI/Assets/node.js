@@ -1,9 +1,10 @@
 // One node: how it is, what it holds, its traffic, and taking it out of service.
 
 import { call } from "./api.js";
+import { conversions } from "./conversions.js";
 import { planned } from "./drain.js";
 import { button, el, facts, link, reconcile, setData, setText } from "./dom.js";
-import { bytes, keysOf, lasting, number, ranges, words } from "./format.js";
+import { backendOf, bytes, keysOf, lasting, number, ranges, words } from "./format.js";
 import { history } from "./history.js";
 import { incidents } from "./incidents.js";
 import { incidentLine } from "./lines.js";
@@ -74,6 +75,7 @@ export function show(place, { name, signal }) {
   const panels = el(
     "div",
     { className: "stack" },
+    conversions({ signal, only: name }),
     el("section", { className: "panel", aria: { "aria-label": "Statistics" } }, figures, actions, answer),
     el(
       "section",
@@ -107,7 +109,7 @@ export function show(place, { name, signal }) {
           ? `Node ${name} does not exist.`
           : name,
     );
-    setText(detail, node ? reasonOf(node) || `${node.backend} at ${node.address}` : "\u00a0");
+    setText(detail, node ? reasonOf(node) || `${backendOf(node)} at ${node.address}` : "\u00a0");
     setData(
       head,
       "tone",
@@ -119,9 +121,10 @@ export function show(place, { name, signal }) {
       facts([
         ["Keys", keysOf(node)],
         ["On disk", bytes(node.bytes_on_disk)],
+        ["Reusable", node.bytes_reusable ? bytes(node.bytes_reusable) : null],
         ["Replicas", number(node.replicas)],
         ["Leaders", number(node.leading)],
-        ["Backend", node.backend],
+        ["Backend", backendOf(node)],
         ["Zone", node.zone],
         ["Weight", node.weight === 100 ? null : node.weight],
         ["Last heartbeat", node.last_heartbeat_ms_ago > 2_000 ? `${lasting(node.last_heartbeat_ms_ago)} ago` : null],

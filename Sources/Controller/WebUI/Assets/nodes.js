@@ -1,8 +1,10 @@
 // All nodes in one table: the same figure of each lies below the other.
 
 import { call, withQuery } from "./api.js";
+import { backends } from "./backends.js";
+import { conversions } from "./conversions.js";
 import { el, link, reconcile, setAttribute, setData, setText, svg } from "./dom.js";
-import { bytes, keysOf, lasting, number, short, words } from "./format.js";
+import { backendOf, bytes, keysOf, lasting, number, short, words } from "./format.js";
 import { cluster, shouldPoll, watch } from "./live.js";
 import { toNode } from "./route.js";
 import { isAway, stateOf } from "./sentence.js";
@@ -17,7 +19,7 @@ const rate = (values) => (last(values) === undefined ? "" : `${short(last(values
 /** Title, text of a node and its traffic, and whether it is a number. */
 const columns = [
   ["State", (node) => (stateOf(node) === "drained" ? "drained: safe to stop" : words(stateOf(node)))],
-  ["Backend", (node) => node.backend || "–"],
+  ["Backend", (node) => backendOf(node) || "–"],
   ["Zone", (node) => node.zone],
   ["Keys", keysOf, true],
   ["Replicas", (node) => number(node.replicas), true],
@@ -68,6 +70,8 @@ export function show(place, { signal }) {
   place.append(
     el("header", { className: "title" }, el("h1", { tabIndex: -1, textContent: "Nodes" })),
     el("section", { className: "panel flush", aria: { "aria-label": "Nodes" } }, table),
+    conversions({ signal }),
+    backends(signal),
   );
 
   const create = (node) =>

@@ -1,6 +1,7 @@
 // The first view: can keys be read and written, who holds what, how much is going on, what happened.
 
 import { alarmLine } from "./alarm.js";
+import { conversions } from "./conversions.js";
 import { el, link, panel, reconcile, setData, setText } from "./dom.js";
 import { history } from "./history.js";
 import { incidents } from "./incidents.js";
@@ -21,6 +22,7 @@ export function show(place, { signal }) {
   place.append(
     head,
     quickActions(signal),
+    conversions({ signal, runningOnly: true }),
     panel("Partition placement", {}, matrix({ signal })),
     history({ signal }),
     panel("Recent events", { aside: link("All events", "#/events") }, happened),
