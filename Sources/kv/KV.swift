@@ -52,6 +52,7 @@ struct KV: AsyncParsableCommand {
     static func main() async {
         // `kv backend verify` starts this program again, to run an engine in a process that it can observe and kill.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
+        CompareWorker.runIfAsked(RawArguments.all)
         do {
             var command = try Invocation.parse(Array(RawArguments.all.dropFirst()))
             try RawArguments.check(command)

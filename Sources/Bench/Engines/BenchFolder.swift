@@ -16,6 +16,8 @@ struct BenchFolder: Sendable {
         path = template.withUnsafeBytes { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
     }
 
+    init(existing path: String) { self.path = path }
+
     /// The disk space of all blocks allocated in the folder.
     func allocatedBytes() throws(StorageError) -> UInt64 {
         var total: UInt64 = 0

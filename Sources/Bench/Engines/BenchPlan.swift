@@ -97,6 +97,8 @@ package struct BenchResult: Sendable {
     package var bytesWritten: UInt64?
     /// Allocated blocks of the folder afterwards.
     package var bytesOnDisk: UInt64?
+    /// The keys that occupy those blocks. A slow store has fewer, because a load ends when its time is up.
+    package var storedKeys: Int?
     /// Growth of this process's own resident memory, and of files mapped into it; `nil` where the system doesn't say.
     package var ownMemory: Int64?
     package var mappedMemory: Int64?

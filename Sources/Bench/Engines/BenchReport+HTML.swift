@@ -4,8 +4,9 @@ extension BenchReport {
     /// One page without scripts or external resources: the setup, ratios, plots and every figure.
     package var html: String {
         HTMLText.page(
-            title: "Storage backend comparison", colours: BenchReport.colours, style: BenchReport.style,
+            title: "Storage backend overhead", colours: BenchReport.colours, style: BenchReport.style,
             body: """
+                <p>\(HTMLText.escape(BenchReport.purpose))</p>
                 \(HTMLText.facts(machine))<h2>Method</h2>
                 \(HTMLText.facts(contenders.map { ($0.name, $0.summary) }))\
                 <ul>\(notes.map { "<li>\(HTMLText.escape($0))</li>" }.joined())</ul>
@@ -17,7 +18,7 @@ extension BenchReport {
         light: "--engine:#0b63c5;--base:#7a828a", dark: "--engine:#6cb6ff;--base:#9198a1"
     )
     private static let style = """
-        body{max-width:74rem}.good{color:var(--good)}.bad{color:var(--bad)}.plots{display:flex;flex-wrap:wrap;gap:1rem}
+        body{max-width:74rem}.plots{display:flex;flex-wrap:wrap;gap:1rem}
         figure{margin:0;flex:1 1 26rem;max-width:36rem}figcaption{margin:.3rem 0}.engine line{stroke:var(--engine);stroke-width:2}
         .engine circle{fill:var(--engine)}.base line{stroke:var(--base);stroke-width:2}
         .base circle{fill:var(--back);stroke:var(--base);stroke-width:2}
@@ -43,8 +44,7 @@ extension BenchReport {
                     text += "<td></td>"
                     continue
                 }
-                let kind = time.median <= 1.15 ? "good" : time.median > 2 ? "bad" : "plain"
-                text += "<td class=\"\(kind)\">\(BenchFormat.ratio(time.median))"
+                text += "<td>\(BenchFormat.ratio(time.median))"
                 text += processorRatio(row).map { " / \(BenchFormat.ratio($0.median))" } ?? ""
                 text += "</td>"
             }
@@ -63,7 +63,7 @@ extension BenchReport {
 
                 """
         }
-        return "<h2>Values of \(size) bytes, \(plan.keyCount(size: size)) keys</h2>\n" + parts.joined()
+        return "<h2>Values of \(size) bytes, up to \(plan.keyCount(size: size)) keys</h2>\n" + parts.joined()
     }
 
     private func ratePlot(_ rows: [Row]) -> String {

@@ -28,6 +28,7 @@ extension BenchReport {
             operationsPerSecond: spread(row.rate), timeRatio: spread(timeRatio(row)),
             processorNs: figure(row.processorTime.median * 1e9), processorRatio: spread(processorRatio(row)),
             latencyNs: percentiles, writtenPerByte: figure(row.writtenPerByte), diskBytes: figure(row.bytesOnDisk),
+            storedKeys: figure(row.storedKeys), diskBytesPerKey: figure(row.bytesPerKey),
             ownMemoryBytes: figure(row.ownMemory), mappedMemoryBytes: figure(row.mappedMemory),
             roundsOperationsPerSecond: row.rounds.map { figure($0.rate) })
     }
@@ -57,7 +58,7 @@ private struct Document: Encodable {
         let processorNs: OrNull<Double>
         let processorRatio: OrNull<[String: OrNull<Double>]>
         let latencyNs: [String: UInt64]
-        let writtenPerByte, diskBytes, ownMemoryBytes, mappedMemoryBytes: OrNull<Double>
+        let writtenPerByte, diskBytes, storedKeys, diskBytesPerKey, ownMemoryBytes, mappedMemoryBytes: OrNull<Double>
         let roundsOperationsPerSecond: [OrNull<Double>]
     }
 

@@ -4,7 +4,7 @@ extension BenchReport {
     static let columns = [
         "contender", "writers", "operations/s", "time ratio", "cpu/op", "cpu ratio", "p50", "p95", "p99", "p99.9",
         "max",
-        "written/byte", "disk", "own memory", "mapped",
+        "written/byte", "stored keys", "disk/key", "own memory", "mapped",
     ]
 
     /// A row's figures, in the order of `columns`. "n/a" marks an unavailable figure, "" one that does not apply.
@@ -19,7 +19,8 @@ extension BenchReport {
             ratio(processorRatio(row)), time(0.5), time(0.95), time(0.99), time(0.999),
             BenchFormat.duration(nanoseconds: Double(latency.longest)),
             storesBytes ? row.writtenPerByte.map(BenchFormat.figure) ?? "n/a" : "",
-            row.cell.mix.writes ? row.bytesOnDisk.map(BenchFormat.bytes) ?? "n/a" : "",
+            row.cell.mix.writes ? row.storedKeys.map { BenchFormat.thousands(Int64($0)) } ?? "n/a" : "",
+            row.cell.mix.writes ? row.bytesPerKey.map(BenchFormat.bytes) ?? "n/a" : "",
             row.ownMemory.map(BenchFormat.bytes) ?? "n/a", row.mappedMemory.map(BenchFormat.bytes) ?? "n/a",
         ]
     }
@@ -32,10 +33,10 @@ extension BenchReport {
             for mix in BenchMix.allCases where plan.mixes.contains(mix) {
                 let rows = cells.filter { $0.size == size && $0.mix == mix }.flatMap(rows(of:))
                 guard !rows.isEmpty else { continue }
-                lines += ["", "\(mix.rawValue), values of \(size) bytes, \(plan.keyCount(size: size)) keys"]
+                lines += ["", "\(mix.rawValue), values of \(size) bytes, up to \(plan.keyCount(size: size)) keys"]
                 lines += BenchFormat.aligned([BenchReport.columns] + rows.map(figures))
             }
         }
-        return lines.joined(separator: "\n") + "\n"
+        return (lines + ["", BenchReport.purpose]).joined(separator: "\n") + "\n"
     }
 }

@@ -32,6 +32,17 @@ package struct BenchReport: Sendable {
         }
 
         package var bytesOnDisk: Double? { BenchReport.median(rounds.map { $0.bytesOnDisk.map { Double($0) } }) }
+        package var storedKeys: Double? { BenchReport.median(rounds.map { $0.storedKeys.map { Double($0) } }) }
+
+        /// `nil` if a round left no keys.
+        package var bytesPerKey: Double? {
+            BenchReport.median(
+                rounds.map { round in
+                    guard let bytes = round.bytesOnDisk, let keys = round.storedKeys, keys > 0 else { return nil }
+                    return Double(bytes) / Double(keys)
+                })
+        }
+
         package var ownMemory: Double? { BenchReport.median(rounds.map { $0.ownMemory.map { Double($0) } }) }
         package var mappedMemory: Double? { BenchReport.median(rounds.map { $0.mappedMemory.map { Double($0) } }) }
     }
@@ -94,6 +105,11 @@ package struct BenchReport: Sendable {
         return known.count == values.count && !known.isEmpty ? BenchSpread(known).median : nil
     }
 
+    static let purpose = """
+        This report measures each backend's overhead against raw calls to its library. Ratios do not show which \
+        backend is faster. To choose a backend, run: kv backend compare
+        """
+
     /// The explanations that a reader needs to judge the figures.
     package var notes: [String] {
         [
@@ -117,6 +133,10 @@ package struct BenchReport: Sendable {
             Written per byte (write amplification): the bytes that this process wrote to disk, as reported by \
             the kernel, divided by the bytes of keys and values stored. It excludes the file system's journal, \
             and is n/a where it cannot be measured.
+            """,
+            """
+            Disk per key: allocated blocks divided by the keys stored at the end of the cell. A load ends when \
+            its time is up, so a slower backend stores fewer keys, and its fixed overhead weighs more.
             """,
             "Memory: growth of resident memory during the cell; mapped memory is file-backed and reclaimable.",
         ] + plan.mixes.map { "\($0.rawValue): \($0.summary)." }

@@ -44,7 +44,7 @@ extension BenchStore {
         return result
     }
 
-    private func apply(_ batch: [StorageOperation], _ result: inout BenchResult) throws(StorageError) {
+    func apply(_ batch: [StorageOperation], _ result: inout BenchResult) throws(StorageError) {
         let worked = BenchClock.threadTime()
         let start = BenchClock.now()
         try target.apply(batch)
@@ -85,10 +85,10 @@ extension BenchStore {
         _ cell: BenchCell, _ plan: BenchPlan,
         _ body: @escaping @Sendable (inout ReadLoop, any BenchReader) throws(StorageError) -> Void
     ) throws(StorageError) -> BenchResult {
-        let (target, keys) = (target, workload.keys)
+        let (target, keys, values) = (target, workload.keys, workload.values)
         let share = plan.operations / cell.readThreads + (plan.operations % cell.readThreads == 0 ? 0 : 1)
         let results = try BenchThreads.run(cell.readThreads) { number throws(StorageError) in
-            var loop = ReadLoop(keys: keys, size: cell.size, seconds: plan.seconds, operations: share, seed: number)
+            var loop = ReadLoop(keys: keys, values: values, seconds: plan.seconds, operations: share, seed: number)
             try body(&loop, target.reader())
             return loop.result
         }
@@ -113,15 +113,15 @@ struct ReadLoop: Sendable {
     private static let singles = 16
 
     let keys: BenchKeys
-    let size: Int
+    let values: BenchValues
     let seconds: Double
     let operations: Int
     private var random: BenchRandom
     private(set) var result = BenchResult()
 
-    init(keys: BenchKeys, size: Int, seconds: Double, operations: Int, seed: Int) {
+    init(keys: BenchKeys, values: BenchValues, seconds: Double, operations: Int, seed: Int) {
         self.keys = keys
-        self.size = size
+        self.values = values
         self.seconds = seconds
         self.operations = operations
         random = BenchRandom(seed: UInt64(seed + 1))
@@ -147,11 +147,19 @@ struct ReadLoop: Sendable {
         }
     }
 
+    /// Times `count` further reads as a whole.
+    mutating func reads(_ reader: any BenchReader, count: Int) throws(StorageError) {
+        let start = BenchClock.now()
+        for _ in 0..<count { try read(reader) }
+        result.seconds += Double(BenchClock.now() - start) / 1e9
+        result.operations += count
+    }
+
     @inline(__always)
     private mutating func read(_ reader: any BenchReader) throws(StorageError) {
         let index = random.below(keys.keys.count)
         let found = try reader.read(keys.partitions[index], keys.keys[index])
-        guard found == size else { throw ReadLoop.lost(keys.keys[index]) }
+        guard found == values.length(index) else { throw ReadLoop.lost(keys.keys[index]) }
     }
 
     mutating func scans(_ reader: any BenchReader) throws(StorageError) {

@@ -25,7 +25,22 @@ final class BenchStore {
             throw error
         }
         self.folder = folder
-        workload = BenchWorkload(keys: keys, size: size)
+        workload = BenchWorkload(keys: keys, values: .random(sizes: [size]))
+    }
+
+    /// Opens a store in an existing directory. End with `close` to keep the directory.
+    init(_ contender: BenchContender, at path: String, workload: BenchWorkload) throws(StorageError) {
+        self.contender = contender
+        self.workload = workload
+        parent = path + "/.."
+        size = workload.values.longest
+        folder = BenchFolder(existing: path)
+        target = try contender.open(path)
+    }
+
+    func close() throws(StorageError) {
+        isOpen = false
+        try target.close()
     }
 
     /// Continues with an empty store.
@@ -35,7 +50,7 @@ final class BenchStore {
         hasFolder = true
         target = try contender.open(folder.path)
         isOpen = true
-        workload = BenchWorkload(keys: workload.keys, size: size)
+        workload = BenchWorkload(keys: workload.keys, values: workload.values)
     }
 
     /// Stores every key that is missing, in batches that are large but not measured.
@@ -74,27 +89,25 @@ final class BenchStore {
         if cell.mix.writes {
             if let written, let now = HostInfo.bytesWritten(below: parent) { result.bytesWritten = now - written }
             result.bytesOnDisk = try folder.allocatedBytes()
+            result.storedKeys = workload.count - workload.missing.count
         }
         if let memory, let now = HostInfo.memory() {
             result.ownMemory = now.own - memory.own
             result.mappedMemory = now.mapped - memory.mapped
         }
-        try verify(cell)
+        try verify(after: "\(cell.mix.rawValue) with \(cell.writers) writers and values of \(cell.size) bytes")
         return result
     }
 
     /// Compares some keys, spread evenly.
-    private func verify(_ cell: BenchCell) throws(StorageError) {
+    func verify(after work: String) throws(StorageError) {
         let reader = try target.reader()
         for index in stride(from: 0, to: workload.count, by: max(1, workload.count / 50)) {
             let found = try reader.record(workload.keys.partitions[index], workload.keys.keys[index])
             guard found == workload.expected(index) else {
                 throw StorageError(
                     .damaged,
-                    """
-                    \(contender.name) returned wrong data for key \(workload.keys.keys[index]) after \
-                    \(cell.mix.rawValue) with \(cell.writers) writers and values of \(cell.size) bytes
-                    """,
+                    "\(contender.name) returned wrong data for key \(workload.keys.keys[index]) after \(work)",
                     path: folder.path)
             }
         }

@@ -24,29 +24,27 @@ package struct BenchKeys: Sendable {
         keys = all.map(\.key)
         partitions = all.map(\.partition)
     }
+
+    /// - Parameter sorted: distinct keys, ordered by partition and then by bytes.
+    init(sorted: [Key]) {
+        keys = sorted
+        partitions = sorted.map { $0.partition(of: BenchKeys.partitions) }
+    }
 }
 
-/// The operations of one store: it remembers earlier ones and generates the next. Values are random bytes, so that
-/// nothing compresses; any record can be generated again from its number, for comparison.
+/// The operations of one store: it remembers earlier ones and generates the next. Any record can be generated again
+/// from its number, for comparison.
 struct BenchWorkload: Sendable {
     let keys: BenchKeys
-    private let size: Int
-    private let noise: [UInt8]
+    let values: BenchValues
     /// Per key: the number of its record; 0 when it has none.
     private var numbers: [UInt64]
     private var number: UInt64 = 0
     var random = BenchRandom(seed: 1)
 
-    init(keys: BenchKeys, size: Int) {
+    init(keys: BenchKeys, values: BenchValues) {
         self.keys = keys
-        self.size = size
-        var random = BenchRandom(seed: 42)
-        var noise: [UInt8] = []
-        noise.reserveCapacity(size + (1 << 16))
-        while noise.count < size + (1 << 16) {
-            withUnsafeBytes(of: random.next()) { noise.append(contentsOf: $0) }
-        }
-        self.noise = noise
+        self.values = values
         numbers = [UInt64](repeating: 0, count: keys.keys.count)
     }
 
@@ -61,7 +59,15 @@ struct BenchWorkload: Sendable {
         }
     }
 
-    mutating func purges(_ range: Range<Int>) -> [StorageOperation] {
+    /// Has the effect of `puts` on the expected content, for records that an earlier process stored.
+    mutating func assumeStored(_ range: some Sequence<Int>) {
+        for index in range {
+            number += 1
+            numbers[index] = number
+        }
+    }
+
+    mutating func purges(_ range: some Sequence<Int>) -> [StorageOperation] {
         range.map { index in
             numbers[index] = 0
             return .purge(keys.partitions[index], keys.keys[index])
@@ -81,8 +87,7 @@ struct BenchWorkload: Sendable {
     var missing: [Int] { numbers.indices.filter { numbers[$0] == 0 } }
 
     private func record(_ index: Int, _ number: UInt64) -> Record {
-        let start = Int(truncatingIfNeeded: number &* 0x9E37_79B9 >> 8) & 0xFFFF
         let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: number)
-        return Record(key: keys.keys[index], version: version, value: Array(noise[start..<start + size]))
+        return Record(key: keys.keys[index], version: version, value: values.value(index, number: number))
     }
 }

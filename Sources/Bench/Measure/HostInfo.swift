@@ -19,6 +19,16 @@ package enum HostInfo {
         return (Int64(own) << 10, Int64(files + shared) << 10)
     }
 
+    /// The private resident bytes of this process that are in use. The allocator first returns its free pages, which
+    /// would otherwise hide later allocations.
+    package static func memoryInUse() -> Int64? {
+        // Swift's Glibc module omits malloc.h. The null handle is RTLD_DEFAULT.
+        if let trim = dlsym(nil, "malloc_trim") {
+            _ = unsafeBitCast(trim, to: (@convention(c) (Int) -> Int32).self)(0)
+        }
+        return memory()?.own
+    }
+
     /// Names and values for the head of a report.
     package static func description(of folder: String) -> [(String, String)] {
         var system = utsname()
@@ -39,7 +49,7 @@ package enum HostInfo {
     }
 
     /// The type of the file system that the folder lies on, from the system's list of mounts.
-    static func fileSystem(of folder: String) -> String {
+    package static func fileSystem(of folder: String) -> String {
         guard let resolved = realpath(folder, nil) else { return "unknown" }
         defer { free(resolved) }
         let path = String(cString: resolved)

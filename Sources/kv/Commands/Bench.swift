@@ -25,8 +25,10 @@ struct Bench: AsyncParsableCommand {
 struct BenchBackends: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backends",
-        abstract: "Compare storage backends with each other and with direct library calls.",
+        abstract: "Measure the overhead of storage backends against direct library calls.",
         discussion: """
+            To choose a backend, use `kv backend compare` instead.
+
             Each backend runs in a temporary directory under --path. Use the disk that will hold your data, \
             because an in-memory file system measures only CPU time. Results go to standard output.
             """)
@@ -40,7 +42,7 @@ struct BenchBackends: AsyncParsableCommand {
     var plugin: [String] = []
     @Option(help: "Comma-separated workloads: \(BenchMix.allCases.map(\.rawValue).joined(separator: ", ")).") var mixes:
         String?
-    @Option(help: "Comma-separated value sizes in bytes.") var sizes: String?
+    @Option(help: "Comma-separated value sizes, such as 100,4KiB.") var sizes: String?
     @Option(help: "Comma-separated numbers of concurrent callers, whose operations are batched.") var writers: String?
     @Option(name: [.customLong("duration"), .long], help: .duration("Time spent in backend calls per case and round."))
     var seconds: DurationArgument<Seconds>?
@@ -79,7 +81,7 @@ struct BenchBackends: AsyncParsableCommand {
                 return mix
             }
         }
-        if let sizes { plan.sizes = try BenchBackends.numbers(sizes, "--sizes") }
+        if let sizes { plan.sizes = try ByteSize.list(sizes, option: "--sizes") }
         if let writers { plan.writers = try BenchBackends.numbers(writers, "--writers") }
         plan.seconds = seconds?.seconds ?? plan.seconds
         plan.operations = operations ?? plan.operations
@@ -89,10 +91,9 @@ struct BenchBackends: AsyncParsableCommand {
     }
 
     private func contenders() throws -> [BenchContender] {
-        let durable = BackendRegistry.standard.filter { !$0.loadsLibrary }.map(\.type).filter { $0 != "memory" }
         let plugins = plugin.map { BenchContender(engine: BenchBackends.plugin($0), baseline: nil) }
         return try plugins
-            + (engines.map(BenchBackends.list) ?? durable).flatMap { type in
+            + (engines.map(BenchBackends.list) ?? CompareSelection.installed).flatMap { type in
                 let raw = noBaselines ? [] : Baselines.of(engine: type)
                 let engine = BenchContender(engine: try BackendRegistry.factory(type: type), baseline: raw.first?.name)
                 return [engine] + (checked ? raw : Array(raw.prefix(1)))

@@ -16,14 +16,21 @@ final class ProgressBar {
     /// Updates the bar. Cheap enough to call for each step.
     /// - Parameter total: 0 when it isn't known.
     func show(_ stage: String, _ done: UInt64, of total: UInt64) {
+        draw(stage) { ProgressBar.line(stage, done, of: total, after: $0) }
+    }
+
+    /// Updates the bar for work that has no countable unit.
+    /// - Parameter share: 0 to 1.
+    func show(_ stage: String, share: Double) { draw(stage) { _ in "\(ProgressBar.bar(share))  \(stage)" } }
+
+    private func draw(_ stage: String, line: (_ elapsed: Duration) -> String) {
         guard isShown else { return }
         let now = ContinuousClock.now
         if let last, now - last < ProgressBar.interval, stage == self.stage { return }
         last = now
         self.stage = stage
         isDrawn = true
-        Terminal.write(
-            Array("\r\u{1B}[K\(ProgressBar.line(stage, done, of: total, after: now - start))".utf8), to: .error)
+        Terminal.write(Array("\r\u{1B}[K\(line(now - start))".utf8), to: .error)
     }
 
     /// Erases the line.
@@ -37,9 +44,12 @@ final class ProgressBar {
         let seconds = Double(time.milliseconds) / 1_000
         let rate = seconds > 0.2 ? "  \(UInt64(Double(done) / seconds))/s" : ""
         guard total > 0 else { return "\(stage) \(done)\(rate)" }
-        let share = min(1, Double(done) / Double(total))
+        return "\(stage) \(bar(min(1, Double(done) / Double(total))))  \(done) of \(total)\(rate)"
+    }
+
+    private static func bar(_ share: Double) -> String {
         let filled = Int(share * Double(width))
         let bar = String(repeating: "#", count: filled) + String(repeating: ".", count: width - filled)
-        return "\(stage) [\(bar)] \(Int(share * 100))%  \(done) of \(total)\(rate)"
+        return "[\(bar)] \(Int(share * 100))%"
     }
 }

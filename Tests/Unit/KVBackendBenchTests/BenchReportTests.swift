@@ -3,6 +3,7 @@ import KVBackendBench
 import KVBackends
 import KVProtocols
 import KVMeasure
+import KVTestSupport
 import Testing
 
 #if canImport(FoundationXML)
@@ -106,6 +107,20 @@ import FoundationXML
         // Per size and mix two plots and a table with a row for each contender and number of writers.
         #expect(html.components(separatedBy: "<svg").count - 1 == 2 * 6 * 2)
         #expect(html.components(separatedBy: "<td>engine</td>").count - 1 == report.cells.count)
+    }
+
+    @Test("disk space is reported per stored key, with a pointer to the command for choosing")
+    func bytesPerKey() throws {
+        let folder = try TestFolder()
+        var plan = BenchRunnerTests.tinyPlan
+        (plan.mixes, plan.sizes, plan.writers, plan.rounds, plan.operations) = ([.load], [100], [8], 1, 16)
+        let contender = BenchContender(engine: try BackendRegistry.factory(type: "file"), baseline: nil)
+        let report = try BenchRunner(plan, [contender], folder: folder.path).run()
+        let result = try JSON(Array(report.json()))["results"].list[0]
+        #expect(result["stored_keys"].integer == 16)
+        #expect(try result["disk_bytes_per_key"].integer == #require(result["disk_bytes"].integer) / 16)
+        #expect(report.text.contains("disk/key") && report.text.hasSuffix("kv backend compare\n"))
+        #expect(report.html.contains("kv backend compare"))
     }
 
     @Test("the text has a table for each size and mix")

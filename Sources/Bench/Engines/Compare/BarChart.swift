@@ -1,0 +1,82 @@
+import KVMeasure
+
+/// Panels of horizontal bars in two columns, as an SVG image that carries its own light and dark styles. Each panel has
+/// a linear scale from zero.
+struct BarChart {
+    struct Bar {
+        let label: String
+        let value: Double
+        /// The value as it is printed after the bar.
+        let text: String
+        let isHighlighted: Bool
+    }
+
+    struct Panel {
+        let title: String
+        let hint: String
+        let bars: [Bar]
+    }
+
+    let caption: String
+    let panels: [Panel]
+
+    private static let margin = 16
+    private static let panelWidth = 430
+    private static let labelWidth = 96
+    private static let labelLength = 13
+    private static let barWidth = 250.0
+    private static let rowHeight = 21
+    private static let style = """
+        .bars{font-family:system-ui,sans-serif;min-width:640px;--ink:#1b1f24;--faint:#59636e;--paper:#fff;\
+        --best:#0b63c5;--rest:#afb8c1}
+        @media(prefers-color-scheme:dark){.bars{--ink:#e6edf3;--faint:#9198a1;--paper:#0d1117;--best:#6cb6ff;\
+        --rest:#4a525c}}
+        .bars text{fill:var(--ink,#1b1f24);font-size:13px}.bars .title{font-size:14px;font-weight:600}
+        .bars .hint{fill:var(--faint,#59636e);font-size:12px;font-weight:400}.bars .paper{fill:var(--paper,#fff)}
+        .bars .best{fill:var(--best,#0b63c5)}.bars .rest{fill:var(--rest,#afb8c1)}
+        """
+
+    var svg: String {
+        let panelHeight = (panels.map(\.bars.count).max() ?? 0) * BarChart.rowHeight + 40
+        let width = 2 * (BarChart.panelWidth + BarChart.margin)
+        let height = (panels.count + 1) / 2 * panelHeight + 2 * BarChart.margin + 8
+        let drawn = panels.enumerated().map { index, panel in
+            let x = BarChart.margin + index % 2 * BarChart.panelWidth
+            let y = BarChart.margin + index / 2 * panelHeight
+            return "<g transform=\"translate(\(x),\(y))\">\n\(draw(panel))</g>\n"
+        }
+        return """
+            <svg xmlns="http://www.w3.org/2000/svg" class="bars" width="\(width)" height="\(height)" \
+            viewBox="0 0 \(width) \(height)" role="img" aria-label="\(HTMLText.escape(caption))">
+            <style>\(BarChart.style)</style>
+            <rect class="paper" width="\(width)" height="\(height)"/>
+            \(drawn.joined())<text class="hint" x="\(BarChart.margin)" y="\(height - BarChart.margin)">\
+            \(HTMLText.escape(caption))</text>
+            </svg>
+
+            """
+    }
+
+    private func draw(_ panel: Panel) -> String {
+        let longest = panel.bars.map(\.value).max() ?? 0
+        let bars = panel.bars.enumerated().map { row, bar in
+            let y = 24 + row * BarChart.rowHeight
+            let length = max(1, longest > 0 ? Int(bar.value / longest * BarChart.barWidth) : 0)
+            let isLong = bar.label.count > BarChart.labelLength
+            let label = isLong ? bar.label.prefix(BarChart.labelLength - 1) + "…" : bar.label
+            return """
+                <g><title>\(HTMLText.escape("\(bar.label): \(bar.text)"))</title>\
+                <text x="\(BarChart.labelWidth - 8)" y="\(y + 12)" text-anchor="end">\(HTMLText.escape(label))</text>\
+                <rect class="\(bar.isHighlighted ? "best" : "rest")" x="\(BarChart.labelWidth)" y="\(y)" \
+                width="\(length)" height="16"/>\
+                <text x="\(BarChart.labelWidth + length + 6)" y="\(y + 12)">\(HTMLText.escape(bar.text))</text></g>
+
+                """
+        }
+        return """
+            <text class="title" y="14">\(HTMLText.escape(panel.title)) \
+            <tspan class="hint" dx="4">\(HTMLText.escape(panel.hint))</tspan></text>
+            \(bars.joined())
+            """
+    }
+}

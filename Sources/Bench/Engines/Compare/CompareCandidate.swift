@@ -1,0 +1,49 @@
+import Foundation
+package import KVProtocols
+
+/// A backend in a comparison, with the settings that a configuration file would give it.
+package struct CompareCandidate: Sendable {
+    /// Unique within the comparison: the type, or a name for a plugin.
+    package let name: String
+    package let type: String
+    package let library: String?
+    package var options: [String: OptionValue]
+
+    package init(name: String, type: String, library: String? = nil, options: [String: OptionValue] = [:]) {
+        (self.name, self.type, self.library, self.options) = (name, type, library, options)
+    }
+
+    /// The value of a node's `backend` field, as JSON.
+    package var configuration: String {
+        var fields = [("type", CompareCandidate.json(.string(type)))]
+        if let library { fields.append(("library", CompareCandidate.json(.string(library)))) }
+        fields.append(("path", "\"data/worker1\""))
+        if !options.isEmpty {
+            let sorted = options.sorted { $0.key < $1.key }.map { ($0.key, CompareCandidate.json($0.value)) }
+            fields.append(("options", CompareCandidate.object(sorted)))
+        }
+        return CompareCandidate.object(fields)
+    }
+
+    private static func object(_ fields: [(String, String)]) -> String {
+        "{ " + fields.map { "\(json(.string($0))): \($1)" }.joined(separator: ", ") + " }"
+    }
+
+    private static func json(_ value: OptionValue) -> String {
+        switch value {
+        case .integer(let integer): String(integer)
+        case .number(let number): String(number)
+        case .boolean(let boolean): String(boolean)
+        case .string(let text): "\"" + text.unicodeScalars.map(escaped).joined() + "\""
+        }
+    }
+
+    /// Also escapes DEL and the C1 controls, which JSON allows but a terminal would interpret.
+    private static func escaped(_ scalar: Unicode.Scalar) -> String {
+        switch scalar.value {
+        case 0x22, 0x5C: "\\\(scalar)"
+        case 0..<0x20, 0x7F...0x9F: String(format: "\\u%04x", scalar.value)
+        default: String(scalar)
+        }
+    }
+}

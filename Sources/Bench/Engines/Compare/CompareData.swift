@@ -1,0 +1,104 @@
+import Foundation
+package import KVProtocols
+import KVMeasure
+
+/// The keys and values that every backend of a comparison stores. There is at least one key.
+package struct CompareData: Sendable {
+    package static let defaultKeys = 50_000
+    package static let maximumKeys = 5_000_000
+    package static let maximumSize = 16 << 20
+    package static let maximumSizes = 100
+    /// The limit on the keys and values of a sample, and on generated values unless a key count is given.
+    package static let budget = 128 << 20
+
+    let keys: BenchKeys
+    let values: BenchValues
+
+    /// Generates incompressible values, with an equal number of keys for each size.
+    /// - Throws: `.invalid` for arguments outside the limits above.
+    package init(sizes: [Int], keys count: Int?) throws(StorageError) {
+        guard 1...Self.maximumSizes ~= sizes.count, sizes.allSatisfy({ 0...Self.maximumSize ~= $0 }) else {
+            throw StorageError(.invalid, "--sizes takes 1 to \(Self.maximumSizes) sizes of 0 to 16MiB each")
+        }
+        let fitting = Self.budget * sizes.count / max(1, sizes.reduce(0, +))
+        let count = count ?? min(Self.defaultKeys, max(sizes.count, fitting))
+        guard sizes.count...Self.maximumKeys ~= count else {
+            throw StorageError(.invalid, "--keys must be \(sizes.count) to \(Self.maximumKeys)")
+        }
+        self.init(keys: BenchKeys(count: count), values: .random(sizes: sizes))
+    }
+
+    init(keys: BenchKeys, values: BenchValues) {
+        self.keys = keys
+        self.values = values
+    }
+
+    package var count: Int { keys.keys.count }
+
+    /// The length of all keys and values.
+    package var bytes: Int { (0..<count).reduce(0) { $0 + length($1) } }
+
+    /// The length of a key and its value.
+    func length(_ index: Int) -> Int { keys.keys[index].bytes.count + values.length(index) }
+
+    /// A key and the value of its first record.
+    package func entry(_ index: Int) -> (key: Key, value: [UInt8]) {
+        (keys.keys[index], values.value(index, number: UInt64(index + 1)))
+    }
+
+    /// Writes the data for the worker processes, which would otherwise have to sample and sort it again.
+    ///
+    /// Integers have 32 bits: the number of sizes (0 for a sample), the sizes, and then for each key its length and
+    /// bytes, followed in a sample by the length and bytes of its value.
+    package func write(to path: String) throws {
+        var file = Data()
+        func append(_ number: Int) { withUnsafeBytes(of: UInt32(number)) { file.append(contentsOf: $0) } }
+        func append(field: [UInt8]) {
+            append(field.count)
+            file.append(contentsOf: field)
+        }
+        if case .random(let sizes) = values { ([sizes.count] + sizes).forEach(append) } else { append(0) }
+        for (index, key) in keys.keys.enumerated() {
+            append(field: key.bytes)
+            if case .sampled(let values) = values { append(field: values[index]) }
+        }
+        try file.write(to: URL(filePath: path))
+    }
+
+    /// Reads the file that `write` created.
+    /// - Throws: `.damaged` if it is truncated.
+    package init(contentsOf path: String) throws {
+        self = try Data(contentsOf: URL(filePath: path), options: .alwaysMapped).withUnsafeBytes { file in
+            let truncated = StorageError(.damaged, "the comparison's data file is truncated", path: path)
+            var offset = 0
+            func take(_ length: Int) throws -> UnsafeRawBufferPointer {
+                guard length <= file.count - offset else { throw truncated }
+                offset += length
+                return UnsafeRawBufferPointer(rebasing: file[offset - length..<offset])
+            }
+            func number() throws -> Int { Int(try take(4).loadUnaligned(as: UInt32.self)) }
+            var sizes: [Int] = []
+            for _ in 0..<(try number()) { sizes.append(try number()) }
+            var keys: [Key] = []
+            var values: [[UInt8]] = []
+            repeat {
+                keys.append(Key(unchecked: Array(try take(number()))))
+                if sizes.isEmpty { values.append(Array(try take(number()))) }
+            } while offset < file.count
+            return CompareData(
+                keys: BenchKeys(sorted: keys), values: sizes.isEmpty ? .sampled(values) : .random(sizes: sizes))
+        }
+    }
+
+    /// Describes the data in a phrase, such as "50,000 keys with random values of 100 B".
+    package var summary: String {
+        let keys = BenchFormat.thousands(Int64(count)) + (count == 1 ? " key" : " keys")
+        switch values {
+        case .random(let sizes):
+            return "\(keys) with random values of \(CompareText.list(sizes.map { CompareText.size($0) }))"
+        case .sampled(let values):
+            let mean = values.reduce(0) { $0 + $1.count } / count
+            return "\(keys) from a snapshot, with values of \(CompareText.size(mean)) on average"
+        }
+    }
+}

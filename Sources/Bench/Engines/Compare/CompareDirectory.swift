@@ -1,0 +1,73 @@
+import Glibc
+package import KVProtocols
+import KVMeasure
+
+/// The user's directory. A comparison touches only one new subdirectory of it.
+package struct CompareDirectory: Sendable {
+    private let path: String
+
+    /// - Throws: `.invalid` unless the path is a writable directory.
+    package init(_ path: String) throws(StorageError) {
+        guard !path.isEmpty, access(path + "/", W_OK | X_OK) == 0 else {
+            throw StorageError(
+                .invalid, "--path must be an existing, writable directory",
+                cause: path.isEmpty ? "" : String(cString: strerror(errno)), path: path)
+        }
+        self.path = path
+    }
+
+    /// Names and values that describe the machine and the file system.
+    package var machine: [(String, String)] { HostInfo.description(of: path) }
+
+    /// Why results from this directory would mislead; `nil` for a disk.
+    package var warning: String? {
+        let type = HostInfo.fileSystem(of: path)
+        guard type == "tmpfs" || type == "ramfs" else { return nil }
+        return "the directory is in memory (\(type)), where syncs cost nothing; pass --path with a directory on your "
+            + "data disk"
+    }
+
+    /// Compares the free space with a generous estimate for all stores, which exist at the same time.
+    /// - Throws: `.full` if space or inodes are short.
+    package func checkSpace(
+        for data: CompareData, _ candidates: [CompareCandidate], _ plan: ComparePlan
+    ) throws(StorageError) {
+        var status = statvfs()
+        guard statvfs(path, &status) == 0 else {
+            throw StorageError(.io, "cannot read the free space", cause: String(cString: strerror(errno)), path: path)
+        }
+        let hasFiles = candidates.contains { $0.type == "file" }
+        let batches = CompareBatches(data)
+        let records = Double(data.bytes + 64 * data.count)
+        // Half-empty pages or levels, and overwritten records that a backend has not yet reclaimed.
+        let overwritten = Double(plan.rounds * batches.perRound * batches.size) / Double(data.count)
+        let perStore = records * (2.5 + min(1, overwritten)) + Double(8 << 20)
+        let needed = Double(candidates.count) * perStore + (hasFiles ? Double(data.count) * 4096 : 0)
+        let free = Double(status.f_bavail) * Double(status.f_frsize)
+        let advice = "use fewer --keys or --backends, or another --path"
+        guard needed <= free else {
+            throw StorageError(
+                .full,
+                "the comparison needs up to \(BenchFormat.bytes(needed)), but only \(BenchFormat.bytes(free)) is "
+                    + "free; \(advice)", path: path)
+        }
+        // File systems without a fixed number of inodes report none.
+        guard !hasFiles || status.f_files == 0 || status.f_favail >= data.count + 1000 else {
+            throw StorageError(
+                .full, "the file backend needs an inode per key, but only \(status.f_favail) are free; \(advice)",
+                path: path)
+        }
+    }
+
+    /// Runs `body` with a new subdirectory of mode 0700, and removes it afterwards, also after an error.
+    /// - Parameter onLeftover: receives the error if the subdirectory cannot be removed.
+    package func withWorkspace<Value>(
+        onLeftover: (StorageError) -> Void, _ body: (String) async throws -> Value
+    ) async throws -> Value {
+        let folder = try BenchFolder(in: path, name: "compare")
+        defer {
+            do throws(StorageError) { try folder.remove() } catch { onLeftover(error) }
+        }
+        return try await body(folder.path)
+    }
+}

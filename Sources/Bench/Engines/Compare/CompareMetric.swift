@@ -1,0 +1,70 @@
+import KVMeasure
+
+/// A quantity by which backends are compared. The raw value is its field in the JSON output.
+package enum CompareMetric: String, CaseIterable, Codable, Sendable {
+    case reads = "reads_per_second"
+    case writes = "writes_per_second"
+    case readLatency = "read_p99_ns"
+    case writeLatency = "write_p99_ns"
+    case bytesPerKey = "disk_bytes_per_key"
+    case afterDeletes = "disk_bytes_after_deletes"
+    case memory = "memory_bytes"
+    case openTime = "open_ns"
+    /// Reads and writes together, in the plan's proportion. It decides the recommendation.
+    case mixed = "mixed_per_second"
+
+    /// The columns of the table and the panels of the chart.
+    static let shown = allCases.filter { $0 != .mixed }
+
+    var isHigherBetter: Bool { [.reads, .writes, .mixed].contains(self) }
+
+    /// The smallest difference that matters, both as a factor and in the metric's unit.
+    var margin: (factor: Double, amount: Double) {
+        switch self {
+        case .reads, .writes, .mixed: (1.25, 0)
+        case .readLatency, .writeLatency: (2, 0)
+        case .bytesPerKey, .afterDeletes: (1.1, 0)
+        case .memory: (1.25, 4 * 1024 * 1024)
+        case .openTime: (2, 50e6)
+        }
+    }
+
+    /// The name in a sentence.
+    var phrase: String {
+        switch self {
+        case .reads: "reads"
+        case .writes: "writes"
+        case .readLatency: "read p99"
+        case .writeLatency: "write p99"
+        case .bytesPerKey: "bytes per key"
+        case .afterDeletes: "space after deletes"
+        case .memory: "memory"
+        case .openTime: "open time"
+        case .mixed: "the mixed workload"
+        }
+    }
+
+    /// The two lines of its column's heading.
+    var heading: (top: String, bottom: String) {
+        switch self {
+        case .reads: ("reads", "per s")
+        case .writes: ("writes", "per s")
+        case .readLatency: ("read", "p99")
+        case .writeLatency: ("write", "p99")
+        case .bytesPerKey: ("bytes", "per key")
+        case .afterDeletes: ("after", "deletes")
+        case .memory: ("", "memory")
+        case .openTime: ("open", "time")
+        case .mixed: ("mixed", "per s")
+        }
+    }
+
+    func format(_ value: Double) -> String {
+        switch self {
+        case .reads, .writes, .mixed: CompareText.count(value)
+        case .bytesPerKey: value < 100_000 ? BenchFormat.thousands(Int64(value.rounded())) : CompareText.count(value)
+        case .readLatency, .writeLatency, .openTime: BenchFormat.duration(nanoseconds: value)
+        case .afterDeletes, .memory: value < 1024 ? "\(Int(value)) B" : BenchFormat.bytes(value)
+        }
+    }
+}

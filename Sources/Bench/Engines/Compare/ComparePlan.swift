@@ -1,0 +1,57 @@
+package import KVProtocols
+import KVMeasure
+
+/// The settings of a comparison.
+package struct ComparePlan: Codable, Sendable {
+    /// The share of reads in the mixed workload.
+    package var readPercent = 90
+    package var rounds = 9
+    /// How long reads are timed in each round. Writes have a fixed count, so that all stores stay identical.
+    package var readSeconds = 0.3
+
+    package init() {}
+
+    /// - Throws: `.invalid`, naming the option that is outside its limits.
+    package func validate() throws(StorageError) {
+        guard 0...100 ~= readPercent else { throw StorageError(.invalid, "--reads must be 0 to 100 percent") }
+        guard 3...99 ~= rounds else {
+            throw StorageError(.invalid, "--rounds must be 3 to 99; fewer cannot separate a difference from noise")
+        }
+        guard 0.001...60 ~= readSeconds else { throw StorageError(.invalid, "--duration must be 1ms to 60s") }
+    }
+}
+
+/// The writes of a comparison. They depend only on the data, so every backend receives the same batches.
+struct CompareBatches {
+    private let count: Int
+    private let bytes: Int
+    /// The overwrites in one batch of a round: 64, or about 1 MiB.
+    let size: Int
+    /// The batches in one round: 100, or about 64 MiB, and fewer for a small store.
+    let perRound: Int
+
+    init(_ data: CompareData) {
+        (count, bytes) = (data.count, data.bytes)
+        let mean = bytes / count
+        size = max(1, min(64, count, (1 << 20) / mean))
+        perRound = max(5, min(100, count / size, (64 << 20) / (size * mean)))
+    }
+
+    /// Every key once, in random order but sorted within a batch, which is how a node flushes its clients' writes.
+    var load: [[Int]] {
+        var batches = [[Int]](repeating: [], count: max(1, min(200, count / 256), bytes / (8 << 20)))
+        var random = BenchRandom(seed: 1)
+        for index in 0..<count { batches[random.below(batches.count)].append(index) }
+        return batches.filter { !$0.isEmpty }
+    }
+
+    /// Nine of every ten keys, spread over the whole store.
+    var deletes: [[Int]] { load.map { $0.filter { $0 % 10 != 0 } }.filter { !$0.isEmpty } }
+
+    static func deletedKeys(of count: Int) -> Int { count - (count + 9) / 10 }
+
+    func overwrites(round: Int, _ workload: inout BenchWorkload) -> [[Int]] {
+        workload.random = BenchRandom(seed: UInt64(2 * round + 1001))
+        return (0..<perRound).map { _ in workload.choice(size) }
+    }
+}

@@ -1,0 +1,54 @@
+import KVMeasure
+
+extension CompareReport {
+    /// One page without scripts or external resources: the chart, the conclusions, the table and the method.
+    package var html: String {
+        let paragraph = { (text: String) in text.isEmpty ? "" : "<p>\(HTMLText.escape(text))</p>\n" }
+        let head = ["backend"] + CompareMetric.shown.map { "\($0.heading.top) \($0.heading.bottom)" }
+        return HTMLText.page(
+            title: "Storage backend comparison", colours: ("", ""),
+            style: "body{max-width:62rem}pre{white-space:pre-wrap;overflow-wrap:anywhere}.warning{color:var(--bad)}",
+            body: """
+                <div class="scroll">\(svg)</div>
+                \(warnings.map { "<p class=\"warning\">Warning: \(HTMLText.escape($0))</p>" }.joined())\
+                <h2>Recommendation</h2>
+                \(paragraph(findings.joined(separator: " ")))\(paragraph(recommendation))\(paragraph(CompareReport.pasteHint))\
+                <pre>\(HTMLText.escape(snippet))</pre>
+                <h2>Results</h2>
+                \(HTMLText.table(head, rows.map { [$0.candidate.name] + cells($0) }))\
+                <h2>Method</h2>
+                \(paragraph(workload))\(paragraph(legend))\(paragraph(CompareReport.method))\(HTMLText.facts(machine))
+                """)
+    }
+
+    /// The chart as a standalone image.
+    package var svg: String {
+        let panels = CompareMetric.shown.map { metric in
+            let best = best(at: metric)
+            let bars = rows.map { row in
+                BarChart.Bar(
+                    label: row.candidate.name, value: row.median(metric) ?? 0,
+                    text: row.median(metric).map(metric.format) ?? "n/a",
+                    isHighlighted: best.contains(row.candidate.name))
+            }
+            return BarChart.Panel(
+                title: title(metric), hint: metric.isHigherBetter ? "higher is better" : "lower is better", bars: bars)
+        }
+        return BarChart(caption: "\(workload) Blue is best, or tied for best.", panels: panels).svg
+    }
+
+    private func title(_ metric: CompareMetric) -> String {
+        switch metric {
+        case .reads, .writes: metric.phrase.prefix(1).uppercased() + metric.phrase.dropFirst() + " per second"
+        case .afterDeletes: "Disk space after deleting \(deletedPercent)%"
+        default: metric.phrase.prefix(1).uppercased() + metric.phrase.dropFirst()
+        }
+    }
+
+    private static let method = """
+        Every backend stores the same keys and values. In each round, the backends take turns in new processes: \
+        each opens its store, reads random keys, and then runs the mixed workload. A difference is a tie unless it \
+        appears in four fifths of the rounds and is large enough to matter. Only backend calls are timed, so the \
+        rates are not those of a cluster.
+        """
+}

@@ -1,0 +1,75 @@
+package import KVProtocols
+
+/// Draws a uniform sample from a stream of keys and values, holding at most a quarter more than its limits, plus one
+/// entry.
+///
+/// It keeps the keys with the lowest hashes. The sample therefore depends neither on the order of the stream nor on
+/// the sizes of the values, and it is the same in every run.
+package struct CompareSampler {
+    private struct Entry {
+        let hash: UInt64
+        let key: Key
+        let value: [UInt8]
+
+        var bytes: Int { key.bytes.count + value.count }
+    }
+
+    private let maximumKeys: Int
+    private let maximumBytes: Int
+    private var entries: [Entry] = []
+    /// The lowest hash that was evicted. Admitting a higher one would favour small values.
+    private var cutoff: UInt64?
+    /// The length of the keys and values in memory.
+    package private(set) var heldBytes = 0
+    package private(set) var seen = 0
+
+    /// - Throws: `.invalid` unless `keys` is 1 to `CompareData.maximumKeys`.
+    package init(keys: Int, bytes: Int = CompareData.budget) throws(StorageError) {
+        guard 1...CompareData.maximumKeys ~= keys else {
+            throw StorageError(.invalid, "--keys must be 1 to \(CompareData.maximumKeys)")
+        }
+        (maximumKeys, maximumBytes) = (keys, bytes)
+    }
+
+    package mutating func add(_ key: Key, _ value: [UInt8]) {
+        seen += 1
+        let entry = Entry(hash: CompareSampler.hash(key), key: key, value: value)
+        if let cutoff, entry.hash >= cutoff { return }
+        entries.append(entry)
+        heldBytes += entry.bytes
+        if entries.count > maximumKeys + maximumKeys / 4 || heldBytes > maximumBytes + maximumBytes / 4 { evict() }
+    }
+
+    /// The sample; `nil` if nothing was added.
+    package mutating func finish() -> CompareData? {
+        evict()
+        guard !entries.isEmpty else { return nil }
+        let sorted = entries.map { (partition: $0.key.partition(of: BenchKeys.partitions), entry: $0) }
+            .sorted { ($0.partition, $0.entry.key) < ($1.partition, $1.entry.key) }
+        return CompareData(
+            keys: BenchKeys(sorted: sorted.map(\.entry.key)), values: .sampled(sorted.map(\.entry.value)))
+    }
+
+    private mutating func evict() {
+        entries.sort { ($0.hash, $0.key) < ($1.hash, $1.key) }
+        var kept: [Entry] = []
+        heldBytes = 0
+        for entry in entries where entry.key != kept.last?.key {
+            guard kept.isEmpty || (kept.count < maximumKeys && heldBytes + entry.bytes <= maximumBytes) else {
+                cutoff = entry.hash
+                break
+            }
+            kept.append(entry)
+            heldBytes += entry.bytes
+        }
+        entries = kept
+    }
+
+    /// FNV-1a with a final mix, because keys often differ only in their last byte.
+    private static func hash(_ key: Key) -> UInt64 {
+        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
+        for byte in key.bytes { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
+        var mixer = SplitMix64(seed: hash)
+        return mixer.next()
+    }
+}

@@ -1,0 +1,143 @@
+package import KVProtocols
+import KVMeasure
+
+/// One step of a comparison for one backend. Each runs in a new process, so that no backend inherits another's memory
+/// or background threads. The steps of a store run in the order of the cases.
+package enum CompareStep: Codable, Sendable {
+    /// Opens an empty store, to find bad options before the work starts.
+    case probe
+    case load
+    /// Numbered from 0.
+    case round(Int)
+    case delete
+}
+
+/// The results of one step, by `CompareMetric`.
+package typealias CompareFigures = [CompareMetric: Double]
+
+/// Runs the steps on one backend's store.
+package struct CompareStore {
+    private let contender: BenchContender
+    private let path: String
+    private let plan: ComparePlan
+    private let data: CompareData
+    private let batches: CompareBatches
+    private let open: @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
+
+    /// - Parameter path: an existing directory, which is empty before the first step.
+    package init(_ factory: BackendFactory, path: String, plan: ComparePlan, data: CompareData) {
+        contender = BenchContender(engine: factory, baseline: nil)
+        open = factory.open
+        (self.path, self.plan, self.data) = (path, plan, data)
+        batches = CompareBatches(data)
+    }
+
+    /// - Parameter progress: receives the completed share, from 0 to 1, of a load or delete.
+    /// - Throws: the backend's errors; `.damaged` if it returns wrong data; `.unsupported` if it cannot hold the data.
+    package func run(_ step: CompareStep, progress: (Double) -> Void = { _ in }) throws(StorageError) -> CompareFigures
+    {
+        switch step {
+        case .probe:
+            try probe()
+            return [:]
+        case .load:
+            let empty = BenchWorkload(keys: data.keys, values: data.values)
+            let bytes = try change(empty, batches.load, "the load", progress) { $0.puts($1) }
+            return [.bytesPerKey: bytes / Double(data.count)]
+        case .round(let number):
+            return try round(number)
+        case .delete:
+            let full = workload(afterRounds: plan.rounds)
+            return [.afterDeletes: try change(full, batches.deletes, "the deletes", progress) { $0.purges($1) }]
+        }
+    }
+
+    private func probe() throws(StorageError) {
+        let backend = try open(BackendContext(path: path, partitions: BenchKeys.partitions))
+        let capabilities = backend.capabilities
+        try backend.close()
+        guard capabilities.durable else {
+            throw StorageError(.unsupported, "it does not keep its data on disk, so it cannot be compared")
+        }
+        guard data.values.longest <= capabilities.maximumValueLength else {
+            throw StorageError(
+                .unsupported,
+                "it stores values of up to \(capabilities.maximumValueLength) bytes, but the largest has "
+                    + "\(data.values.longest)")
+        }
+    }
+
+    /// The content that the earlier steps left.
+    private func workload(afterRounds rounds: Int) -> BenchWorkload {
+        var workload = BenchWorkload(keys: data.keys, values: data.values)
+        workload.assumeStored(batches.load.joined())
+        for round in 0..<rounds { workload.assumeStored(batches.overwrites(round: round, &workload).joined()) }
+        return workload
+    }
+
+    /// Applies the batches and returns the bytes on disk after a restart, at which backends empty their own logs.
+    private func change(
+        _ workload: BenchWorkload, _ batches: [[Int]], _ name: String, _ progress: (Double) -> Void,
+        operations: (inout BenchWorkload, [Int]) -> [StorageOperation]
+    ) throws(StorageError) -> Double {
+        let store = try BenchStore(contender, at: path, workload: workload)
+        for (number, batch) in batches.enumerated() {
+            try store.target.apply(operations(&store.workload, batch))
+            progress(Double(number + 1) / Double(batches.count))
+        }
+        try store.close()
+        let restarted = try BenchStore(contender, at: path, workload: store.workload)
+        try restarted.verify(after: name)
+        try restarted.close()
+        return Double(try BenchFolder(existing: path).allocatedBytes())
+    }
+
+    private func round(_ number: Int) throws(StorageError) -> CompareFigures {
+        var workload = workload(afterRounds: number)
+        let overwrites = batches.overwrites(round: number, &workload)
+        let memory = HostInfo.memoryInUse()
+        let start = BenchClock.now()
+        let store = try BenchStore(contender, at: path, workload: workload)
+        // Otherwise the first write would copy the workload's state, and the copy would count as the backend's memory.
+        workload = BenchWorkload(keys: BenchKeys(sorted: []), values: data.values)
+        var figures = try measure(store, overwrites, round: number, since: start)
+        if let memory, let now = HostInfo.memoryInUse() { figures[.memory] = Double(max(0, now - memory)) }
+        try store.verify(after: "round \(number + 1)")
+        try store.close()
+        return figures
+    }
+
+    private func measure(
+        _ store: BenchStore, _ overwrites: [[Int]], round: Int, since start: UInt64
+    ) throws(StorageError) -> CompareFigures {
+        func loop(_ phase: Int, seconds: Double) -> ReadLoop {
+            let seed = 2 * (3 * round + phase) + 2000
+            return ReadLoop(keys: data.keys, values: data.values, seconds: seconds, operations: .max, seed: seed)
+        }
+        let reader = try store.target.reader()
+        var warmUp = loop(0, seconds: plan.readSeconds / 3)
+        // A backend may defer part of its startup to the first read.
+        try warmUp.reads(reader, count: 1)
+        let opening = BenchClock.now() - start
+        try warmUp.reads(reader)
+        var reads = loop(1, seconds: plan.readSeconds)
+        try reads.reads(reader)
+
+        var between = loop(2, seconds: 0)
+        var writes = BenchResult()
+        let readsPerWrite = plan.readPercent == 100 ? 0 : Double(plan.readPercent) / Double(100 - plan.readPercent)
+        for batch in overwrites {
+            try store.apply(store.workload.puts(batch), &writes)
+            let due = Int(Double(writes.operations) * readsPerWrite)
+            try between.reads(reader, count: due - between.result.operations)
+        }
+        var mixed = writes
+        mixed.operations += between.result.operations
+        mixed.seconds += between.result.seconds
+        return [
+            .reads: reads.result.rate, .readLatency: Double(reads.result.latency.percentile(0.99)),
+            .writes: writes.rate, .writeLatency: Double(writes.latency.percentile(0.99)),
+            .mixed: plan.readPercent == 100 ? reads.result.rate : mixed.rate, .openTime: Double(opening),
+        ]
+    }
+}

@@ -1,0 +1,40 @@
+import KVMeasure
+
+/// Short figures and wrapped prose for the comparison's output.
+enum CompareText {
+    static let width = 80
+
+    /// At most five characters below a billion: "1.23M", "45.6k", "789".
+    static func count(_ value: Double) -> String {
+        // The thresholds are the values that round up to the next unit.
+        if value >= 999_500 { return BenchFormat.figure(value / 1e6) + "M" }
+        return value >= 999.5 ? BenchFormat.figure(value / 1e3) + "k" : BenchFormat.figure(value)
+    }
+
+    /// Exact if the size is a whole number of its unit.
+    static func size(_ bytes: Int) -> String {
+        for (unit, shift) in [("MiB", 20), ("KiB", 10)] where bytes >= 1 << shift {
+            return bytes.isMultiple(of: 1 << shift) ? "\(bytes >> shift) \(unit)" : BenchFormat.bytes(Double(bytes))
+        }
+        return "\(bytes) B"
+    }
+
+    /// "a, b and c"
+    static func list(_ items: [String]) -> String {
+        guard let last = items.last, items.count > 1 else { return items.joined() }
+        return items.dropLast().joined(separator: ", ") + " and " + last
+    }
+
+    /// Breaks at spaces. A word that is longer than a line stays whole.
+    static func wrapped(_ text: String) -> [String] {
+        var lines: [String] = []
+        for word in text.split(separator: " ") {
+            if let last = lines.last, last.count + 1 + word.count <= width {
+                lines[lines.count - 1] += " " + word
+            } else {
+                lines.append(String(word))
+            }
+        }
+        return lines
+    }
+}

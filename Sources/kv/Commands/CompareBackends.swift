@@ -1,0 +1,152 @@
+import ArgumentParser
+import Foundation
+import KVBackendBench
+import KVProtocols
+import KVServer
+import KVSnapshot
+
+/// `kv backend compare`
+struct CompareBackends: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "compare", abstract: "Measure the storage backends on this machine and recommend one.",
+        discussion: """
+            Every backend stores the same data in a temporary directory under --path, which is removed afterwards. \
+            Use the disk that will hold your data, on an otherwise idle machine. The default run takes about a \
+            minute. It prints a table, the best backend for each column, and the configuration to paste. \
+            Differences within the noise are reported as ties. -o raw prints only the recommended backend's name.
+            """)
+
+    /// Below this number of keys, a backend's fixed overhead distorts the results.
+    private static let fewKeys = 1000
+
+    @Option(help: ArgumentHelp("A directory on the disk to test.", valueName: "dir"), completion: .directory)
+    var path = "."
+
+    @Option(help: "Comma-separated backends. Defaults to all durable backends that are installed.")
+    var backends: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Also compare the backend in this shared library. libkv_page.so is named page. Can be repeated.",
+            valueName: "library"), completion: .file())
+    var plugin: [String] = []
+
+    @Option(
+        help: ArgumentHelp(
+            "A backend option, such as lmdb.map_bytes=4294967296. Can be repeated.", valueName: "backend.name=value"))
+    var option: [String] = []
+
+    @Option(
+        help: "Comma-separated value sizes of up to 16MiB, each for an equal share of the keys. Defaults to 100,1KiB.")
+    var sizes: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Sample up to 128 MiB of real keys and values from this snapshot, or - for standard input.",
+            valueName: "snapshot"), completion: .file())
+    var from: String?
+
+    @Option(help: "The number of keys, up to 5000000. Defaults to 50000, or as many as fit in 128 MiB.")
+    var keys: Int?
+
+    @Option(
+        help: ArgumentHelp("The share of reads in the workload that decides the recommendation.", valueName: "percent"))
+    var reads = "\(ComparePlan().readPercent)%"
+
+    @Option(help: "The number of rounds, from 3 to 99.")
+    var rounds = ComparePlan().rounds
+
+    @Option(help: .duration("How long reads are timed per backend and round. Defaults to 300ms."))
+    var duration: DurationArgument<Seconds>?
+
+    @Option(help: ArgumentHelp("Write a report with bar charts to this file.", valueName: "file"), completion: .file())
+    var html: String?
+
+    @Option(
+        help: ArgumentHelp("Write the bar charts to this file as an image.", valueName: "file"), completion: .file())
+    var svg: String?
+
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        guard from == nil || sizes == nil else { throw ValidationError("specify either --from or --sizes, not both") }
+        let plan = try plan()
+        let selected = try CompareSelection.backends(types: backends, plugins: plugin, options: option)
+        let directory = try CompareDirectory(path)
+        for file in [html, svg].compactMap(\.self) { try CompareBackends.checkWritable(file) }
+        let data = try from.map(sample) ?? generate()
+        try directory.checkSpace(for: data, selected.map { try $0.candidate }, plan)
+        var warnings = directory.warning.map { [$0] } ?? []
+        if data.count < CompareBackends.fewKeys {
+            warnings.append("with only \(counted(data.count, "key")), fixed overhead distorts the results")
+        }
+        for warning in warnings { Output.note("warning: \(warning)") }
+
+        let rows = try await CompareRunner(backends: selected, plan: plan, data: data, directory: directory).run()
+        guard
+            let report = CompareReport(
+                plan: plan, data: data, rows: rows, machine: directory.machine, warnings: warnings)
+        else { throw CommandFailure(.error, "no backend was measured") }
+        for warning in report.warnings.dropFirst(warnings.count) { Output.note("warning: \(warning)") }
+        switch output.output {
+        case .json: Terminal.write(Output.json(Array(try report.json())))
+        case .raw: Output.line(report.choice.name)
+        case .table, nil: Terminal.write(Array(report.text.utf8))
+        }
+        if let html { try Bench.write(Data(report.html.utf8), to: html) }
+        if let svg { try Bench.write(Data(report.svg.utf8), to: svg) }
+    }
+
+    private func plan() throws -> ComparePlan {
+        guard let percent = Int(reads.hasSuffix("%") ? reads.dropLast() : reads[...]) else {
+            throw ValidationError("--reads expects a whole percentage such as 90 or 90%, not \"\(reads)\"")
+        }
+        var plan = ComparePlan()
+        (plan.readPercent, plan.rounds) = (percent, rounds)
+        plan.readSeconds = duration?.seconds ?? plan.readSeconds
+        try CompareBackends.usage { () throws(StorageError) in try plan.validate() }
+        return plan
+    }
+
+    private func generate() throws -> CompareData {
+        let sizes = try ByteSize.list(sizes ?? "100,1KiB", option: "--sizes")
+        return try CompareBackends.usage { () throws(StorageError) in try CompareData(sizes: sizes, keys: keys) }
+    }
+
+    private func sample(_ file: String) throws -> CompareData {
+        var sampler = try CompareBackends.usage { () throws(StorageError) in
+            try CompareSampler(keys: keys ?? CompareData.defaultKeys)
+        }
+        var reader = try SnapshotReader(read: SnapshotInput(file).read)
+        let bar = ProgressBar()
+        defer { bar.end() }
+        while let records = try reader.next() {
+            for entry in records {
+                if let value = entry.record.value { sampler.add(entry.key, value) }
+            }
+            bar.show("sampling the snapshot", UInt64(sampler.seen), of: 0)
+        }
+        bar.end()
+        guard let data = sampler.finish() else {
+            throw CommandFailure(.error, "the snapshot contains no keys; omit --from to compare with generated data")
+        }
+        Output.note("sampled \(data.count) of \(counted(sampler.seen, "key"))")
+        return data
+    }
+
+    /// Reports a violated limit as a usage error.
+    private static func usage<Value>(_ body: () throws(StorageError) -> Value) throws -> Value {
+        do { return try body() } catch { throw ValidationError(error.message) }
+    }
+
+    /// Finds a mistyped path before the measurements instead of after them.
+    private static func checkWritable(_ file: String) throws {
+        let parent = file.lastIndex(of: "/").map { String(file[...$0]) } ?? "."
+        guard access(file + "/", F_OK) != 0 else {
+            throw CommandFailure(.error, "cannot write \(file): it is a directory")
+        }
+        guard access(parent, W_OK | X_OK) == 0 else {
+            throw CommandFailure(.error, "cannot write \(file): \(String(cString: strerror(errno)))")
+        }
+    }
+}

@@ -1,0 +1,79 @@
+import Foundation
+import KVBackendBench
+import KVBackends
+import KVProtocols
+import KVServer
+
+/// The child process that runs one step of `kv backend compare` and reports on standard output.
+enum CompareWorker {
+    struct Job: Codable {
+        let backend: CompareSelection.Backend
+        let step: CompareStep
+        let plan: ComparePlan
+        let dataFile: String
+        let directory: String
+    }
+
+    enum Message: Codable {
+        case progress(Double)
+        case finished(CompareFigures)
+        case failed(String)
+    }
+
+    private static let flag = "--backend-compare-worker"
+    /// Separates messages from whatever a plugin prints.
+    private static let prefix = "kv-compare:"
+
+    static func arguments(for job: Job) throws -> [String] {
+        [flag, String(decoding: try JSONEncoder().encode(job), as: UTF8.self)]
+    }
+
+    /// `nil` for a line that is not a message.
+    static func message(in line: Substring) -> Message? {
+        guard line.hasPrefix(prefix) else { return nil }
+        return try? JSONDecoder().decode(Message.self, from: Data(line.dropFirst(prefix.count).utf8))
+    }
+
+    /// Runs the job and exits if the arguments contain one; returns otherwise.
+    static func runIfAsked(_ arguments: [String]) {
+        guard arguments.count == 3, arguments[1] == flag else { return }
+        do {
+            // The input closes if the parent is killed.
+            try WorkerThread.detach("kv-parent") {
+                var byte: UInt8 = 0
+                while read(STDIN_FILENO, &byte, 1) < 0, errno == EINTR {}
+                _exit(1)
+            }
+            send(.finished(try run(JSONDecoder().decode(Job.self, from: Data(arguments[2].utf8)))))
+            exit(0)
+        } catch {
+            send(.failed(CommandFailure(error)?.message ?? "\(error)"))
+            // The store may still be open, and a plugin's exit handlers need not expect that.
+            _exit(1)
+        }
+    }
+
+    private static func run(_ job: Job) throws -> CompareFigures {
+        // A backend gets the same limit on open files as in a node.
+        ProcessLimits.prepare()
+        let candidate = try job.backend.candidate
+        let factory = BackendFactory(type: candidate.name, summary: "") { context throws(StorageError) in
+            var context = context
+            context.options = candidate.options
+            if let library = candidate.library { context.options[BackendFactory.libraryOption] = .string(library) }
+            return try BackendRegistry.open(type: candidate.type, context)
+        }
+        let data = try CompareData(contentsOf: job.dataFile)
+        return try CompareStore(factory, path: job.directory, plan: job.plan, data: data).run(job.step) {
+            send(.progress($0))
+        }
+    }
+
+    private static func send(_ message: Message) {
+        do {
+            Terminal.print("\n" + prefix + String(decoding: try JSONEncoder().encode(message), as: UTF8.self))
+        } catch {
+            Terminal.complain("cannot encode a result: \(error)")
+        }
+    }
+}

@@ -1,0 +1,97 @@
+import Foundation
+import KVTestSupport
+import Testing
+
+/// `kv backend compare` as a user runs it.
+@Suite struct CompareCommandTests {
+    private static let quick = ["--rounds", "3", "--duration", "1ms"]
+    private let logs: TestFolder
+    private let disk: TestFolder
+
+    init() throws {
+        (logs, disk) = (try TestFolder(), try TestFolder())
+        try Data("mine".utf8).write(to: URL(filePath: disk.path + "/data"))
+    }
+
+    private func kv(_ arguments: [String]) async throws -> CommandResult {
+        try await run(Executable.path(), arguments, log: logs.path + "/kv", within: .seconds(600))
+    }
+
+    private func compare(_ arguments: [String]) async throws -> CommandResult {
+        let result = try await kv(["backend", "compare", "--path", disk.path] + arguments)
+        try expectUntouched()
+        return result
+    }
+
+    private func expectUntouched() throws {
+        #expect(try FileManager.default.contentsOfDirectory(atPath: disk.path) == ["data"])
+        #expect(try String(contentsOfFile: disk.path + "/data", encoding: .utf8) == "mine")
+    }
+
+    @Test func `the printed configuration is valid and has the user's options`() async throws {
+        let page = logs.path + "/report.html"
+        let result = try await compare(
+            Self.quick + ["--backends", "lmdb", "--option", "lmdb.map_bytes=8388608", "--keys", "50"]
+                + ["--sizes", "4KiB", "--html", page])
+        try #require(result.status == 0, "\(result.errors)")
+        #expect(result.output.hasPrefix("50 keys with random values of 4 KiB"))
+        #expect(try String(contentsOfFile: page, encoding: .utf8).contains("<svg"))
+        let snippet = try #require(result.output.split(separator: "\n").last)
+        #expect(snippet.contains(#""options": { "map_bytes": 8388608 }"#))
+        let configuration = """
+            {"cluster": {"name": "demo"},
+             "controller": {"listen": "127.0.0.1:8000", "backend": {"type": "lmdb", "path": "data/controller"}},
+             "nodes": [{"name": "worker1", "listen": "127.0.0.1:8001", "peer_listen": "127.0.0.1:9001", \(snippet)}]}
+            """
+        try Data(configuration.utf8).write(to: URL(filePath: logs.path + "/cluster.json"))
+        let check = try await kv(["config", "check", logs.path + "/cluster.json"])
+        #expect(check.status == 0, "\(check.errors)")
+    }
+
+    @Test func `a snapshot supplies the keys and values`() async throws {
+        let file = logs.path + "/snapshot"
+        let keys = ["..", "a/../b c", "/", "ü%2F\n", String(repeating: "/é", count: 160)]
+        var settings = ClusterSettings.all("lmdb")
+        settings.backends = ["lmdb"]
+        try await Cluster.with(settings) { cluster in
+            #expect(try await cluster.command("snapshot", "save", file).status == 0)
+            let empty = try await compare(["--from", file])
+            #expect(empty.status == 1 && empty.errors.contains("contains no keys"), "\(empty.errors)")
+            for key in keys { #expect(try await cluster.command("put", key, "12345").status == 0) }
+            #expect(try await cluster.command("snapshot", "save", file, "--replace").status == 0)
+        }
+        let result = try await compare(Self.quick + ["--from", file, "--backends", "file,sqlite", "-o", "json"])
+        try #require(result.status == 0, "\(result.errors)")
+        let json = try JSON(Array(result.output.utf8))
+        #expect(json["workload"]["keys"].integer == 5)
+        #expect(json["workload"]["bytes"].integer == keys.joined().utf8.count + 25)
+        #expect(json["backends"].list.map { $0["name"].string } == ["file", "sqlite"])
+        #expect(json["warnings"].strings.contains { $0.contains("only 5 keys") })
+
+        try Data(contentsOf: URL(filePath: file)).dropLast().write(to: URL(filePath: file))
+        let truncated = try await compare(["--from", file])
+        #expect(truncated.status == 1 && truncated.errors.contains("truncated"), "\(truncated.errors)")
+    }
+
+    @Test(arguments: [
+        ("--sizes 4KiBs", 64, "such as 100,4KiB"), ("--sizes 17MiB", 64, "0 to 16MiB"),
+        ("--reads 101%", 64, "0 to 100"),
+        ("--rounds 2", 64, "3 to 99"), ("--option map_bytes=1", 64, "backend.name=value"),
+        ("--backends lmdb,lmdb", 64, "duplicates"), ("--from a --sizes 1", 64, "not both"),
+        ("--backends memory", 1, "does not keep its data"), ("--backends lmdb --option lmdb.cache=1", 1, "cache"),
+        ("--backends , --plugin ./libkv_absent.so", 1, "cannot measure absent"), ("--html absent/a", 1, "cannot write"),
+    ])
+    func `bad input is rejected before the load`(arguments: String, status: Int, message: String) async throws {
+        let result = try await compare(["--keys", "10"] + arguments.split(separator: " ").map(String.init))
+        #expect(result.status == status && result.errors.contains(message), "\(result.errors)")
+        #expect(result.output.isEmpty && !result.errors.contains("[1/3]"))
+    }
+
+    @Test func `an interrupted comparison removes its files`() async throws {
+        let arguments = ["--path", disk.path, "--backends", "lmdb", "--keys", "10", "--duration", "60s"]
+        let process = try TestProcess(Executable.path(), ["backend", "compare"] + arguments, log: logs.path + "/kv")
+        try await eventually("the rounds begin") { process.errors.contains("[2/3]") }
+        #expect(await process.stop(SIGINT) == 130)
+        try expectUntouched()
+    }
+}

@@ -1,0 +1,77 @@
+import Foundation
+import KVBackendBench
+import KVProtocols
+import KVTestSupport
+import Testing
+
+#if canImport(FoundationXML)
+import FoundationXML
+#endif
+
+@Suite struct CompareReportTests {
+    private static let odd = "<b>&\"a-plugin-with-a-long-name"
+
+    /// The figures are chosen, not measured. Many have the widest form of their column.
+    private func report() throws -> CompareReport {
+        let plugin = CompareCandidate(
+            name: Self.odd, type: "plugin", library: "/opt/\"x\"\u{1B}.so",
+            options: ["cache": .integer(5), "fast": .boolean(true)])
+        let figures: [(CompareCandidate, [Double])] = [
+            (CompareCandidate(name: "lmdb", type: "lmdb"), [2e6, 999_600, 900, 999_900, 262, 1_048_000, 0, 1e6, 3e5]),
+            (plugin, [2e5, 9e6, 999_900, 9e5, 1.2e6, 9e6, 1_048_000, 999_900, 9e5]),
+            (CompareCandidate(name: "file", type: "file"), [1e5, 4e3, 999_900, 9e7, 99_999, 1_048_000, 9e6, 2e6, 3e4]),
+        ]
+        let rows = figures.map { candidate, values in
+            var row = CompareRow(candidate)
+            for _ in 0..<3 { row.add(Dictionary(uniqueKeysWithValues: zip(CompareMetric.allCases, values))) }
+            return row
+        }
+        let data = try CompareData(sizes: [100, 4096], keys: 200)
+        return try #require(
+            CompareReport(plan: ComparePlan(), data: data, rows: rows, machine: [("<os>", "<1>")], warnings: ["<w>"]))
+    }
+
+    @Test func `the text fits 80 columns and names winners and ties`() throws {
+        let report = try report()
+        let lines = report.text.split(separator: "\n")
+        #expect(lines.dropLast().allSatisfy { $0.count <= 80 }, "\(report.text)")
+        #expect(lines[0].hasPrefix("200 keys with random values of 100 B and 4 KiB"))
+        let lmdb = try #require(lines.first { $0.hasPrefix("lmdb  ") }).split(separator: " ").joined(separator: " ")
+        #expect(lmdb == "lmdb 2.00M 1.00M 900 ns 1,000 µs 262 1,020 KiB 0 B 1.00 ms")
+        #expect(
+            report.findings.joined(separator: " ") == """
+                lmdb is best at reads, read p99 and bytes per key. \(Self.odd) is best at writes. lmdb and \(Self.odd) \
+                tie for best at write p99 and memory. lmdb and file tie for best at space after deletes. All tie on \
+                open time.
+                """)
+        #expect(report.recommendation == "Use \(Self.odd): with 90% reads, it is the fastest, at 900k operations/s.")
+    }
+
+    @Test func `the configuration is JSON with the user's library and options`() throws {
+        let report = try report()
+        let line = try #require(report.text.split(separator: "\n").last)
+        #expect(!line.contains("\u{1B}"))
+        let backend = try JSON(Array("{\(line)}".utf8))["backend"]
+        #expect(backend["type"].string == "plugin" && backend["library"].string == "/opt/\"x\"\u{1B}.so")
+        #expect(backend["options"] == .object(["cache": .number(5), "fast": .boolean(true)]))
+        let json = try JSON(Array(report.json()))
+        #expect(json["recommended"]["backend"] == backend)
+        #expect(json["best"]["memory_bytes"].strings == ["lmdb", Self.odd])
+        #expect(json["backends"].list[0]["median"]["disk_bytes_per_key"].integer == 262)
+        #expect(json["backends"].list[0]["rounds"]["open_ns"].list.count == 3)
+        #expect(json["workload"]["deleted_keys"].integer == 180)
+    }
+
+    @Test func `the page opens with the chart, and both are well-formed`() throws {
+        let report = try report()
+        let page = report.html.replacing("<!doctype html>", with: "").replacing(#/<meta [^>]*>/#, with: "")
+        for document in [page, report.svg] {
+            #expect(XMLParser(data: Data(document.utf8)).parse())
+            #expect(!document.contains("<b>") && !document.contains("<script") && !document.contains("href"))
+        }
+        #expect(page.contains("</h1>\n<div class=\"scroll\">" + report.svg))
+        let bars = report.svg.matches(of: #/class="(best|rest)" x="\d+" y="\d+" width="(\d+)"/#)
+        #expect(bars.count == 8 * 3)
+        #expect(bars.prefix(3).map { "\($0.1) \($0.2)" } == ["best 250", "rest 25", "rest 12"])
+    }
+}
