@@ -95,8 +95,8 @@ final class Journal {
             try Journal.writeAhead(of: length, in: &segments[active])
             let began = clock.monotonicNanoseconds()
             try Journal.sync(segments[active].file)
-            syncNanoseconds = clock.monotonicNanoseconds() &- began
             syncs += 1
+            syncNanoseconds = clock.monotonicNanoseconds() &- began
             segments[active].end += length
             frames = frames.dropFirst(parts.count)
             if let last = group.last { durable = last.lastPosition }
