@@ -64,6 +64,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         _ path: String, mapSize: Int
     ) throws(LMDBError) -> (handle: OpaquePointer, database: MDB_dbi) {
         try createIfMissing(path, mapSize: mapSize)
+        try LMDBMetaCheck.run(path)
         try prepareTable(path)
         var created: OpaquePointer?
         try LMDBError.check(mdb_env_create(&created))

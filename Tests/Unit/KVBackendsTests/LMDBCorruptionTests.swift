@@ -66,6 +66,27 @@ import Testing
         try open().close()
     }
 
+    @Test(arguments: [0, 1]) func `no flipped byte in a meta page is taken for anything but corruption`(page: Int)
+        throws
+    {
+        let backend = try filled(valueLength: 100)
+        try backend.put(keys[0], [8])
+        try backend.close()
+        for offset in 16..<152 {
+            // Byte 144 is the lowest of the commit number.
+            for mask: UInt8 in offset == 144 ? [1, 16, 128] : [offset % 2 == 0 ? 128 : 4] {
+                try withFlip(mask, at: page * pageSize + offset) {
+                    let found = code {
+                        let backend = try open()
+                        #expect(try backend.value(keys[0]) == [8], "\(offset)")
+                        try backend.close()
+                    }
+                    #expect(found == nil || found == .damaged, "\(offset)")
+                }
+            }
+        }
+    }
+
     @Test func `a file that lacks only free pages is extended and serves`() throws {
         var backend = try filled(valueLength: 100)
         for _ in 0..<3 {

@@ -1,0 +1,69 @@
+#if LMDB
+#if canImport(Glibc)
+import Glibc
+#else
+import Darwin
+#endif
+
+/// Checks the two meta pages before LMDB sees them. It trusts their numbers: it would try to map a file that claims to
+/// be petabytes long and report a lack of memory, or silently open the older of the two states.
+enum LMDBMetaCheck {
+    /// The commit numbers are neighbours, or three apart after a meta page was lost to a failed sync.
+    private static let largestCommitGap: UInt64 = 3
+
+    /// After the page's header: u32 magic number, u32 version, u64 address, u64 length of the map, the tree of free
+    /// pages (its first u32 is the page length), the main tree, u64 last page, u64 commit number.
+    private struct Meta {
+        private static let trees = LMDBPage.headerLength + 24
+        private static let numbers = trees + 2 * LMDBTree.length
+
+        let magic, version, pageLength: UInt32
+        let free: LMDBTree
+        let lastPage, commit: UInt64
+
+        var isOfThisLibrary: Bool { magic == 0xBEEF_C0DE && version == 1 }
+
+        /// `nil` when the bytes are missing or unreadable.
+        init?(_ file: Int32, at offset: off_t) {
+            let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: Meta.numbers + 16, alignment: 8)
+            defer { bytes.deallocate() }
+            guard pread(file, bytes.baseAddress, bytes.count, offset) == bytes.count else { return nil }
+            magic = bytes.load(fromByteOffset: LMDBPage.headerLength, as: UInt32.self)
+            version = bytes.load(fromByteOffset: LMDBPage.headerLength + 4, as: UInt32.self)
+            pageLength = bytes.load(fromByteOffset: Meta.trees, as: UInt32.self)
+            free = LMDBTree(UnsafeRawBufferPointer(rebasing: bytes[Meta.trees...]))
+            lastPage = bytes.load(fromByteOffset: Meta.numbers, as: UInt64.self)
+            commit = bytes.load(fromByteOffset: Meta.numbers + 8, as: UInt64.self)
+        }
+    }
+
+    /// A file that is unreadable, too short or of another kind is left for LMDB to report.
+    /// - Throws: `.torn` or `.cutOff` for numbers that LMDB cannot have written.
+    static func run(_ path: String) throws(LMDBError) {
+        let file = open("\(path)/data.mdb", O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { throw LMDBError(code: errno) }
+        defer { close(file) }
+        var status = stat()
+        guard fstat(file, &status) == 0 else { throw LMDBError(code: errno) }
+        guard let first = Meta(file, at: 0), let second = Meta(file, at: off_t(first.pageLength)),
+            first.isOfThisLibrary || second.isOfThisLibrary
+        else { return }
+        guard first.isOfThisLibrary, second.isOfThisLibrary, first.pageLength == second.pageLength,
+            512...65_536 ~= first.pageLength
+        else { throw .torn }
+        // Commits write the pages in turn. Before the first commit, both have the number 0 and count only themselves.
+        let (older, newer) = first.commit < second.commit ? (first, second) : (second, first)
+        guard first.commit % 2 == 0, second.commit % 2 == 1 || newer.commit == 0 && second.lastPage == 1,
+            newer.commit - older.commit <= largestCommitGap
+        else { throw .torn }
+        try requireLength(of: newer, fileLength: UInt64(status.st_size))
+    }
+
+    /// A sound file may lack pages at its end, but each of them has an entry of eight bytes in the free list.
+    private static func requireLength(of meta: Meta, fileLength: UInt64) throws(LMDBError) {
+        let stored = fileLength / UInt64(meta.pageLength)
+        let listPages = min(meta.free.leafPages, stored) + min(meta.free.overflowPages, stored)
+        guard meta.lastPage < stored + listPages * UInt64(meta.pageLength / 8) else { throw .cutOff }
+    }
+}
+#endif
