@@ -16,7 +16,13 @@ extension SQLiteBackend {
             notice: isLogHeld.load(ordering: .relaxed) ? notice(log) : "")
     }
 
-    private func number(_ query: SQLiteSchema.Query) throws(StorageError) -> UInt64 {
+    /// The size of the database without its free pages.
+    func usedBytes() throws(StorageError) -> UInt64 {
+        let (pages, free) = try (number(.pages), number(.freePages))
+        return try (pages - min(free, pages)) * number(.pageSize)
+    }
+
+    func number(_ query: SQLiteSchema.Query) throws(StorageError) -> UInt64 {
         try self.query(query) { _ throws(SQLiteError) in
         } rows: { statement throws(StorageError) in
             // These numbers have no checksum, and a corrupt one must not cause an overflow.

@@ -19,12 +19,16 @@ import Darwin
 /// reached the disk. While another program, such as a shell, is in the middle of a write transaction, opening and
 /// `apply` wait a moment and then throw `.inUse`: nothing was written, and the call may be repeated.
 public final class SQLiteBackend: StorageBackend {
-    /// The entry for the registry: type `sqlite`, option `readers` (connections for reading, 1 to 64; default 16).
+    /// The entry for the registry: type `sqlite`, option `readers`.
     public static let factory = BackendFactory(
-        type: "sqlite", summary: "SQLite in WAL mode: one file, readable with the sqlite3 shell", options: ["readers"]
+        type: "sqlite", summary: "SQLite in WAL mode: one file, readable with the sqlite3 shell",
+        declaring: [readersOption]
     ) { context throws(StorageError) in
         try SQLiteBackend(context)
     }
+
+    private static let readersOption = OptionDeclaration(
+        "readers", .integer(1...64), default: .integer(16), summary: "the number of read connections")
 
     /// Constant: atomic batches, scans in O(limit).
     public let capabilities = BackendCapabilities(
@@ -32,6 +36,9 @@ public final class SQLiteBackend: StorageBackend {
 
     /// A page of a scan ends after this many bytes of values, so that read transactions stay short.
     static let pageBytes = 16 << 20
+
+    /// A store up to this size migrates in place, which holds up writes for a fraction of a second.
+    private static let migrationBytes: UInt64 = 8 << 20
 
     private let partitions: Int
     let path: String
@@ -43,6 +50,9 @@ public final class SQLiteBackend: StorageBackend {
     private let isPoisoned = Atomic<Bool>(false)
     /// `SQLiteWriter.isLogHeld` as of the last batch.
     let isLogHeld = Atomic<Bool>(false)
+    /// Whether a newer format than the store's is permitted.
+    private let isFormatOutdated: Atomic<Bool>
+    private let advice = SQLiteMigrationAdvice()
 
     /// Opens the folder, or creates the database in it.
     /// - Throws: `.damaged`, `.foreign`, `.readOnly`, `.full`, `.inUse`, `.invalid` for an illegal option, `.io`.
@@ -50,13 +60,7 @@ public final class SQLiteBackend: StorageBackend {
         partitions = context.partitions
         path = context.path
         file = "\(path)/\(SQLiteSchema.fileName)"
-        var readerCount = 16
-        if let option = context.options["readers"] {
-            guard let count = option.integer, 1...64 ~= count else {
-                throw StorageError(.invalid, "option readers must be an integer from 1 to 64")
-            }
-            readerCount = Int(count)
-        }
+        let readerCount = Int(try SQLiteBackend.readersOption.integer(in: context.options))
         try SQLiteFiles.create(file)
         // Each process that uses the WAL index locks its byte 128 (UNIX_SHM_DMS in SQLite's os_unix.c).
         kv_faults_protect_mapping("\(SQLiteSchema.fileName)-shm", 128)
@@ -66,7 +70,10 @@ public final class SQLiteBackend: StorageBackend {
         } catch {
             throw error.storageError("cannot open the database", path: file)
         }
-        try SQLiteSchema.prepare(opened.connection, path: file)
+        let permitted = SQLiteFormat(level: context.level)
+        try SQLiteSchema.prepare(opened.connection, new: permitted, path: file)
+        let format = opened.connection.format
+        isFormatOutdated = Atomic(format.rawValue < permitted.rawValue)
         try opened.rewriteLog(of: file)
         try opened.requireWhole(file)
         try opened.requireOrder(file)
@@ -76,7 +83,7 @@ public final class SQLiteBackend: StorageBackend {
         readers = (0..<readerCount).map { _ in SQLiteReader() }
         for reader in readers {
             do throws(SQLiteError) {
-                try reader.open(file)
+                try reader.open(file, format: format)
             } catch {
                 throw error.storageError("cannot open the database for reading", path: file)
             }
@@ -222,6 +229,42 @@ public final class SQLiteBackend: StorageBackend {
         try withWriter { _ throws(StorageError) in }
         try close()
         try SQLiteFiles.remove(file)
+    }
+}
+
+extension SQLiteBackend: UpgradableBackend {
+    /// See `UpgradableBackend.permitFormats`. Reads continue meanwhile. A store for whose copy the disk has no space is
+    /// treated like a large one, because an error would hold up the deletions that free space.
+    package func permitFormats(of level: Int) throws(StorageError) {
+        try checkPoison()
+        try withWriter { writer throws(StorageError) in
+            let format = SQLiteFormat(level: level)
+            guard writer.connection.format.rawValue < format.rawValue else { return }
+            isFormatOutdated.store(true, ordering: .relaxed)
+            // The copy is written to the log, and from there to the database.
+            let bytes = try usedBytes()
+            guard bytes <= SQLiteBackend.migrationBytes, try SQLiteFiles.free(at: path) >= 3 * bytes else { return }
+            do throws(SQLiteWriter.Failure) {
+                try writer.migrate(to: format)
+            } catch {
+                switch error {
+                case .rolledBack(let error) where error.isDiskFull: return
+                case .rolledBack(let error): throw error.storageError("cannot migrate the database", path: file)
+                case .unknown(let error): throw poison("the migration failed", error)
+                }
+            }
+            isFormatOutdated.store(false, ordering: .relaxed)
+            for reader in readers { reader.connection.withLock { $0?.format = format } }
+            try checkpoint(writer)
+            try identities.requireUnchanged()
+        }
+    }
+
+    /// See `UpgradableBackend.gainsFromMigration`. It is only advice, so errors are left for reads and `statistics` to
+    /// report.
+    package var gainsFromMigration: Bool {
+        guard isFormatOutdated.load(ordering: .relaxed), let bytes = try? usedBytes() else { return false }
+        return advice.gains(bytes: bytes) { try? number(.overflowPercent) }
     }
 }
 #endif

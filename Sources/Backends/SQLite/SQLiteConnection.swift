@@ -25,6 +25,13 @@ final class SQLiteConnection: @unchecked Sendable {
     private let methods: UnsafeMutableRawPointer?
     /// Prepared at their first use, at the place of their number.
     private var statements = [SQLiteStatement?](repeating: nil, count: SQLiteSchema.Query.allCases.count)
+    /// Selects the statements. Those of the first format are valid in both, so a reader may lag behind a migration.
+    var format = SQLiteFormat.keyTree {
+        didSet {
+            for statement in statements { statement?.finalize() }
+            statements = statements.map { _ in nil }
+        }
+    }
 
     init(_ file: String, _ mode: Mode) throws(SQLiteError) {
         let flags =
@@ -85,7 +92,7 @@ final class SQLiteConnection: @unchecked Sendable {
     @inline(__always)
     func statement(_ query: SQLiteSchema.Query) throws(SQLiteError) -> SQLiteStatement {
         if let known = statements[query.rawValue] { return known }
-        let prepared = try prepare(query.text)
+        let prepared = try prepare(query.text(in: format))
         statements[query.rawValue] = prepared
         return prepared
     }

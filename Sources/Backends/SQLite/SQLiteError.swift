@@ -56,6 +56,8 @@ struct SQLiteError: Error {
     var isCorruption: Bool {
         let (notNull, primaryKey) = (SQLITE_CONSTRAINT | 5 << 8, SQLITE_CONSTRAINT | 6 << 8)
         if primaryCode == SQLITE_CORRUPT || code == notNull || code == primaryKey { return true }
+        // A migration found the same key twice.
+        if message == "UNIQUE constraint failed: records.partition, records.key" { return true }
         let schemaErrors = ["no such ", "table records has no", "table metadata has no", "unsupported file format"]
         return primaryCode == SQLITE_ERROR && schemaErrors.contains { message.hasPrefix($0) }
     }

@@ -6,8 +6,9 @@ final class SQLiteReader: Sendable {
     /// `nil` before opening and once closed.
     let connection = Mutex<SQLiteConnection?>(nil)
 
-    func open(_ file: String) throws(SQLiteError) {
+    func open(_ file: String, format: SQLiteFormat) throws(SQLiteError) {
         let opened = try SQLiteConnection(file, .reading)
+        opened.format = format
         connection.withLock { $0 = opened }
     }
 

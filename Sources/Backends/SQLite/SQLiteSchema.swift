@@ -10,22 +10,9 @@ enum SQLiteSchema {
     static let sideFileSuffixes = ["-wal", "-shm", "-journal"]
     /// "kvst" in ASCII: `file` and other programs recognise the database by it.
     private static let applicationID: Int64 = 0x6B76_7374
-    private static let version: Int64 = 1
 
-    /// `value` is NULL for a tombstone, and the last column, so that a scan without values needn't load it. Counters
-    /// beyond 2^63 appear negative: SQLite has no unsigned numbers.
+    /// All but `records`, which `SQLiteFormat` has.
     private static let tables = """
-        CREATE TABLE records (
-            partition INTEGER NOT NULL,
-            key TEXT NOT NULL COLLATE BINARY,
-            ballot_counter INTEGER NOT NULL,
-            ballot_node INTEGER NOT NULL,
-            sequence INTEGER NOT NULL,
-            expires_at_ms INTEGER NOT NULL,
-            checksum INTEGER NOT NULL,
-            value BLOB,
-            PRIMARY KEY (partition, key)
-        ) WITHOUT ROWID;
         CREATE TABLE metadata (
             partition INTEGER NOT NULL, -- -1: of the node
             name TEXT NOT NULL,
@@ -36,12 +23,12 @@ enum SQLiteSchema {
         CREATE TABLE counts (name TEXT PRIMARY KEY, value INTEGER NOT NULL) WITHOUT ROWID;
         INSERT INTO counts VALUES ('records', 0);
         PRAGMA application_id = \(applicationID);
-        PRAGMA user_version = \(version);
         """
 
     /// Prepares the writing connection: settings, then tables when the database is new.
+    /// - Parameter new: the format of a new database. The connection gets the format that the database has.
     /// - Throws: `.foreign` when it holds something else or has a newer format.
-    static func prepare(_ connection: SQLiteConnection, path: String) throws(StorageError) {
+    static func prepare(_ connection: SQLiteConnection, new: SQLiteFormat, path: String) throws(StorageError) {
         do throws(SQLiteError) {
             // FULL syncs the log at every commit. `SQLiteWriter` runs checkpoints, to see their errors: its hook
             // replaces SQLite's own. Setting wal_autocheckpoint, even to 0, would remove that hook. Debian's library
@@ -54,7 +41,7 @@ enum SQLiteSchema {
                 PRAGMA journal_size_limit = 67108864; PRAGMA trusted_schema = 0; PRAGMA secure_delete = FAST;
                 """)
             if try connection.integer("SELECT COUNT(*) FROM sqlite_schema") == 0 {
-                try connection.execute("BEGIN IMMEDIATE; \(tables) COMMIT;")
+                try connection.execute("BEGIN IMMEDIATE; \(new.creation) \(tables) COMMIT;")
             }
             // The log or its index may be open for reading only, which only a write reveals.
             try connection.execute("BEGIN IMMEDIATE; COMMIT;")
@@ -71,15 +58,16 @@ enum SQLiteSchema {
             throw StorageError(
                 .foreign, "\(fileName) belongs to another application; use another directory", path: path)
         }
-        guard found.version == version else {
+        guard let format = SQLiteFormat(rawValue: found.version) else {
             throw StorageError(
                 .foreign,
                 """
-                \(fileName) has format \(found.version), but this version supports format \(version); use a \
-                newer version of kv
+                \(fileName) has format \(found.version), but this version supports formats up to \
+                \(SQLiteFormat.rowids.rawValue); use a newer version of kv
                 """,
                 path: path)
         }
+        connection.format = format
     }
 
     // MARK: Statements
@@ -90,7 +78,7 @@ enum SQLiteSchema {
     /// read.
     enum Query: Int, CaseIterable {
         case begin, commit, rollBack
-        case read, readVersion, metadata, count, freePages, pageSize
+        case read, readVersion, metadata, count, freePages, pages, pageSize, overflowPercent
         /// Columns 0 to 4 are the header, 5 tells a tombstone, 6 is the key, 7 the value if wanted.
         case scanFrom, scanAfter, scanKeysFrom, scanKeysAfter
         /// Stores a record, and calls `SQLiteWriter.replacedFunction` when the key had one.
@@ -107,7 +95,33 @@ enum SQLiteSchema {
             }
         }
 
-        var text: String {
+        func text(in format: SQLiteFormat) -> String {
+            (format == .rowids ? crossChecked : nil) ?? text
+        }
+
+        /// A corrupt index entry can lead to the row of another key. The checksum of a value reveals that, but these
+        /// statements verify none, so they compare the row's own key with the entry's.
+        private var crossChecked: String? {
+            // The node number -1 makes the header invalid, and a NULL checksum violates its constraint.
+            let header = "r.ballot_counter, ifnull(r.ballot_node, -1), r.sequence, r.expires_at_ms, r.checksum"
+            let rows = """
+                FROM records AS i INDEXED BY \(SQLiteFormat.keyIndex) LEFT JOIN records AS r NOT INDEXED
+                    ON r.rowid = i.rowid AND r.partition = i.partition AND r.key = i.key WHERE i.partition = ?1
+                """
+            let keys = "SELECT \(header), typeof(r.value) = 'null', i.key \(rows)"
+            let checksum = "CASE WHEN partition = ?1 AND key = ?2 THEN ?7 END"
+            return switch self {
+            case .readVersion: "SELECT \(header) \(rows) AND i.key = ?2"
+            case .scanKeysFrom: "\(keys) AND i.key >= ?2 ORDER BY i.key"
+            case .scanKeysAfter: "\(keys) AND i.key > ?2 ORDER BY i.key"
+            case .put: Query.put(checksum: checksum)
+            case .update: Query.update(checksum: checksum)
+            default: nil
+            }
+        }
+
+        /// Valid in both formats.
+        private var text: String {
             switch self {
             case .begin: "BEGIN IMMEDIATE"
             case .commit: "COMMIT"
@@ -117,22 +131,15 @@ enum SQLiteSchema {
             case .metadata: "SELECT checksum, value FROM metadata WHERE partition = ?1 AND name = ?2"
             case .count: "SELECT value FROM counts WHERE name = 'records'"
             case .freePages: "PRAGMA freelist_count"
+            case .pages: "PRAGMA page_count"
             case .pageSize: "PRAGMA page_size"
+            case .overflowPercent: SQLiteMigrationAdvice.overflowQuery
             case .scanFrom: Query.scan(", value", ">=")
             case .scanAfter: Query.scan(", value", ">")
             case .scanKeysFrom: Query.scan("", ">=")
             case .scanKeysAfter: Query.scan("", ">")
-            case .put:
-                """
-                INSERT INTO records (partition, key, \(header), value) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
-                    ON CONFLICT (partition, key) DO UPDATE SET ballot_counter = ?3, ballot_node = ?4, sequence = ?5,
-                    expires_at_ms = ?6, checksum = \(SQLiteWriter.replacedFunction)(?7), value = ?8
-                """
-            case .update:
-                """
-                UPDATE records SET ballot_counter = ?3, ballot_node = ?4, sequence = ?5, expires_at_ms = ?6, checksum = ?7,
-                    value = ?8 WHERE partition = ?1 AND key = ?2
-                """
+            case .put: Query.put(checksum: "?7")
+            case .update: Query.update(checksum: "?7")
             case .purge: "DELETE FROM records WHERE partition = ?1 AND key = ?2"
             case .wipeRecords: "DELETE FROM records WHERE partition = ?1"
             case .wipeMetadata: "DELETE FROM metadata WHERE partition = ?1"
@@ -143,9 +150,25 @@ enum SQLiteSchema {
             }
         }
 
+        private static func put(checksum: String) -> String {
+            """
+            INSERT INTO records (partition, key, \(header), value) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
+                ON CONFLICT (partition, key) DO UPDATE SET ballot_counter = ?3, ballot_node = ?4, sequence = ?5,
+                expires_at_ms = ?6, checksum = \(SQLiteWriter.replacedFunction)(\(checksum)), value = ?8
+            """
+        }
+
+        private static func update(checksum: String) -> String {
+            """
+            UPDATE records SET ballot_counter = ?3, ballot_node = ?4, sequence = ?5, expires_at_ms = ?6,
+                checksum = \(checksum), value = ?8 WHERE partition = ?1 AND key = ?2
+            """
+        }
+
+        /// Unlike `IS NULL`, `typeof` does not load the value.
         private static func scan(_ value: String, _ comparison: String) -> String {
             """
-            SELECT \(header), value IS NULL, key\(value) FROM records
+            SELECT \(header), typeof(value) = 'null', key\(value) FROM records
                 WHERE partition = ?1 AND key \(comparison) ?2 ORDER BY key
             """
         }

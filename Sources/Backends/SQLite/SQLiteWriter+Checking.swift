@@ -56,10 +56,15 @@ extension SQLiteWriter {
             let finding = String(pages.split(separator: "\n").last ?? "")
             return SQLiteWriter.isReadFailure(finding) ? nil : finding
         }
-        // The quick check leaves out the order by which records are looked up. Without a rowid the table is the tree of
-        // its primary key, so that index is named. Otherwise SQLite may use an index that a user added.
+        if let finding = try keyDisorder() { return finding }
+        return try indexMismatch()
+    }
+
+    /// The quick check leaves out the order by which records are looked up.
+    private func keyDisorder() throws(SQLiteError) -> String? {
+        // The index is named, because SQLite may otherwise use one that a user added.
         let rows = try connection.prepare(
-            "SELECT partition, key FROM records INDEXED BY sqlite_autoindex_records_1 ORDER BY partition, key")
+            "SELECT partition, key FROM records INDEXED BY \(SQLiteFormat.keyIndex) ORDER BY partition, key")
         defer { rows.finalize() }
         var (partition, key): (Int64, [UInt8]) = (-1, [])
         while try rows.step() {
@@ -73,6 +78,31 @@ extension SQLiteWriter {
             key.replaceSubrange(key.indices, with: next)
         }
         return nil
+    }
+
+    /// The quick check does not compare the index with the table, and a row that the index lacks would be silently
+    /// absent. Each is read in its own order, which is much cheaper than a lookup for every row.
+    private func indexMismatch() throws(SQLiteError) -> String? {
+        guard connection.format == .rowids else { return nil }
+        let index = try digest(of: "records INDEXED BY \(SQLiteFormat.keyIndex) ORDER BY partition, key")
+        return try index == digest(of: "records NOT INDEXED") ? nil : "the index does not match the table"
+    }
+
+    /// A sum over all keys with their rowids, in any order.
+    private func digest(of source: String) throws(SQLiteError) -> UInt64 {
+        let rows = try connection.prepare("SELECT rowid, partition, key FROM \(source)")
+        defer { rows.finalize() }
+        var sum: UInt64 = 0
+        while try rows.step() {
+            var crc = CRC32C()
+            crc.update(rows.unsigned(0))
+            crc.update(rows.unsigned(1))
+            crc.update(rows.borrowedBytes(2))
+            // A CRC is linear: without the square, two entries that swapped their rowids could cancel out.
+            let term = UInt64(crc.value) + 1
+            sum &+= term &* term
+        }
+        return sum
     }
 }
 #endif

@@ -100,9 +100,14 @@ final class SQLiteWriter: @unchecked Sendable {
         nextRestart = restartPages
     }
 
+    /// Rewrites the records in another format as one transaction, durable on return.
+    func migrate(to format: SQLiteFormat) throws(Failure) {
+        try transaction { () throws(SQLiteError) in try connection.execute(format.migration) }
+        connection.format = format
+    }
+
     private func attempt(_ batch: [StorageOperation]) throws(Failure) {
-        do throws(SQLiteError) {
-            try connection.statement(.begin).run()
+        try transaction { () throws(SQLiteError) in
             var added: Int64 = 0
             for operation in batch { added += try apply(operation) }
             if added != 0 {
@@ -110,6 +115,13 @@ final class SQLiteWriter: @unchecked Sendable {
                 try statement.bind(1, added)
                 try statement.run()
             }
+        }
+    }
+
+    private func transaction(_ body: () throws(SQLiteError) -> Void) throws(Failure) {
+        do throws(SQLiteError) {
+            try connection.statement(.begin).run()
+            try body()
         } catch {
             try rollBack(after: error)
             throw .rolledBack(error)

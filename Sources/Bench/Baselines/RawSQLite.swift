@@ -11,8 +11,13 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
         CREATE TABLE records (
             partition INTEGER NOT NULL, key TEXT NOT NULL COLLATE BINARY, ballot_counter INTEGER NOT NULL,
             ballot_node INTEGER NOT NULL, sequence INTEGER NOT NULL, expires_at_ms INTEGER NOT NULL,
-            checksum INTEGER NOT NULL, value BLOB, PRIMARY KEY (partition, key)
-        ) WITHOUT ROWID;
+            checksum INTEGER NOT NULL, value BLOB, UNIQUE (partition, key)
+        );
+        """
+    /// `INSERT OR REPLACE` would give an overwritten row a new rowid, and so rewrite the index too.
+    private static let upsert = """
+        INSERT INTO records VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8) ON CONFLICT (partition, key) DO UPDATE SET
+            ballot_counter = ?3, ballot_node = ?4, sequence = ?5, expires_at_ms = ?6, checksum = ?7, value = ?8
         """
     private static let settings = """
         PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 4096;
@@ -34,8 +39,7 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
         connection = try RawSQLite.open(file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE)
         try execute(RawSQLite.settings)
         if try isEmpty() { try execute(RawSQLite.tables) }
-        put = try RawSQLite.prepare(
-            connection, "INSERT OR REPLACE INTO records VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)", file)
+        put = try RawSQLite.prepare(connection, RawSQLite.upsert, file)
         purge = try RawSQLite.prepare(connection, "DELETE FROM records WHERE partition = ?1 AND key = ?2", file)
         begin = try RawSQLite.prepare(connection, "BEGIN IMMEDIATE", file)
         commit = try RawSQLite.prepare(connection, "COMMIT", file)

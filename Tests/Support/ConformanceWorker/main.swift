@@ -9,7 +9,9 @@ import KVBrokenEngine
 import KVConformance
 import KVProtocols
 
-let factories = BackendRegistry.standard + BrokenEngine.factories + [GuideBackend.factory]
+let factories =
+    BackendRegistry.standard + BrokenEngine.factories + FormerFormats.factories(of: BackendRegistry.standard)
+    + [GuideBackend.factory]
 ConformanceWorker.runIfAsked(CommandLine.arguments, factories)
 var words: [String] = []
 var options: [String: OptionValue] = [:]

@@ -115,6 +115,7 @@ class LMDB:
 class SQLite:
     PATH, LOG = "kv.sqlite3", "kv.sqlite3-wal"
     LOG_HEADER, FRAME_HEADER, TREE_PAGES = 32, 24, (2, 5, 10, 13)
+    INDEX = "SELECT partition, key, rowid FROM records INDEXED BY sqlite_autoindex_records_1 ORDER BY 1, 2"
 
     def pages(self, image):
         """The current location of each page. Like a running node, this does not verify the log's checksums."""
@@ -143,6 +144,10 @@ class SQLite:
                 with contextlib.closing(sqlite3.connect(f"file:{file.name}?immutable=1", uri=True)) as database:
                     database.text_factory = bytes
                     records = {row[1]: row for row in database.execute("SELECT * FROM records")}
+                    # In format 2, a key is also lost if only its index entry changes.
+                    if database.execute("PRAGMA user_version").fetchone() == (2,):
+                        for entry in database.execute(self.INDEX):
+                            records[entry[1]] = records.get(entry[1], ()) + entry
                     return records | {row[:2]: row for row in database.execute("SELECT * FROM metadata")}
         except (KeyError, ValueError, MemoryError, struct.error, sqlite3.Error) as error:
             raise Unreadable(repr(error)) from error

@@ -18,7 +18,8 @@ class Injections(unittest.TestCase):
         self.addCleanup(database.close)
         database.executescript(
             """PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF;
-            CREATE TABLE records (part, key, value); CREATE TABLE metadata (part, name, value);
+            PRAGMA user_version = 2; CREATE TABLE metadata (partition, name, value);
+            CREATE TABLE records (partition, key, value, UNIQUE (partition, key));
             INSERT INTO records VALUES (0, 'cold-00001', 'first'), (0, 'cold-00002', 'other');"""
         )
         older = read_image(directory)
@@ -30,6 +31,11 @@ class Injections(unittest.TestCase):
         log = image[SQLite.LOG].data
         faults = [Overwrite(SQLite.LOG, offset, b"X") for offset in (log.find(b"other"), log.rfind(b"other"))]
         self.assertEqual(list(effects("sqlite", image, faults)), [set(), {b"cold-00002"}])
+
+    def test_a_changed_index_entry_is_a_hit(self):
+        _, image, _ = self.database()
+        fault = Overwrite(SQLite.LOG, image[SQLite.LOG].data.rfind(b"cold-00002\x02"), b"g")
+        self.assertEqual(list(effects("sqlite", image, [fault])), [{b"cold-00002", b"gold-00002"}])
 
     def test_a_reverted_page_hits_the_record_that_was_updated(self):
         _, image, older = self.database()

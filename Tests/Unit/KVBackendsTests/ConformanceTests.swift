@@ -1,20 +1,23 @@
 import Foundation
+import KVBackends
+import KVBrokenEngine
 import KVConformance
 import KVProtocols
 import KVTestSupport
 import Testing
 
 @Suite struct ConformanceTests {
+    private static let formerFormats =
+        TestRun.isShort ? [] : FormerFormats.factories(of: BackendRegistry.standard).map { Engine(factory: $0) }
+
     /// Tests/run divides the backends among processes with a pattern for their types.
-    private static let selected = Engine.all.filter { engine in
+    private static let selected = (Engine.all + formerFormats).filter { engine in
         let pattern = ProcessInfo.processInfo.environment["TEST_CONFORMANCE", default: "."]
         return engine.factory.type.range(of: pattern, options: .regularExpression) != nil
     }
 
     @Test("every backend passes every case", arguments: selected, ConformanceSuite.cases)
     func conformance(engine: Engine, test: ConformanceCase) throws {
-        // An engine whose checksums cover many records may lose others too: see docs/plugins.md.
-        guard engine.isolatesDamage || test.need != .damage else { return }
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
         let outcome = try engine.suite(worker: worker).run(test)
         guard engine.isDurable else { return }

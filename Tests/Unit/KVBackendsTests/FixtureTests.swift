@@ -44,10 +44,10 @@ import Testing
     /// The released engines; those of plugins have formats of their own.
     private static let engines = Engine.durable.filter { $0.library == nil }
 
-    /// format-2: lmdb keeps its metadata in front of the records.
+    /// format-2: lmdb keeps its metadata in front of the records, and sqlite its records in a rowid table.
     private static var formats: [(format: String, type: String)] {
         engines.map { ("format-1", $0.factory.type) }
-            + engines.map(\.factory.type).filter { $0 == "lmdb" }.map { ("format-2", $0) }
+            + engines.map(\.factory.type).filter { $0 != "file" }.map { ("format-2", $0) }
     }
 
     @Test("a folder of every released format is read record by record", arguments: formats)

@@ -14,10 +14,11 @@ import Testing
         #expect(!SQLiteWriter.isReadFailure("On tree page 2 cell 0: invalid page number 266"))
     }
 
-    @Test(arguments: ["key", "key DESC", "partition, key", "sequence"])
-    func `an index that a user added neither counts as corruption nor hides it`(_ columns: String) throws {
+    @Test(arguments: ["key", "key DESC", "partition, key", "sequence"], [8, 9])
+    func `an index that a user added neither counts as corruption nor hides it`(_ columns: String, level: Int) throws {
         let folder = try TestFolder()
-        let context = BackendContext(path: folder.path, partitions: 8)
+        var context = BackendContext(path: folder.path, partitions: 8)
+        context.level = level
         let file = URL(fileURLWithPath: "\(folder.path)/kv.sqlite3")
         let keys = try (10..<70).map { try Key("key-\($0)") }
         var backend = try SQLiteBackend(context)
