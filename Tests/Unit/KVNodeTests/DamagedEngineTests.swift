@@ -58,6 +58,7 @@ import Testing
             }
         ]
         for index in 1..<count { members.append(try cluster.start(index)) }
+        try await cluster.settle(members)
         for index in 0..<16 {
             try await eventually("key \(index) is written") { try await isWritten("key-\(index)", at: members[0].node) }
         }

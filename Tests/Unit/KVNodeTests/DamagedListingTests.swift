@@ -53,7 +53,7 @@ import Testing
     /// take another node for the leader.
     @Test func `a leader that can't tell a damaged record is still believed to lead`() async throws {
         let cluster = try TestCluster(nodes: 4)
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         try await put(members[0].node, "key")
         let partition = try Key("key").partition(of: TestCluster.partitions)
         let report = try #require(await members[0].node.core.report())
@@ -116,7 +116,7 @@ import Testing
 
     @Test func `a page ends after 64 damaged records`() async throws {
         let cluster = try TestCluster(nodes: 3)
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         let keys = (100..<220).map { "key\($0)" }
         for key in keys { try await put(members[0].node, key) }
         for key in keys { try await flip(cluster, members[2], key) }

@@ -63,7 +63,7 @@ import Testing
     }
 
     @Test func quarantineReachesStatusAndController() async throws {
-        let cluster = try TestCluster(nodes: 1, failAfter: 60_000)
+        let cluster = try TestCluster(nodes: 1)
         let members = try await start(cluster)
         _ = await members[0].node.core.perform { core in
             core.replicas.step(PartitionID(3), .corrupt)

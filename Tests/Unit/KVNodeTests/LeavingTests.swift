@@ -45,13 +45,7 @@ import Testing
 
     @Test(arguments: [3, 4]) func noOutcomeIsUnknownWhileNodesAreReplacedOneAfterTheOther(nodes: Int) async throws {
         let cluster = try TestCluster(nodes: nodes, failAfter: 10_000, replaceAfter: 60_000)
-        var members = try cluster.startAll()
-        for member in members {
-            try await eventually("\(member.name) serves") {
-                let status = await member.node.status()
-                return status.isReady && status.leaderless == 0 && status.connectedPeers == nodes - 1
-            }
-        }
+        var members = try await cluster.startSettled()
         let tally = Tally(members.map(\.node))
         let keys = try (0..<8).map { try Key("counter\($0)") }
         let clients = keys.map { key in Task { await count(key, tally) } }

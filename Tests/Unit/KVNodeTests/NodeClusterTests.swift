@@ -28,7 +28,7 @@ import Testing
 
     @Test func whatOneNodeWritesEveryNodeReads() async throws {
         let cluster = try TestCluster()
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         for index in 0..<40 {
             let answer = try await put(members[index % 4].node, "key\(index)", "value\(index)")
             #expect(isWritten(answer), "\(answer.outcome)")
@@ -51,7 +51,7 @@ import Testing
 
     @Test func aLeaderTellsHowAWriteWentThroughItsMembers() async throws {
         let cluster = try TestCluster()
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         let key = try Key("traced")
         let put = Operation.put(key, value: [1], expiresAt: 0, .none)
         var (asked, found): (Node, WritePath?) = (members[0].node, nil)
@@ -94,7 +94,7 @@ import Testing
 
     @Test func theBytesThatAMemberSendsAnotherReceives() async throws {
         let cluster = try TestCluster()
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         let value = String(repeating: "v", count: 10_000)
         for index in 0..<20 {
             let answer = try await put(members[index % 4].node, "key\(index)", value)
@@ -115,7 +115,7 @@ import Testing
 
     @Test func aNodeThatStoppedSaysThatItsListingsAreIncomplete() async throws {
         let cluster = try TestCluster()
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         try await cluster.stop(members[0])
         for localOnly in [true, false] {
             let page = await members[0].node.list(
@@ -130,7 +130,7 @@ import Testing
     @Test func aNodeThatIsToldToStopWhileItStartsStopsCleanly() async throws {
         let cluster = try TestCluster()
         for _ in 0..<5 { try await cluster.stop(try cluster.start(0)) }
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         let answer = try await put(members[0].node, "key", "value")
         #expect(isWritten(answer), "\(answer.outcome)")
         try await cluster.end(members)
@@ -138,7 +138,7 @@ import Testing
 
     @Test func aListingOfLargeValuesTakesSeveralPages() async throws {
         let cluster = try TestCluster()
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         let large = String(repeating: "x", count: 1 << 20)
         for index in 0..<9 {
             let answer = try await put(members[index % 4].node, "large\(index)", large)
@@ -162,8 +162,8 @@ import Testing
     }
 
     @Test func aLostNodeIsReplacedAndNothingAcknowledgedIsLost() async throws {
-        let cluster = try TestCluster()
-        var members = try cluster.startAll()
+        let cluster = try TestCluster(failAfter: 4_000)
+        var members = try await cluster.startSettled()
         for index in 0..<40 { _ = try await put(members[0].node, "key\(index)", "before") }
         let gone = members.remove(at: 1)
         try await cluster.stop(gone)
@@ -198,17 +198,17 @@ import Testing
 
     @Test func dataSurvivesAStopOfAllNodes() async throws {
         let cluster = try TestCluster()
-        var members = try cluster.startAll()
+        var members = try await cluster.startSettled()
         for index in 0..<20 { _ = try await put(members[0].node, "key\(index)", "kept") }
         for member in members { try await cluster.stop(member) }
-        members = try cluster.startAll()
+        members = try await cluster.startSettled()
         for index in 0..<20 { #expect(try await get(members[index % 4].node, "key\(index)") == "kept") }
         try await cluster.end(members)
     }
 
     @Test func conditionsAreJudgedByTheNewestWrite() async throws {
         let cluster = try TestCluster()
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         let key = try Key("counter")
         let created = await members[0].node.execute(
             .put(key, value: Array("1".utf8), expiresAt: 0, .absent), timeoutMilliseconds: 10_000)
@@ -235,7 +235,7 @@ import Testing
 
     @Test func withoutAQuorumAWriteIsRefusedAndNothingIsShown() async throws {
         let cluster = try TestCluster(nodes: 3)
-        var members = try cluster.startAll()
+        var members = try await cluster.startSettled()
         #expect(isWritten(try await put(members[0].node, "key", "old")))
         try await eventually("the node has met its peers") { await members[0].node.status().connectedPeers == 2 }
         let second = members.remove(at: 2)
@@ -262,7 +262,7 @@ import Testing
     /// Found by the test above on a slow machine: a node that was never met did not count as lost.
     @Test func aNodeThatWasDownBeforeThisOneStartedIsNotCountedOn() async throws {
         let cluster = try TestCluster(nodes: 3)
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         #expect(isWritten(try await put(members[0].node, "key", "old")))
         for member in members { try await cluster.stop(member) }
         let first = try cluster.start(0)

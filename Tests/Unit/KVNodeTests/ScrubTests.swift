@@ -54,7 +54,7 @@ import Testing
     @Test(arguments: [true, false])
     func `a flipped bit heals although nobody reads the key`(onLeader: Bool) async throws {
         let cluster = try TestCluster(nodes: 3, scrubBytesPerSecond: 64 << 20)
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         for index in 0..<12 { try await put(members[index % 3].node, "key\(index)", Self.text) }
         for member in members {
             for index in 0..<12 {
@@ -101,7 +101,7 @@ import Testing
     /// Nothing scrubs here: a listing is the first to see it, as it reads the values.
     @Test func `a listing does not leave out what is damaged`() async throws {
         let cluster = try TestCluster(nodes: 3)
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         for index in 0..<6 { try await put(members[index % 3].node, "key\(index)", Self.text) }
         for member in members {
             for index in 0..<6 {
@@ -134,12 +134,12 @@ import Testing
 
     @Test func `files that vanished while the nodes were down come back, although nobody reads them`() async throws {
         let cluster = try TestCluster(nodes: 3, scrubBytesPerSecond: 64 << 20)
-        var members = try cluster.startAll()
+        var members = try await cluster.startSettled()
         for index in 0..<12 { try await put(members[index % 3].node, "key\(index)", Self.text) }
         for member in members { try await cluster.stop(member) }
         let lost = (0..<12).map { file(cluster, members[0], "key\($0)") }
         for url in lost { try FileManager.default.removeItem(at: url) }
-        members = try cluster.startAll()
+        members = try await cluster.startSettled()
         for url in lost {
             try await eventually("\(url.lastPathComponent) is back") { content(url) == Self.text }
         }

@@ -1,10 +1,12 @@
 import Foundation
 import KVController
+import KVDocuments
 import KVFileBackend
 import KVMemoryBackend
 import KVProtocols
 import KVReplication
 import KVStorage
+import KVTestSupport
 import KVTransport
 import Logging
 import NIOCore
@@ -39,7 +41,7 @@ final class TestCluster: Sendable {
     }
 
     init(
-        nodes: Int = 4, policy: ReplicationPolicy = .standard, failAfter: Int = 1_000, replaceAfter: Int = 500,
+        nodes: Int = 4, policy: ReplicationPolicy = .standard, failAfter: Int = 60_000, replaceAfter: Int = 500,
         scrubBytesPerSecond: Int = 0, cuts: [Cut] = []
     ) throws {
         self.cuts = cuts
@@ -70,7 +72,8 @@ final class TestCluster: Sendable {
         let backend = wrap(try FileBackend.factory.open(BackendContext(path: path, partitions: Self.partitions)))
         var machine = MachineSettings()
         machine.beacon = 50
-        machine.electionTimeout = 400
+        // An fsync on a busy machine can take a second, and a leader that is deposed reports unknown outcomes.
+        machine.electionTimeout = 2_000
         let settings = NodeSettings(
             name: name, clusterName: "test", policy: policy, partitions: Self.partitions,
             address: "127.0.0.1:\(20_000 + index)", peerAddress: "127.0.0.1:\(ports[index])", zone: "",
@@ -88,7 +91,7 @@ final class TestCluster: Sendable {
             loop: loop, logger: logger
         ) { identity, onEvent in
             var links = PeerNetworkSettings()
-            links.linkTimeout = .milliseconds(500)
+            if !cuts.isEmpty { links.linkTimeout = .seconds(2) }
             return PeerNetwork(
                 identity: identity, listen: ("127.0.0.1", port), group: loop, settings: links,
                 logger: logger, onEvent: onEvent)
@@ -98,6 +101,29 @@ final class TestCluster: Sendable {
 
     func startAll() throws -> [Member] {
         try ports.indices.map { try start($0) }
+    }
+
+    /// Starts all nodes and waits for `settle`.
+    func startSettled() async throws -> [Member] {
+        let members = try startAll()
+        try await settle(members)
+        return members
+    }
+
+    /// Waits until the elections are over. While they compete, a leader can be deposed in the middle of a write.
+    func settle(_ members: [Member]) async throws {
+        try await eventually("every partition has a leader that all replicas follow") {
+            var leading = 0
+            for member in members {
+                let status = await member.node.status()
+                guard status.isReady, status.leaderless == 0, status.connectedPeers == members.count - 1 else {
+                    return false
+                }
+                leading += status.leading
+            }
+            let partitions = await controller.partitions().partitions
+            return leading == Self.partitions && partitions.allSatisfy { $0.synced == true && $0.lagging.isEmpty }
+        }
     }
 
     func stop(_ member: Member) async throws {

@@ -59,7 +59,7 @@ import Testing
 
     @Test func everyChangeIsToldOnceAndInOrder() async throws {
         let cluster = try TestCluster()
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         try await put(members[0].node, "watched/before", "old")
         let (all, watching) = listen(members[1].node)
         let (some, watchingSome) = listen(members[2].node, prefix: "watched/")
@@ -87,8 +87,8 @@ import Testing
     }
 
     @Test func aWatchGoesOnElsewhereAndAfterLeadersHaveGone() async throws {
-        let cluster = try TestCluster(replaceAfter: 600_000)
-        var members = try cluster.startAll()
+        let cluster = try TestCluster(failAfter: 4_000, replaceAfter: 600_000)
+        var members = try await cluster.startSettled()
         let (first, watching) = listen(members[1].node)
         try await eventually("it may begin") { first.resets == 1 }
         for index in 0..<40 { try await put(members[0].node, "key\(index)", "first") }
@@ -114,7 +114,7 @@ import Testing
 
     @Test func whoWasAwayForTooLongIsToldSo() async throws {
         let cluster = try TestCluster(nodes: 3)
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         let (first, watching) = listen(members[1].node)
         try await eventually("it may begin") { first.resets == 1 }
         watching.cancel()
@@ -140,7 +140,7 @@ import Testing
     /// expired.
     @Test func aValueWhoseTimeIsOverGoesWithoutBeingRead() async throws {
         let cluster = try TestCluster()
-        let members = try cluster.startAll()
+        let members = try await cluster.startSettled()
         let (listener, watching) = listen(members[1].node)
         try await eventually("it may begin") { listener.resets == 1 }
         let end = Clocks.wallMilliseconds() + 300
