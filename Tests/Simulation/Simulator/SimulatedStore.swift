@@ -145,6 +145,7 @@ public struct SimulatedStore: ReplicaStore {
         return entries.sorted { ($0.version ?? .zero) < ($1.version ?? .zero) }.suffix(limit)
     }
 
+    public var valueOfAbsentKey: [UInt8]?
     public var hasTimeForScans: Bool { true }
 
     public func versions(after: Key?, through: Key?, limit: Int) -> Found<WalkPage> {

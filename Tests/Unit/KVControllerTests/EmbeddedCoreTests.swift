@@ -126,6 +126,14 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(system.writes == [])
     }
 
+    @Test func recordsThatRepairHasEmptiedAreSeededLikeAbsentOnes() throws {
+        for number in 0..<3 { _ = system.run(.create(number, SystemRequest.emptyValue, .zero)) }
+        let core = try #require(node().active())
+        #expect(core.clusterMap?.partitions == cluster.core.clusterMap?.partitions)
+        #expect(system.writes.last == SystemPersistence.headRecord)
+        #expect(try #require(node().active()).clusterMap == core.clusterMap)
+    }
+
     @Test func aStaleControllerCommitsAndRejectsNothing() throws {
         let (writer, judge, bystander) = (node(), node(), node())
         let stale = try #require(writer.active())

@@ -161,6 +161,31 @@ import Testing
         }
     }
 
+    /// As in the system partition.
+    private func scriptWithoutTombstones() -> Script {
+        let script = Script()
+        for node in script.nodes { script.stores[node]?.valueOfAbsentKey = Array("none".utf8) }
+        script.elect()
+        return script
+    }
+
+    @Test func aReadReplacesTheLeadersUncommittedFirstWriteWithTheStoresEmptyValue() {
+        let script = scriptWithoutTombstones()
+        _ = readWhereTheLeaderAloneHoldsANewerOne(script)
+        #expect(script.record(x, on: 2)?.value == Array("none".utf8))
+    }
+
+    @Test func repairReplacesAPeersUncommittedFirstWriteWithTheStoresEmptyValue() {
+        let script = scriptWithoutTombstones()
+        script.isolate(1)
+        _ = script.ask(.put(x, "alone"), at: NodeID(1))
+        script.run(milliseconds: 5_000)
+        #expect(script.record(x, on: 1)?.value == Array("alone".utf8) && script.leader != NodeID(1))
+        script.loses = { _ in false }
+        script.run(milliseconds: 1_000)
+        for node in 1...3 as ClosedRange<UInt32> { #expect(script.record(x, on: node)?.value == Array("none".utf8)) }
+    }
+
     /// One member's page ends before a key that the other's page shows: that it is not in the first says nothing.
     @Test func aPageSaysNothingOfWhatLiesBehindItsEnd() {
         var settings = MachineSettings()
