@@ -140,6 +140,15 @@ public actor Controller {
     ///   `.notReady`.
     public func handOver(_ name: String) throws(ControllerError) { try core.handOver(name) }
 
+    /// Asks the node to compact its backend, in the reply to its next heartbeat. The request is not stored.
+    /// - Throws: `ControllerError`: `.unknownNode`; `.conflict` if the node is down, busy with a change, or too old.
+    package func compact(_ name: String) throws(ControllerError) { try core.compact(name) }
+
+    /// The names of the metadata in which a separate controller keeps its state.
+    package static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
+        try ControllerStore.metadataNames(in: backend)
+    }
+
     /// Asks all nodes what they hold and, unless it is a rehearsal, continues from there with a map newer than any node
     /// knows. Takes a few heartbeats, and some seconds more when nodes are silent. An interrupted recovery has changed
     /// nothing but the nodes' fences, and can be repeated.

@@ -117,6 +117,7 @@ package final class ControllerCore {
             nextMilliseconds: isMoving ? Self.movingHeartbeatMilliseconds : nil)
         reply.missedBy = view.missedBy(heartbeat.node)
         if handovers.nodes(view).contains(heartbeat.node) { reply.isYielding = true }
+        reply.compaction = monitor.backendChanges.compaction(for: heartbeat, now: now)
         return reply
     }
 
@@ -167,6 +168,7 @@ package final class ControllerCore {
 
     package func drain(_ name: String) throws(ControllerError) { try drains.drain(name) }
     package func undrain(_ name: String) throws(ControllerError) { try drains.undrain(name) }
+    package func compact(_ name: String) throws(ControllerError) { try monitor.requestCompaction(of: name) }
     package func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try changes.setPolicy(policy) }
     package func finishUpgrade() throws(ControllerError) { try changes.finishUpgrade() }
     package func retire() throws(ControllerError) { try systemChanges.retire() }

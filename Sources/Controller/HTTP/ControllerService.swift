@@ -43,6 +43,7 @@ package protocol ControllerService: Sendable {
 
     func drain(_ name: String) async throws
     func undrain(_ name: String) async throws
+    func compact(_ name: String) async throws
     func remove(_ name: String) async throws
     /// Hands over the node's leads to other nodes, so that it can be stopped.
     func handOver(_ name: String) async throws

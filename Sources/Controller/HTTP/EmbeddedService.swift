@@ -135,6 +135,7 @@ package struct EmbeddedService: ControllerService {
 
     package func drain(_ name: String) async throws { try await active().drain(name) }
     package func undrain(_ name: String) async throws { try await active().undrain(name) }
+    package func compact(_ name: String) async throws { try await active().compact(name) }
     package func remove(_ name: String) async throws { try await active().remove(name) }
     package func handOver(_ name: String) async throws { try await active().handOver(name) }
     package func acknowledgeAlarm() async throws -> [String] { try await active().acknowledgeAlarm() }

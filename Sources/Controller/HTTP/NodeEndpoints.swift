@@ -39,6 +39,10 @@ struct NodeEndpoints {
             try request.allow(.post)
             try await service.undrain(name)
             return try accepted("undrain", name)
+        case (2, "compact"):
+            try request.allow(.post)
+            try await service.compact(name)
+            return try accepted("compact", name)
         case (2, "hand-over"):
             try request.allow(.post)
             try await service.handOver(name)

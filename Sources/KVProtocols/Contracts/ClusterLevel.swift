@@ -33,6 +33,8 @@ public enum ClusterLevel {
     package static let applications = 8
     /// The first level at which `sqlite` keeps its records in a rowid table.
     package static let sqliteRowids = 9
+    /// Nodes that know this level compact on request, whatever the cluster's level.
+    package static let compaction = 9
     /// The highest level that this program knows.
     public static let newest = 9
 }

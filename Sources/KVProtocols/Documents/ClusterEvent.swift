@@ -30,6 +30,10 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let upgraded: Kind = "upgraded"
         package static let alarmRaised: Kind = "alarm_raised"
         package static let alarmCleared: Kind = "alarm_cleared"
+        /// A node is converting its data to another backend, or compacting it.
+        package static let backendChangeStarted: Kind = "backend_change_started"
+        package static let backendChangeFinished: Kind = "backend_change_finished"
+        package static let backendChangeFailed: Kind = "backend_change_failed"
     }
 
     package struct Severity: DocumentWord {

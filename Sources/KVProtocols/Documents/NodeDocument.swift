@@ -50,6 +50,9 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var backend = ""
     /// The backend's own name, which for a plugin differs from `backend`. Older releases don't send it.
     package var backendName: String?
+    package var backendChange: BackendChangeDocument?
+    /// `true` if a compaction would move the data to a better disk format; otherwise absent.
+    package var gainsFromMigration: Bool?
     package var keys: UInt64 = 0
     package var bytesOnDisk: UInt64 = 0
     /// The part of `bytesOnDisk` that the backend can overwrite without growing its files. Absent for older nodes.
@@ -91,6 +94,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         case peerAddress = "peer_address"
         case bytesOnDisk = "bytes_on_disk"
         case backendName = "backend_name"
+        case backendChange = "backend_change"
+        case gainsFromMigration = "gains_from_migration"
         case bytesReusable = "bytes_reusable"
         case storageLatency = "storage_latency"
         case lastHeartbeatMsAgo = "last_heartbeat_ms_ago"

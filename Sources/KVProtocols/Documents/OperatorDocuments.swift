@@ -149,7 +149,7 @@ package struct AcknowledgedDocument: Codable, Hashable, Sendable {
 /// The answer to `POST /nodes/{name}/drain` and the like: the intention is stored, the moves follow.
 package struct AcceptedDocument: Codable, Hashable, Sendable {
     package var node: String
-    /// `drain`, `undrain`, `remove` or `hand-over`.
+    /// `drain`, `undrain`, `remove`, `hand-over` or `compact`.
     package var accepted: String
 
     package init(node: String, accepted: String) { (self.node, self.accepted) = (node, accepted) }

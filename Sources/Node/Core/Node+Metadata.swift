@@ -5,6 +5,11 @@ extension Node {
     /// The names of all metadata that a node keeps in its backend, apart from the storage's own.
     /// - Throws: what `metadata` throws.
     public static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
+        try metadataNames(in: backend, partitions: Slot.count)
+    }
+
+    package static func metadataNames(in backend: any StorageBackend, partitions: Int) throws(StorageError) -> [String]
+    {
         var names = [ClusterState.identityName, ClusterState.fenceName, NodeStorage.headName]
         for set in 0...1 {
             var part = 0
@@ -14,6 +19,7 @@ extension Node {
             }
         }
         names += [RollbackGuard.historyName, PeerMarks.name]
+        names += (0..<partitions).map { PartitionStore.quarantineName(of: PartitionID(UInt16($0))) }
         return names + (try SystemImage.metadataNames(in: backend))
     }
 }

@@ -64,12 +64,7 @@ struct ConversionCopy {
     mutating func metadata(_ nodeNames: [String], checkpoint: StorageCheckpoint) throws(StorageError) {
         for partition in 0..<partitions {
             let scope = MetadataScope.partition(PartitionID(UInt16(partition)))
-            if let bytes = try old.metadata(scope, StorageCheckpoint.stateName) {
-                written.append(.metadata(scope, StorageCheckpoint.stateName, bytes))
-            }
-            for part in try EngineRegister.read(old, PartitionID(UInt16(partition))) {
-                written.append(.metadata(scope, part.name, part.bytes))
-            }
+            written += try Self.stateAndRegister(of: PartitionID(UInt16(partition)), in: old)
             if let bytes = try digestBytes(of: partition, scope) {
                 written.append(.metadata(scope, StorageCheckpoint.digestName, bytes))
             }
@@ -81,6 +76,15 @@ struct ConversionCopy {
         let last = StorageOperation.metadata(.node, StorageCheckpoint.name, checkpoint.bytes)
         try new.apply([last])
         written.append(last)
+    }
+
+    /// A partition's metadata apart from its digest, as the operations that store it.
+    static func stateAndRegister(
+        of partition: PartitionID, in backend: any StorageBackend
+    ) throws(StorageError) -> [StorageOperation] {
+        let (scope, name) = (MetadataScope.partition(partition), StorageCheckpoint.stateName)
+        let state: [StorageOperation] = try backend.metadata(scope, name).map { [.metadata(scope, name, $0)] } ?? []
+        return try state + EngineRegister.read(backend, partition).map { .metadata(scope, $0.name, $0.bytes) }
     }
 
     /// The stored digest, or that of the records if none is readable; `nil`: none, and no records.
@@ -203,8 +207,8 @@ struct RecordPages {
         StorageError(
             .damaged,
             """
-            a record of partition \(partition) fails verification; start the node, wait until `kv events` \
-            reports the repair from the other replicas, then convert again
+            a record of partition \(partition) fails verification; let the node run until `kv events` \
+            reports the repair from the other replicas, then try again
             """)
     }
 }

@@ -8,12 +8,16 @@ struct FolderMark: Hashable {
     var type: String
     var identity: UInt64
     var level = ClusterLevel.oldest
+    /// Whether the backend's files are in `.kv/staging`. Older releases reject such a marker as a newer format.
+    var isStaged = false
 
     private static let prefix = "kv-data-folder "
+    private static let stagedSuffix = " staged"
 
     var text: String {
         let format = level == ClusterLevel.oldest ? 1 : level
-        return "\(FolderMark.prefix)\(format)\nbackend \(type)\nid \(hexadecimal(identity))\n"
+        let suffix = isStaged ? FolderMark.stagedSuffix : ""
+        return "\(FolderMark.prefix)\(format)\(suffix)\nbackend \(type)\nid \(hexadecimal(identity))\n"
     }
 
     /// - Throws: `.damaged` when the text is no marker, `.foreign` when it belongs to a newer program.
@@ -22,7 +26,9 @@ struct FolderMark: Hashable {
         guard lines.count == 3, lines[0].hasPrefix(FolderMark.prefix), lines[1].hasPrefix("backend "),
             lines[2].hasPrefix("id "), let identity = UInt64(lines[2].dropFirst(3), radix: 16)
         else { throw StorageError(.damaged, "the data directory's marker file is unreadable", path: path) }
-        let format = Int(lines[0].dropFirst(FolderMark.prefix.count)) ?? 0
+        let isStaged = lines[0].hasSuffix(FolderMark.stagedSuffix)
+        let number = lines[0].dropFirst(FolderMark.prefix.count).dropLast(isStaged ? FolderMark.stagedSuffix.count : 0)
+        let format = Int(number) ?? 0
         guard format == 1 || ClusterLevel.oldest + 1...ClusterLevel.newest ~= format else {
             throw StorageError(
                 .foreign, "the data directory has a newer format (\(lines[0])); use the version of kv that wrote it",
@@ -31,12 +37,21 @@ struct FolderMark: Hashable {
         self.init(
             type: String(lines[1].dropFirst("backend ".count)), identity: identity,
             level: format == 1 ? ClusterLevel.oldest : format)
+        self.isStaged = isStaged
     }
 
     init(type: String, identity: UInt64, level: Int = ClusterLevel.oldest) {
         self.type = type
         self.identity = identity
         self.level = level
+    }
+}
+
+extension DataFolder {
+    /// The highest level whose formats the data in `path` may have. It takes no lock, because a level only grows.
+    /// - Throws: `.io` without a marker, `.damaged` or `.foreign` when the marker can't be understood.
+    package static func level(of path: String) throws(StorageError) -> Int {
+        try marker("\(place(of: path))/.kv/\(markerName)", SystemDisk()).level
     }
 }
 
@@ -49,9 +64,12 @@ extension NodeStorage {
     /// - Throws: `.full`, `.readOnly`, `.io`: then nothing of that level may be stored.
     public func raise(to level: Int) throws(StorageError) {
         guard level > self.level else { return }
-        let mark = FolderMark(type: folder.backendType, identity: folder.identity, level: level)
         try folder.ballast.relieving { () throws(StorageError) in
-            try DataFolder.write(mark, into: "\(folder.path)/.kv", folder.disk)
+            try folder.replaceMark { mark in
+                mark.level = level
+            } write: { bytes, path throws(StorageError) in
+                try FileReplacement.write(bytes, to: path, on: folder.disk)
+            }
         }
         raisedLevel = level
     }

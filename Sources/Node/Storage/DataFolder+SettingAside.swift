@@ -136,7 +136,7 @@ extension DataFolder {
             try disk.rename("\(path)/\(entry)", to: "\(old)/\(entry)")
         }
         // The marker moves last: without it the remaining entries would have no known owner.
-        let entries = ["journal"] + CorruptionMarker.fileNames + [markerName]
+        let entries = ["journal", stagingName] + CorruptionMarker.fileNames + [markerName]
         for entry in entries where try disk.names(in: hidden).contains(entry) {
             for folder in [old, path] { try disk.syncFolder(folder) }
             try disk.rename("\(hidden)/\(entry)", to: "\(old)/.kv/\(entry)")
@@ -167,7 +167,7 @@ extension DataFolder {
         name != ".kv" && name != "lost+found" && !name.hasPrefix(oldPrefix)
     }
 
-    private static func freeName(
+    static func freeName(
         _ path: String, type: String, _ disk: any StorageDisk
     ) throws(StorageError) -> String {
         let names = try disk.names(in: path)

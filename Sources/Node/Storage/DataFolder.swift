@@ -1,4 +1,5 @@
 public import KVProtocols
+internal import Synchronization
 
 /// A node's folder on a disk: opened by one process at a time, readable only by its owner, and marked with the type of
 /// its backend.
@@ -10,7 +11,7 @@ public final class DataFolder: Sendable {
 
     /// The folder's path: absolute and without links when it was opened by `init(path:backendType:)`.
     public let path: String
-    /// The type of the backend that lives here.
+    /// The type of the backend that lives here, as of the opening.
     public let backendType: String
     /// A random number from the creation of the folder.
     public let identity: UInt64
@@ -22,6 +23,9 @@ public final class DataFolder: Sendable {
     public let ballast: Ballast
     let disk: any StorageDisk
     private let lock: any StorageLock
+    private let mark: Mutex<FolderMark>
+    /// Held while the marker file is written, so that readers of `mark` never wait for the disk.
+    private let markWriting = Mutex(())
 
     /// Opens the folder, or creates it (mode 0700, with missing parents). The folder may be a link, or lie behind one.
     ///
@@ -51,6 +55,7 @@ public final class DataFolder: Sendable {
         try DataFolder.requireOwn(path, disk)
         try DataFolder.makeDurable(hidden, disk)
         lock = try ballast.relieving { () throws(StorageError) in try disk.lock("\(hidden)/lock") }
+        let found: FolderMark
         do throws(StorageError) {
             try DataFolder.refuseConverted(path, disk)
             try DataFolder.refuseConverting(path, disk)
@@ -60,27 +65,45 @@ public final class DataFolder: Sendable {
             try DataFolder.makeDurable("\(hidden)/journal", disk)
             // The marker is read only now, because another process may have written it before it released the lock.
             if try disk.names(in: hidden).contains(DataFolder.markerName) {
-                let mark = try DataFolder.readMarker(
-                    "\(hidden)/\(DataFolder.markerName)", type: backendType, disk)
-                (identity, level, isNew) = (mark.identity, mark.level, false)
+                found = try DataFolder.readMarker("\(hidden)/\(DataFolder.markerName)", type: backendType, disk)
+                isNew = false
             } else {
                 try DataFolder.requireNoJournal("\(hidden)/journal", disk)
                 guard let newIdentity else {
                     throw StorageError(.foreign, "the directory contains no node data", path: path)
                 }
-                (identity, level, isNew) = (newIdentity, ClusterLevel.oldest, true)
-                try DataFolder.write(FolderMark(type: backendType, identity: identity), into: hidden, disk)
+                (found, isNew) = (FolderMark(type: backendType, identity: newIdentity), true)
+                try DataFolder.write(found, into: hidden, disk)
             }
         } catch {
             lock.release()
             throw error
         }
+        (identity, level) = (found.identity, found.level)
+        mark = Mutex(found)
         if newIdentity != nil { ballast.resume() }
     }
 
     deinit { release() }
 
     var journal: JournalFolder { JournalFolder(disk: disk, path: "\(path)/.kv/journal") }
+
+    var currentMark: FolderMark { mark.locked { $0 } }
+
+    /// `level`, with the raises since the opening.
+    package var currentLevel: Int { currentMark.level }
+
+    /// Changes the marker, from any thread. `write` must durably replace the file at the path.
+    func replaceMark(
+        _ change: (inout FolderMark) -> Void, write: ([UInt8], _ path: String) throws(StorageError) -> Void
+    ) throws(StorageError) {
+        try markWriting.locked { _ throws(StorageError) in
+            var changed = currentMark
+            change(&changed)
+            try write(Array(changed.text.utf8), "\(path)/.kv/\(DataFolder.markerName)")
+            mark.locked { [changed] in $0 = changed }
+        }
+    }
 
     /// Lets other processes open the folder. Repeating it is harmless.
     public func release() { lock.release() }

@@ -139,7 +139,7 @@ struct FlushJob: Sendable {
 }
 
 extension StorageOperation {
-    fileprivate var metadataBytes: Int { if case .metadata(_, _, let bytes) = self { bytes?.count ?? 0 } else { 0 } }
+    var metadataBytes: Int { if case .metadata(_, _, let bytes) = self { bytes?.count ?? 0 } else { 0 } }
 }
 
 /// Gathers operations until there are enough for one `apply`.

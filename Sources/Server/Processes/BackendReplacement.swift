@@ -9,9 +9,9 @@ import KVSecurity
 import KVStorage
 import Logging
 
-/// Handles a changed backend in a node's configuration: the node begins with an empty backend, in the same folder, and
-/// gets its data from the other replicas while the cluster serves. The folder's old content is set aside and can be
-/// restored.
+/// Handles a changed backend in a node's configuration when the data cannot be converted: the node begins with an empty
+/// backend, in the same folder, and gets its data from the other replicas while the cluster serves. The folder's old
+/// content is set aside and can be restored.
 struct BackendReplacement {
     private static let interval = Duration.milliseconds(500)
 
@@ -136,7 +136,7 @@ struct BackendReplacement {
         logger.warning(
             """
             waiting for the other replicas: the old data can be replaced only while they are complete. \
-            Alternatively, restore the previous backend type or run `kv backend convert`
+            Alternatively, restore the previous backend type
             """,
             metadata: ["kv.node": "\(configuration.name)", "reason": "\(reason)"])
     }

@@ -46,15 +46,22 @@ package struct ControllerProcess {
 
     private func start(stopOnEndOfInput: Bool) async throws {
         let security = try ServerSecurity(folder: cluster.securityFolder, name: "controller")
+        let setup = BackendSetup(
+            configuration: configuration.backend, engines: engines, partitions: cluster.partitions, logger: logger)
+        let previous = try setup.previousBackend()
         let folder = try await StartRetry.whileFull(logger) {
-            try DataFolder(path: configuration.backend.path, backendType: configuration.backend.type)
+            try DataFolder(path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
         }
         FolderReport(folder).log(to: logger)
         try security.access?.keepClusterTokens(inDataDirectory: folder.path)
-        let backend = try await StartRetry.whileFull(logger) {
-            try await EngineOpening.open(
-                configuration.backend, of: engines, in: folder, partitions: cluster.partitions, logger: logger)
+        let changer = try await StartRetry.whileFull(logger) {
+            try await setup.open(in: folder, previous: previous, isIdle: true) { backend throws(StorageError) in
+                try Controller.metadataNames(in: backend)
+            }
         }
+        // The state is small. If the conversion fails, the controller runs on its previous backend.
+        changer.finishNow()
+        let backend = changer.backend
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         let controller = try await StartRetry.whileFull(logger) {
             try Controller(

@@ -1,5 +1,3 @@
-import KVBackends
-import KVConfiguration
 import KVProtocols
 import KVStorage
 import Logging
@@ -10,12 +8,11 @@ enum EngineOpening {
     /// forgotten `sqlite3` shell, has a transaction open in the engine's files, it retries every second.
     /// - Throws: the engine's errors except `.inUse`.
     static func open(
-        _ configuration: BackendConfiguration, of engines: [BackendFactory], in folder: DataFolder, partitions: Int,
-        logger: Logger
+        in folder: DataFolder, logger: Logger, with open: (_ path: String) throws(StorageError) -> any StorageBackend
     ) async throws -> any StorageBackend {
         var isWaiting = false
         while true {
-            switch attempt(configuration, of: engines, in: folder, partitions: partitions) {
+            switch attempt(in: folder, open) {
             case .success(let backend):
                 if isWaiting { logger.notice("backend lock released, resuming startup") }
                 return backend
@@ -32,15 +29,10 @@ enum EngineOpening {
     }
 
     private static func attempt(
-        _ configuration: BackendConfiguration, of engines: [BackendFactory], in folder: DataFolder, partitions: Int
+        in folder: DataFolder, _ open: (String) throws(StorageError) -> any StorageBackend
     ) -> Result<any StorageBackend, StorageError> {
         Result { () throws(StorageError) in
-            try folder.ballast.relieving { () throws(StorageError) in
-                try BackendRegistry.open(
-                    type: configuration.type,
-                    BackendContext(path: folder.path, partitions: partitions, options: configuration.options),
-                    in: engines)
-            }
+            try folder.ballast.relieving { () throws(StorageError) in try open(folder.backendPath) }
         }
     }
 }

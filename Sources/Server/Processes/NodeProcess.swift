@@ -17,6 +17,12 @@ import ServiceLifecycle
 
 /// Assembles a node from its configuration.
 package struct NodeProcess {
+    private struct OpenData {
+        let folder: DataFolder
+        let backend: MonitoredBackend
+        let changer: BackendChanger
+    }
+
     let cluster: ClusterConfiguration
     let configuration: NodeConfiguration
     let logger: Logger
@@ -35,27 +41,34 @@ package struct NodeProcess {
     ///   `NodeSucceeded`, `DamagedData` and `CorruptionRecovery.Rebuild` when the node has to begin anew: see `run`.
     func serve(stopOnEndOfInput: Bool) async throws {
         let security = try security
-        try await replacement(security).prepare()
+        let setup = BackendSetup(
+            configuration: configuration.backend, engines: engines, partitions: cluster.partitions, logger: logger)
+        let previous = try setup.previousBackend()
+        if previous == nil { try await replacement(security).prepare() }
         let folder = try await opening {
-            try DataFolder(path: configuration.backend.path, backendType: configuration.backend.type)
+            try DataFolder(path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
         }
         FolderReport(folder).log(to: logger)
         defer { folder.release() }
         try security.access?.keepClusterTokens(inDataDirectory: folder.path)
         let recovery = CorruptionRecovery(replacement(security))
         try await recovery.resume()
-        let backend = try await opening {
-            try await recovery.monitor(
-                EngineOpening.open(
-                    configuration.backend, of: engines, in: folder, partitions: cluster.partitions, logger: logger))
+        let changer = try await opening {
+            try await setup.open(in: folder, previous: previous, reserveBytes: configuration.limits.diskReserveBytes) {
+                [cluster] backend throws(StorageError) in
+                try Node.metadataNames(in: backend, partitions: cluster.partitions)
+            }
         }
+        defer { changer.stop() }
+        let backend = try await opening { try recovery.monitor(changer.backend) }
+        let data = OpenData(folder: folder, backend: backend, changer: changer)
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         try await ServerProcess.withLoops(1) { coreLoop in
             guard Self.httpThreads > 0 else {
-                return try await run(folder, backend, security, coreLoop.next(), coreLoop, stopOnEndOfInput)
+                return try await run(data, security, coreLoop.next(), coreLoop, stopOnEndOfInput)
             }
             try await ServerProcess.withLoops(Self.httpThreads) { httpLoops in
-                try await run(folder, backend, security, coreLoop.next(), httpLoops, stopOnEndOfInput)
+                try await run(data, security, coreLoop.next(), httpLoops, stopOnEndOfInput)
             }
         }
     }
@@ -83,14 +96,14 @@ package struct NodeProcess {
     }
 
     private func run(
-        _ folder: DataFolder, _ backend: MonitoredBackend, _ security: ServerSecurity, _ coreLoop: any EventLoop,
-        _ httpLoops: any EventLoopGroup, _ stopOnEndOfInput: Bool
+        _ data: OpenData, _ security: ServerSecurity, _ coreLoop: any EventLoop, _ httpLoops: any EventLoopGroup,
+        _ stopOnEndOfInput: Bool
     ) async throws {
+        let (folder, backend) = (data.folder, data.backend)
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
             let control = try ControlPlane(cluster: cluster, node: configuration)
-            let node = try await opening {
-                try makeNode(folder, backend, security, client, control, coreLoop)
-            }
+            let node = try await opening { try makeNode(data, security, client, control, coreLoop) }
+            try data.changer.start()
             if folder.ballast.isShort {
                 logger.warning(
                     """
@@ -122,18 +135,21 @@ package struct NodeProcess {
     }
 
     private func makeNode(
-        _ folder: DataFolder, _ backend: MonitoredBackend, _ security: ServerSecurity, _ client: HTTPClient,
-        _ control: ControlPlane, _ loop: any EventLoop
+        _ data: OpenData, _ security: ServerSecurity, _ client: HTTPClient, _ control: ControlPlane,
+        _ loop: any EventLoop
     ) throws -> Node {
-        try Node(
-            settings: settings, folder: folder, backend: backend, storageSettings: storageSettings,
-            controller: CorruptionReportingLink(
-                link: enrolled(
-                    control.link(
-                        HTTPControllerLink(
-                            scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
-                            certificates: security.certificates, access: security.access)), security), backend: backend),
-            loop: loop, logger: logger
+        var settings = settings
+        settings.currentBackend = { [changer = data.changer] in
+            let current = changer.current
+            return BackendLabel(type: current.type, name: current.name)
+        }
+        let http = HTTPControllerLink(
+            scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
+            certificates: security.certificates, access: security.access)
+        let link = BackendChangeLink(link: try enrolled(control.link(http), security), changer: data.changer)
+        return try Node(
+            settings: settings, folder: data.folder, backend: data.backend, storageSettings: storageSettings,
+            controller: CorruptionReportingLink(link: link, backend: data.backend), loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
                 identity: identity, listen: (configuration.peerListen.host, configuration.peerListen.port),

@@ -32,8 +32,9 @@ struct ConvertBackend: AsyncParsableCommand {
     var fromOption: [String] = []
 
     func run() async throws {
-        let target = try BackendPlace(to)
+        var target = try BackendPlace(to)
         let (source, partitions) = try BackendPlace.existing(from)
+        target.level = source.level
         guard source.path != target.path else {
             throw ValidationError(
                 "--to and --from must be different directories, because the old data is kept until the copy is verified"
@@ -85,6 +86,8 @@ struct BackendPlace {
     var type: String
     /// Absolute.
     var path: String
+    /// See `BackendContext.level`.
+    var level = ClusterLevel.oldest
 
     /// `TYPE:FOLDER`
     init(_ text: String) throws {
@@ -112,17 +115,22 @@ struct BackendPlace {
                 its new backend to complete the move, then use \(path)/.kv-old-...
                 """)
         }
-        guard let type = try DataFolder.occupant(of: path), let partitions = try FolderMarker.partitions(of: path)
+        guard let type = try DataFolder.occupant(of: path),
+            let partitions = try FolderMarker.partitions(of: DataFolder.backendPath(of: path))
         else {
             throw CommandFailure(.error, "\(path) is not a node's data directory")
         }
-        return (BackendPlace(type: type, path: path), partitions)
+        var place = BackendPlace(type: type, path: path)
+        place.level = try DataFolder.level(of: path)
+        return (place, partitions)
     }
 
     func place(options: [String: OptionValue]) -> StorageConversion.Place {
-        StorageConversion.Place(path: path, type: type) { [type, path] partitions throws(StorageError) in
-            try BackendRegistry.open(
-                type: type, BackendContext(path: path, partitions: partitions, options: options))
+        StorageConversion.Place(path: path, type: type) { [type, path, level] partitions throws(StorageError) in
+            var context = BackendContext(
+                path: try DataFolder.backendPath(of: path), partitions: partitions, options: options)
+            context.level = level
+            return try BackendRegistry.open(type: type, context)
         }
     }
 

@@ -12,7 +12,8 @@ PATHS = {
     "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
     "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
-    "/nodes/{name}/hand-over", "/policy", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire",
+    "/nodes/{name}/hand-over", "/nodes/{name}/compact",
+    "/policy", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire",
     "/nodes", "/partitions", "/map", "/events", "/stream", "/history", "/redis/describe", "/",
 }
 """What the servers' code tells apart."""
@@ -240,6 +241,8 @@ def departures(controller, leaving, staying):
     controller("POST", f"/nodes/{leaving.name}/drain?plan=true", 200)
     controller("POST", "/nodes/nobody/hand-over", 404, "unknown_node")
     controller("POST", f"/nodes/{staying.name}/hand-over", 202)
+    controller("POST", "/nodes/nobody/compact", 404, "unknown_node")
+    controller("POST", f"/nodes/{staying.name}/compact", 202)
     for action in ("drain", "undrain"):
         controller("POST", f"/nodes/{leaving.name}/{action}", 202)
         controller("GET", "/partitions", 200)

@@ -19,7 +19,47 @@ import Testing
         try await log.verify(at: [cluster.node(node)])
     }
 
-    @Test func `a backend exchanged in the configuration is filled from the other replicas while the cluster serves`()
+    /// Makes the directory look like that of a backend which this binary does not have.
+    private func retireBackend(of node: String, _ cluster: Cluster) throws {
+        let marker = "\(cluster.folder)/data/\(node)/.kv/backend"
+        let text = try String(contentsOfFile: marker, encoding: .utf8).replacing(/backend \w+/, with: "backend retired")
+        try text.write(toFile: marker, atomically: true, encoding: .utf8)
+    }
+
+    @Test func `all processes change their backend at once, and compact while the cluster serves`() async throws {
+        try await Cluster.with(.all("file")) { cluster in
+            let log = WriteLog()
+            try await fill(cluster, log)
+            let nodes = ["worker1", "worker2", "worker3", "worker4"]
+            for name in nodes + ["controller"] { await cluster.kill(name) }
+            let text = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
+            try text.replacing(/"type": "\w+"/, with: #""type": "lmdb""#)
+                .write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
+            for name in nodes + ["controller"] { try cluster.start(name) }
+            for name in nodes {
+                try await eventually("\(name) has converted its data") {
+                    let node = try await cluster.controller.get("/nodes/\(name)").json
+                    return node["backend"].string == "lmdb" && node["backend_change"]["state"].string == "finished"
+                }
+                let events = try await cluster.events(about: name)
+                #expect(events.contains("backend_change_finished") && !events.contains("node_replaced"))
+                let files = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.folder)/data/\(name)")
+                #expect(files.sorted() == [".backend-type", ".kv", "data.mdb", "lock.mdb"])
+            }
+            try await works(cluster, log, at: "worker2")
+
+            async let compacted = cluster.command("backend", "compact", "--all")
+            try await fill(cluster, log)
+            let result = try await compacted
+            #expect(result.status == 0, "\(result.errors)")
+            #expect(result.output.split(separator: "\n").map { $0.prefix(17) } == nodes.map { "compacted \($0)" })
+            for name in nodes { await cluster.kill(name) }
+            for name in nodes { try cluster.start(name) }
+            try await works(cluster, log, at: "worker3")
+        }
+    }
+
+    @Test func `a backend that cannot be converted is filled from the other replicas while the cluster serves`()
         async throws
     {
         try await Cluster.with(.all("file")) { cluster in
@@ -27,6 +67,7 @@ import Testing
             try await fill(cluster, log)
             let others = cluster.servers(without: ["worker2"])
             #expect(await cluster.stop("worker2") == 0)
+            try retireBackend(of: "worker2", cluster)
             try cluster.setBackend(of: "worker2", type: "lmdb", path: "data/worker2")
             try cluster.start("worker2")
             try await concurrently(0..<96) { index in
@@ -41,7 +82,7 @@ import Testing
             }
             #expect(try await cluster.events(about: "worker2").contains("node_replaced"))
             try await works(cluster, log, at: "worker2")
-            let aside = "\(cluster.folder)/data/worker2/.kv-old-file"
+            let aside = "\(cluster.folder)/data/worker2/.kv-old-retired"
             #expect(try FileManager.default.contentsOfDirectory(atPath: aside).contains { $0.hasPrefix("key-") })
         }
     }
@@ -53,6 +94,7 @@ import Testing
             try await fill(cluster, log)
             await cluster.kill("worker1")
             #expect(await cluster.stop("worker2") == 0)
+            try retireBackend(of: "worker2", cluster)
             try cluster.setBackend(of: "worker2", type: "lmdb", path: "data/worker2")
             try cluster.start("worker2")
             try await eventually("worker2 says what it waits for") {
@@ -60,7 +102,7 @@ import Testing
             }
             let content = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.folder)/data/worker2")
             #expect(content.contains { $0.hasPrefix("key-") })
-            #expect(!content.contains(".kv-old-file"))
+            #expect(!content.contains(".kv-old-retired"))
             try cluster.start("worker1")
             try await eventually("worker2 works with its new backend") {
                 let node = try await cluster.controller.get("/nodes/worker2").json

@@ -161,6 +161,14 @@ class Cluster:
     def wipe(self, name):
         shutil.rmtree(self.data(name), ignore_errors=True)
 
+    def copy_in_progress(self, name):
+        """Which copy of a backend change or compaction the directory shows: "first", "second" or None."""
+        hidden = os.path.join(self.data(name), ".kv")
+        if not os.path.isdir(os.path.join(hidden, "staging")):
+            return None
+        with open(os.path.join(hidden, "backend"), "rb") as marker:
+            return "second" if b" staged" in marker.readline() else "first"
+
     def copy_data(self, name, target):
         """A copy of the folder, with holes and attributes; of a server that does not run, or is paused."""
         subprocess.run(["cp", "-a", "--sparse=always", self.data(name), target], check=True)
@@ -194,6 +202,8 @@ class Cluster:
             node = states.get(name, {"state": "unheard of", "reasons": []})
             if node["state"] != "up":
                 problems.append(f"{name} is {node['state']}: {'; '.join(node['reasons'])}")
+            elif node.get("backend_change", {}).get("state") == "running":
+                problems.append(f"{name} is still rewriting its backend: {node['backend_change']}")
         for partition in self.ask("/partitions")["partitions"]:
             wrong = [] if partition["state"] == "ok" else [partition["state"]]
             wrong += ["lagging"] if partition["lagging"] else []

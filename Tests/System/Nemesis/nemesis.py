@@ -4,6 +4,7 @@ import json
 import re
 import time
 
+import faults_backends
 import faults_data
 import faults_disk
 import faults_members
@@ -25,6 +26,7 @@ ALL = {
         *faults_data.FAULTS,
         *faults_members.FAULTS,
         *faults_sharing.FAULTS,
+        *faults_backends.FAULTS,
     )
 }
 DEFAULT = tuple(ALL)

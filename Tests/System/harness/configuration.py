@@ -1,6 +1,7 @@
 """Cluster configuration files, and the command lines that use them."""
 
 import json
+import os
 
 from .ports import host_port
 
@@ -34,8 +35,10 @@ def majority(replicas):
 
 
 def write(path, content):
-    with open(path, "w") as file:
+    """Atomically, because a server may be starting."""
+    with open(f"{path}.new", "w") as file:
         json.dump(content, file, indent=2)
+    os.replace(f"{path}.new", path)
 
 
 def server_command(executable, path, name):

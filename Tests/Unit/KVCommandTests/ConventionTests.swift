@@ -21,6 +21,12 @@ import Testing
     @Test(arguments: ["", "s", "5x", "-1", "-1s", "nan", "inf", "1e99", "1m5", "1..2s", "5 s", "999999999d"])
     func `invalid durations are rejected`(text: String) { #expect(DurationArgument<Seconds>(argument: text) == nil) }
 
+    @Test func `sizes have units`() {
+        let sizes = ["100", "4KiB", "4k", "2kB", "1.5MiB", "1 GiB"].map { ByteSize.parse($0) }
+        #expect(sizes == [100, 4096, 4096, 2000, 1_572_864, 1 << 30])
+        for text in ["", "KiB", "0.5", "-1KiB", "4x", "1e3", "99999999999GiB"] { #expect(ByteSize.parse(text) == nil) }
+    }
+
     @Test func `bare numbers keep their unit`() throws {
         let put = try #require(try parse("put k v --timeout 70 --ttl 70") as? Put)
         #expect(put.target.timeout == 70 && put.ttl?.seconds == 70)
@@ -102,6 +108,14 @@ import Testing
         var node = NodeDocument(name: "w1", state: .draining, reasons: [], weight: 1)
         node.replicas = replicas
         #expect(NodesDocument(nodes: [node]).table.rows[0][1] == state)
+    }
+
+    @Test func `the node table has readable sizes and the name of a plugin`() {
+        var node = NodeDocument(name: "a", state: .up, reasons: [], weight: 100)
+        node.backend = "plugin"
+        #expect(NodesDocument(nodes: [node]).table.rows[0][3...5] == ["plugin", "0", "0 B"])
+        (node.backendName, node.keys, node.bytesOnDisk) = ("page", 1_234_567, 293_552_128)
+        #expect(NodesDocument(nodes: [node]).table.rows[0][3...5] == ["page (plugin)", "1,234,567", "280 MiB"])
     }
 
     @Test func `the default endpoints match the built-in configuration`() throws {

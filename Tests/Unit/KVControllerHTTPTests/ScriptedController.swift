@@ -116,6 +116,7 @@ final class ScriptedController: ControllerService {
     func tokens() throws -> TokensDocument { throw unscripted }
     func replaceToken(_ name: String, with token: TokenLedger.Token?) throws -> TokensDocument { throw unscripted }
 
+    func compact(_ name: String) async throws { try ask("compact \(name)") }
     func undrain(_ name: String) async throws { try ask("undrain \(name)") }
     func remove(_ name: String) async throws { try ask("remove \(name)") }
     func handOver(_ name: String) async throws { try ask("hand over \(name)") }

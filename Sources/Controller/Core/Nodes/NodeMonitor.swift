@@ -22,6 +22,7 @@ final class NodeMonitor {
     private var alerts = NodeAlerts()
 
     private let settings: ControllerSettings
+    private(set) var backendChanges = BackendChanges()
     private let store: StateStore
     private let clock: ControllerClock
     private let startedAt: Int
@@ -64,6 +65,7 @@ final class NodeMonitor {
         clocks.noteClock(heartbeat, clock: clock)
         alerts.noteQuarantines(heartbeat, now: now, events: store.events)
         alerts.noteDegradation(heartbeat, view, events: store.events)
+        backendChanges.hear(heartbeat, view, events: store.events)
         if let change = detector.heard(heartbeat.node, healthy: heartbeat.health.ok, now: now) { note(change) }
     }
 
@@ -82,6 +84,10 @@ final class NodeMonitor {
             )
         }
         return true
+    }
+
+    func requestCompaction(of name: String) throws(ControllerError) {
+        try backendChanges.requestCompaction(of: name, view, wall: clock.wall())
     }
 
     func exempt(_ nodes: Set<NodeID>) { detector.exempt = nodes }
@@ -109,6 +115,7 @@ final class NodeMonitor {
         traffic.forget(node)
         clocks.forget(node)
         alerts.forget(node)
+        backendChanges.forget(node)
         blockages[node] = nil
     }
 

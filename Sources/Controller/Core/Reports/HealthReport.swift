@@ -139,7 +139,7 @@ struct HealthReport {
     private func notes() -> [String] {
         [
             changes.changeNotes(), UpgradeStatus(view: view).notes(), PolicyStatus(view: view).notes(alarm: alarm),
-            SystemReport(view: view).notes(),
+            SystemReport(view: view).notes(), BackendChanges.notes(view),
             nameNotes(), asideNotes(), certificateNotes(), accessNotes,
         ].flatMap { $0 }
     }

@@ -110,6 +110,18 @@ struct ControllerStore: StatePersistence {
         if !batch.isEmpty { try backend.apply(batch) }
     }
 
+    static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
+        var names = [headName] + (0..<EventLog.segments).map { "events_\($0)" }
+        for slot in 0...1 {
+            var part = 0
+            while try backend.metadata(.node, partName(slot, part)) != nil {
+                names.append(partName(slot, part))
+                part += 1
+            }
+        }
+        return names
+    }
+
     private static func partName(_ slot: Int, _ part: Int) -> String { "map_\(slot)_\(part)" }
 
     private func encode(_ value: some Encodable) throws(StorageError) -> [UInt8] {

@@ -40,7 +40,8 @@ struct PartitionStore: ReplicaStore {
     }
 
     /// A name in the node's metadata, which older versions ignore. The value is a version in its text form.
-    private var quarantineName: String { "quarantine_\(partition)" }
+    static func quarantineName(of partition: PartitionID) -> String { "quarantine_\(partition)" }
+    private var quarantineName: String { Self.quarantineName(of: partition) }
 
     var state: PartitionState { storage.state(of: partition) }
     var newest: Version { storage.newest(of: partition) }

@@ -1,0 +1,105 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Requests for compaction, and the events and notes about nodes that rewrite their backends. The nodes do the work and
+/// keep serving, so nothing here affects placement or has to survive a restart of the controller.
+struct BackendChanges {
+    private struct Request {
+        var id: UInt64
+        var boot: UInt64
+        var until: Int
+    }
+
+    private static let requestMilliseconds = 30_000
+    /// The limit for a node's text in a message, in characters.
+    private static let longestText = 500
+
+    private var requests: [NodeID: Request] = [:]
+    private var announced: [NodeID: BackendChange] = [:]
+
+    /// Repeating the call before the node has begun is harmless.
+    mutating func requestCompaction(of name: String, _ view: ClusterView, wall: Int) throws(ControllerError) {
+        let node = try view.member(name)
+        guard view.detector.isLive(node.id), let report = view.reports[node.id] else {
+            throw ControllerError(.conflict, "\(name) is not up. Start it first.")
+        }
+        guard report.level ?? ClusterLevel.oldest >= ClusterLevel.compaction else {
+            throw ControllerError(.conflict, "\(name) runs an older release, which cannot compact. Upgrade it first.")
+        }
+        if let change = report.backendChange, change.state == .running {
+            throw ControllerError(.conflict, "\(Self.progress(of: change, on: name)). Wait until it has finished.")
+        }
+        guard compaction(for: report, now: view.now) == nil else { return }
+        let now = UInt64(max(0, wall))
+        requests[node.id] = Request(
+            id: report.backendChange?.id == now ? now + 1 : now, boot: report.boot,
+            until: view.now + Self.requestMilliseconds)
+    }
+
+    /// The request to send in the reply to this heartbeat.
+    func compaction(for heartbeat: Heartbeat, now: Int) -> UInt64? {
+        guard let request = requests[heartbeat.node], request.boot == heartbeat.boot, now < request.until,
+            request.id != heartbeat.backendChange?.id
+        else { return nil }
+        return request.id
+    }
+
+    mutating func hear(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
+        guard let change = heartbeat.backendChange else { return }
+        let previous = announced.updateValue(change, forKey: heartbeat.node)
+        // A controller of level 5 could not read these kinds of event after a rollback.
+        guard previous?.id != change.id || previous?.state != change.state,
+            view.clusterMap?.level ?? ClusterLevel.oldest > ClusterLevel.oldest
+        else { return }
+        let (kind, message) = Self.event(for: change, on: heartbeat.name)
+        // A node keeps reporting its last change, which an earlier controller may have logged.
+        if previous == nil {
+            let kinds: [ClusterEvent.Kind] = [.backendChangeStarted, .backendChangeFinished, .backendChangeFailed]
+            let last = events.eventLog.events.last { $0.node == heartbeat.name && kinds.contains($0.kind) }
+            guard last?.message != message else { return }
+        }
+        events.log(kind, change.state == .failed ? .warning : .info, message, node: heartbeat.name)
+    }
+
+    mutating func forget(_ node: NodeID) {
+        requests[node] = nil
+        announced[node] = nil
+    }
+
+    static func notes(_ view: ClusterView) -> [String] {
+        view.state.members.compactMap { member in
+            guard view.detector.isLive(member.id), let report = view.reports[member.id] else { return nil }
+            if let change = report.backendChange {
+                if change.state == .running { return progress(of: change, on: member.name) }
+                if change.state == .failed { return event(for: change, on: member.name).message }
+            }
+            guard report.gainsFromMigration == true else { return nil }
+            return "\(member.name) would be smaller and faster in its backend's newer format. To migrate it, run kv "
+                + "backend compact \(member.name)"
+        }
+    }
+
+    private static func activity(_ change: BackendChange) -> String {
+        let (from, to) = (change.from.prefix(longestText), change.to.prefix(longestText))
+        return change.isCompaction ? "compacting its \(to) backend" : "changing its backend from \(from) to \(to)"
+    }
+
+    private static func progress(of change: BackendChange, on name: String) -> String {
+        "\(name) is \(activity(change)): \(change.percent)% done"
+    }
+
+    private static func event(for change: BackendChange, on name: String) -> (kind: ClusterEvent.Kind, message: String)
+    {
+        switch change.state {
+        case .running: return (.backendChangeStarted, "\(name) is \(activity(change))")
+        case .finished:
+            let sizes = "\(Wording.bytes(change.bytesBefore)) before, \(Wording.bytes(change.bytesAfter ?? 0)) now"
+            return (.backendChangeFinished, "\(name) has finished \(activity(change)): \(sizes)")
+        case .failed:
+            let reason = (change.error ?? "").prefix(longestText)
+            let outcome = change.isCompaction ? "It keeps serving" : "It keeps serving, and will try again"
+            return (.backendChangeFailed, "\(name) could not finish \(activity(change)) (\(reason)). \(outcome)")
+        }
+    }
+}

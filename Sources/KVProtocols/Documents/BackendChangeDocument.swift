@@ -1,0 +1,32 @@
+/// A node's latest backend change or compaction since its process started.
+package struct BackendChangeDocument: Codable, Hashable, Sendable {
+    package struct State: DocumentWord {
+        package let rawValue: String
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        package static let running: State = "running"
+        package static let finished: State = "finished"
+        package static let failed: State = "failed"
+    }
+
+    package var id: String
+    /// The backends' names, which are equal for a compaction.
+    package var from: String
+    package var to: String
+    package var state: State
+    package var percent: Int
+    package var bytesBefore: UInt64
+    package var bytesAfter: UInt64?
+    package var error: String?
+
+    package init(id: String, from: String, to: String, state: State, percent: Int, bytesBefore: UInt64) {
+        (self.id, self.from, self.to, self.state) = (id, from, to, state)
+        (self.percent, self.bytesBefore) = (percent, bytesBefore)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case id, from, to, state, percent, error
+        case bytesBefore = "bytes_before"
+        case bytesAfter = "bytes_after"
+    }
+}

@@ -1,0 +1,220 @@
+package import KVProtocols
+internal import Synchronization
+
+/// Converts a data directory to another backend, or compacts it, while its process serves.
+///
+/// The data is copied twice: to `.kv/staging`, and then back to the data directory, where users and older releases
+/// expect it. Moving the files would be faster, but a backend must be closed for that, and reads would have to wait
+/// until it has opened again. Each copy is verified before its source is deleted. After a crash, the copy that was in
+/// progress starts over.
+package final class BackendChanger: Sendable {
+    /// A type of backend with its options.
+    package struct Choice: Sendable {
+        package var type: String
+        /// The name to show, which a plugin chooses itself.
+        package var name: String
+        /// Opens or creates the store in a directory.
+        package var open: @Sendable (_ path: String) throws(StorageError) -> any StorageBackend
+
+        package init(
+            type: String, name: String, open: @escaping @Sendable (String) throws(StorageError) -> any StorageBackend
+        ) {
+            (self.type, self.name, self.open) = (type, name, open)
+        }
+    }
+
+    package struct Settings: Sendable {
+        package var partitions: Int
+        /// The free disk space, in bytes, that a copy must leave.
+        package var reserveBytes = 0
+        /// Set if nothing writes to the backend until `finishNow` has returned.
+        package var isIdle = false
+        /// The names of the metadata in the node's scope, apart from the storage's own.
+        package var metadataNames: @Sendable (any StorageBackend) throws(StorageError) -> [String]
+        /// See `DataFolder.removeLeftovers`.
+        package var openLeftover: @Sendable (String) throws(StorageError) -> any StorageBackend
+        /// Called when a change starts, finishes or fails.
+        package var notify: @Sendable (BackendChange) -> Void = { _ in }
+        var limits = LiveCopy.stepLimits
+
+        package init(
+            partitions: Int, metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String],
+            openLeftover: @escaping @Sendable (String) throws(StorageError) -> any StorageBackend
+        ) {
+            (self.partitions, self.metadataNames, self.openLeftover) = (partitions, metadataNames, openLeftover)
+        }
+    }
+
+    private struct State {
+        var current: Choice
+        /// Set while there is work to do, or to retry.
+        var target: Choice?
+        var change: BackendChange?
+        var isStopping = false
+    }
+
+    private static let firstRetryMilliseconds = 10_000
+    private static let lastRetryMilliseconds = 600_000
+    private static let stopped = StorageError(.closed, "the process is stopping")
+
+    package let backend: ChangingBackend
+    private let folder: DataFolder
+    private let settings: Settings
+    private let state: Monitor<State>
+    private let thread = Mutex<WorkerThread?>(nil)
+
+    /// - Parameters:
+    ///   - opened: the backend in `folder.backendPath`, which `current` describes.
+    ///   - target: the backend to change to, if any. An interrupted change is completed in either case.
+    package init(
+        _ opened: any StorageBackend, as current: Choice, changingTo target: Choice?, in folder: DataFolder,
+        settings: Settings
+    ) {
+        backend = ChangingBackend(opened, changesType: target != nil, isIdle: settings.isIdle) {
+            folder.currentMark.level
+        }
+        (self.folder, self.settings) = (folder, settings)
+        let target = target ?? (folder.currentMark.isStaged ? current : nil)
+        let change = target.map { BackendChange(id: Clocks.wallMilliseconds(), from: current.name, to: $0.name) }
+        state = Monitor(State(current: current, target: target, change: change))
+    }
+
+    /// The backend that serves now.
+    package var current: Choice { state.look { $0.current } }
+
+    /// The latest change, which may have ended.
+    package var change: BackendChange? { state.look { $0.change } }
+
+    /// Does pending and later work on a thread, until `stop` is called or the backend is closed. A failed conversion is
+    /// retried after 10 seconds, and then at growing intervals.
+    package func start() throws(StorageError) {
+        let started = try WorkerThread("kv-changer") { [self] in run() }
+        thread.locked { $0 = started }
+        backend.onClose { [weak self] in self?.stop() }
+    }
+
+    /// Abandons a copy in progress, and waits until it has been deleted.
+    package func stop() {
+        state.update { $0.isStopping = true }
+        thread.locked { $0.take()?.join() }
+    }
+
+    /// Requests a compaction, or the immediate retry of a failed conversion. Ignored while a change is running.
+    package func compact(id: UInt64) {
+        state.update { state in
+            guard state.change?.id != id, state.change?.state != .running else { return }
+            let target = state.target ?? state.current
+            (state.target, state.change) = (target, BackendChange(id: id, from: state.current.name, to: target.name))
+        }
+    }
+
+    private func run() {
+        var delay = Self.firstRetryMilliseconds
+        while state.wait({ $0.isStopping ? false : $0.target.map { _ in true } }) {
+            finishNow()
+            guard state.look({ $0.change?.state == .failed && $0.target != nil }) else { continue }
+            _ = state.wait(milliseconds: delay) { $0.isStopping || $0.change?.state == .running ? () : nil }
+            delay = min(2 * delay, Self.lastRetryMilliseconds)
+        }
+    }
+
+    /// Makes one attempt at the pending change on the calling thread. `change` has the outcome.
+    package func finishNow() {
+        guard let target = state.look({ $0.target }) else { return }
+        do throws(StorageError) {
+            let before = try backend.statistics().bytesOnDisk
+            report(targetRemains: true) { ($0.state, $0.error, $0.bytesBefore) = (.running, nil, before) }
+            // A backend that is not durable has nothing on disk to compact.
+            if backend.capabilities.durable || change?.isCompaction == false {
+                if !folder.currentMark.isStaged { try move(to: target, percents: 0..<50) }
+                try move(to: target, percents: 50..<100)
+            }
+            let after = try backend.statistics().bytesOnDisk
+            report(targetRemains: false) { ($0.state, $0.percent, $0.bytesAfter) = (.finished, 100, after) }
+        } catch {
+            guard !state.look({ $0.isStopping }) else { return }
+            // A failed compaction is not retried, unless it has left the data in the staging directory.
+            let isInPlace = !folder.currentMark.isStaged && (current.type, current.name) == (target.type, target.name)
+            report(targetRemains: !isInPlace) { ($0.state, $0.error) = (.failed, error.description) }
+        }
+    }
+
+    private func report(targetRemains: Bool, _ update: (inout BackendChange) -> Void) {
+        let change = state.update { state -> BackendChange? in
+            guard var change = state.change else { return nil }
+            update(&change)
+            state.change = change
+            if !targetRemains { state.target = nil }
+            return change
+        }
+        if let change { settings.notify(change) }
+    }
+
+    /// Copies the data to the directory's other place, and deletes it in this one.
+    private func move(to target: Choice, percents: Range<Int>) throws(StorageError) {
+        // After an uncertain switch, the other place must not be touched.
+        guard try !backend.dropCopy().isNeeded else {
+            throw StorageError(.poisoned, "an earlier attempt could not be recorded; restart the node")
+        }
+        try folder.removeLeftovers(open: settings.openLeftover)
+        let previous: any StorageBackend
+        do throws(StorageError) {
+            try copy(to: target, percents: percents)
+            previous = try switchOver(to: target)
+        } catch {
+            let (copy, isNeeded) = try backend.dropCopy()
+            if isNeeded { try copy?.close() } else { try discard(copy) }
+            throw error
+        }
+        state.update { $0.current = target }
+        try discard(previous)
+    }
+
+    private func copy(to target: Choice, percents: Range<Int>) throws(StorageError) {
+        let space = SpaceCheck(folder: folder, reserveBytes: settings.reserveBytes)
+        try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))
+        let work = 2 * Double(max(1, try backend.statistics().keys))
+        let path = try folder.sparePath()
+        try backend.beginCopy(partitions: settings.partitions, limits: settings.limits) { () throws(StorageError) in
+            try target.open(path)
+        }
+        guard backend.capabilities.durable, try backend.withCopy({ $0.target.capabilities.durable }) else {
+            throw StorageError(.unsupported, "both backends must store their data on disk; wipe the data directory")
+        }
+        while try !backend.withCopy({ $0.isVerified }) {
+            if state.look({ $0.isStopping }) { throw Self.stopped }
+            try space.require(0)
+            let handled = try backend.withCopy { copy throws(StorageError) in
+                try copy.step()
+                return copy.handledRecords
+            }
+            let share = min(1, Double(handled) / work)
+            state.look { $0.change?.percent = percents.lowerBound + Int(share * Double(percents.count - 1)) }
+        }
+        guard !folder.currentMark.isStaged else { return }
+        // The second copy is as large as the first, and gets the space of the original.
+        let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
+        try space.require(size - min(size, backend.statistics().bytesOnDisk))
+    }
+
+    /// Waits for the end of a flush. Returns the previous backend.
+    private func switchOver(to target: Choice) throws(StorageError) -> any StorageBackend {
+        while true {
+            let previous = try backend.switchToCopy(nodeNames: settings.metadataNames) { () throws(StorageError) in
+                try folder.switchPlace(toBackend: target.type)
+            }
+            if let previous { return previous }
+            if state.wait(milliseconds: 2, { $0.isStopping ? () : nil }) != nil { throw Self.stopped }
+        }
+    }
+
+    private func discard(_ unused: (any StorageBackend)?) throws(StorageError) {
+        do throws(StorageError) {
+            try unused?.destroy()
+        } catch {
+            // A backend that has failed cannot delete itself. Its files are removed as leftovers.
+            try unused?.close()
+        }
+        try folder.removeLeftovers(open: settings.openLeftover)
+    }
+}

@@ -1,0 +1,205 @@
+package import KVProtocols
+internal import Synchronization
+
+/// A backend that can be replaced by a copy of itself while it is in use. Reads never wait for the copy; batches take
+/// turns with its steps.
+///
+/// `@unchecked Sendable`: `writing` is touched only inside `inTurn`.
+package final class ChangingBackend: StorageBackend, @unchecked Sendable {
+    /// A backend and the calls that are reading it.
+    private final class Served: Sendable {
+        let backend: any StorageBackend
+        let capabilities: BackendCapabilities
+        let readers = Atomic(0)
+
+        init(_ backend: any StorageBackend, capabilities: BackendCapabilities) {
+            (self.backend, self.capabilities) = (backend, capabilities)
+        }
+    }
+
+    private struct Writing {
+        var copy: LiveCopy?
+        /// Why `copy` no longer follows the backend.
+        var copyFailure: StorageError?
+        /// Set when a later start may open either copy, so that neither may change.
+        var poison: StorageError?
+        /// False at first: a crash may have torn a batch, and only the next complete flush repairs that.
+        var isBetweenFlushes: Bool
+        var permittedLevel = 0
+    }
+
+    private let served: Mutex<Served>
+    private let level: @Sendable () -> Int
+    private let turns = Monitor((next: 0, current: 0))
+    private let beforeClose = Mutex<(@Sendable () -> Void)?>(nil)
+    private let gains = Atomic(false)
+    private var writing: Writing
+
+    /// - Parameters:
+    ///   - changesType: whether another type of backend will take over. Batches then count as not atomic until it has,
+    ///     because a flush that was planned for this backend may reach the other one.
+    ///   - isIdle: whether no flush is pending or will begin before the change is complete.
+    ///   - level: the `ClusterLevel` whose formats the data directory permits.
+    init(_ backend: any StorageBackend, changesType: Bool, isIdle: Bool, level: @escaping @Sendable () -> Int) {
+        var capabilities = backend.capabilities
+        if changesType { capabilities.atomicBatches = false }
+        served = Mutex(Served(backend, capabilities: capabilities))
+        writing = Writing(isBetweenFlushes: isIdle)
+        self.level = level
+    }
+
+    private var current: any StorageBackend { served.locked { $0 }.backend }
+
+    private func reading<Value>(_ body: (any StorageBackend) throws(StorageError) -> Value) throws(StorageError)
+        -> Value
+    {
+        let served = served.locked { served in
+            served.readers.add(1, ordering: .relaxed)
+            return served
+        }
+        defer { served.readers.subtract(1, ordering: .releasing) }
+        return try body(served.backend)
+    }
+
+    /// Callers proceed in order of arrival. With a mutex, the copy could starve the flusher.
+    private func inTurn<Value>(_ body: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+        let ticket = turns.look { turns in
+            defer { turns.next += 1 }
+            return turns.next
+        }
+        turns.wait { $0.current == ticket ? () : nil }
+        defer { turns.update { $0.current += 1 } }
+        return try body()
+    }
+
+    // MARK: StorageBackend
+
+    package var capabilities: BackendCapabilities { served.locked { $0 }.capabilities }
+
+    package func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+        try reading { backend throws(StorageError) in try backend.read(partition, key) }
+    }
+
+    package func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
+        try reading { backend throws(StorageError) in try backend.version(partition, key) }
+    }
+
+    package func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
+        try reading { backend throws(StorageError) in try backend.scan(request) }
+    }
+
+    package func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
+        try reading { backend throws(StorageError) in try backend.metadata(scope, name) }
+    }
+
+    package func statistics() throws(StorageError) -> BackendStatistics {
+        try reading { backend throws(StorageError) in
+            gains.store((backend as? any UpgradableBackend)?.gainsFromMigration == true, ordering: .relaxed)
+            return try backend.statistics()
+        }
+    }
+
+    /// `UpgradableBackend.gainsFromMigration` as of the last `statistics`, so that a heartbeat never waits for the disk.
+    package var gainsFromMigration: Bool { gains.load(ordering: .relaxed) }
+
+    /// A failure of the copy does not fail the batch; it ends the copy.
+    package func apply(_ batch: [StorageOperation]) throws(StorageError) {
+        try inTurn { () throws(StorageError) in
+            if let poison = writing.poison { throw poison }
+            writing.isBetweenFlushes = false
+            do throws(StorageError) {
+                try permitFormats()
+                try current.apply(batch)
+            } catch {
+                // Part of the batch may have been applied. If the disk is full, the node also needs the copy's space.
+                writing.copyFailure = error
+                throw error
+            }
+            if case .metadata(.node, StorageCheckpoint.name, _)? = batch.last { writing.isBetweenFlushes = true }
+            guard writing.copyFailure == nil else { return }
+            do throws(StorageError) { try writing.copy?.repeatInTarget(batch) } catch { writing.copyFailure = error }
+        }
+    }
+
+    private func permitFormats() throws(StorageError) {
+        let level = level()
+        guard level > writing.permittedLevel else { return }
+        do throws(StorageError) {
+            try (current as? any UpgradableBackend)?.permitFormats(of: level)
+        } catch  where error.code == .full {
+            // The old format keeps working, and the batch may be one that frees space.
+        }
+        writing.permittedLevel = level
+    }
+
+    package func close() throws(StorageError) {
+        beforeClose.locked { $0.take() }?()
+        try current.close()
+    }
+
+    package func destroy() throws(StorageError) {
+        beforeClose.locked { $0.take() }?()
+        try current.destroy()
+    }
+
+    // MARK: Changing
+
+    /// - Parameter stop: must end all use of the calls below before it returns.
+    func onClose(_ stop: @escaping @Sendable () -> Void) { beforeClose.locked { $0 = stop } }
+
+    /// Begins a copy, which must end with `switchToCopy` or `dropCopy`.
+    func beginCopy(
+        partitions: Int, limits: FlushJob.Limits, open: @escaping () throws(StorageError) -> any StorageBackend
+    ) throws(StorageError) {
+        let copy = try LiveCopy(from: current, partitions: partitions, limits: limits, openTarget: open)
+        try inTurn { (writing.copy, writing.copyFailure) = (copy, nil) }
+    }
+
+    /// Runs `body` while no batch is being applied.
+    /// - Throws: the error that has ended the copy, if any.
+    func withCopy<Value>(_ body: (LiveCopy) throws(StorageError) -> Value) throws(StorageError) -> Value {
+        try inTurn { () throws(StorageError) in
+            if let failure = writing.copyFailure { throw failure }
+            guard let copy = writing.copy else { throw StorageError(.closed, "no copy is in progress") }
+            do throws(StorageError) {
+                return try body(copy)
+            } catch {
+                writing.copyFailure = error
+                throw error
+            }
+        }
+    }
+
+    /// Completes a verified copy and serves from it.
+    /// - Parameter commit: durably records the switch; `.poisoned` means that it may have.
+    /// - Returns: the previous backend, which no call uses any more; `nil` during a flush, when nothing was done.
+    func switchToCopy(
+        nodeNames: (any StorageBackend) throws(StorageError) -> [String], commit: () throws(StorageError) -> Void
+    ) throws(StorageError) -> (any StorageBackend)? {
+        let previous = try withCopy { copy throws(StorageError) -> Served? in
+            guard writing.isBetweenFlushes else { return nil }
+            try copy.copyMetadata(nodeNames: nodeNames(current))
+            do throws(StorageError) {
+                try commit()
+            } catch {
+                if error.code == .poisoned { writing.poison = error }
+                throw error
+            }
+            (writing.copy, writing.permittedLevel) = (nil, 0)
+            let next = Served(copy.target, capabilities: copy.target.capabilities)
+            return served.locked { served in
+                defer { served = next }
+                return served
+            }
+        }
+        guard let previous else { return nil }
+        while previous.readers.load(ordering: .acquiring) > 0 { _ = turns.wait(milliseconds: 1) { _ -> Void? in nil } }
+        return previous.backend
+    }
+
+    /// Ends the copy without switching to it.
+    /// - Returns: its backend, if one was opened, and whether it must be kept because a later start may use it.
+    func dropCopy() throws(StorageError) -> (target: (any StorageBackend)?, isNeeded: Bool) {
+        try inTurn { (writing.copy.take()?.target, writing.poison != nil) }
+    }
+}

@@ -1,0 +1,151 @@
+internal import KVProtocols
+
+/// Copies a backend that is in use into an empty one, and verifies the result.
+///
+/// Its steps alternate with the source's batches and never overlap them. A batch is repeated in the target for the keys
+/// that have been copied, so the target always equals the source up to the copy's position.
+final class LiveCopy {
+    /// The size of one step, during which the node cannot flush.
+    static let stepLimits = FlushJob.Limits(operations: 4_000, bytes: 4 << 20)
+
+    private enum Stage { case copying, verifying, verified }
+
+    private let source: any StorageBackend
+    private let openTarget: () throws(StorageError) -> any StorageBackend
+    private let partitions: Int
+    private let limits: FlushJob.Limits
+    private var stage = Stage.copying
+    private var partition = 0
+    /// The last key of `partition` that the current stage has handled.
+    private var lastKey: Key?
+    private(set) var target: any StorageBackend
+    /// Each record counts twice: when it is copied, and when it is verified.
+    private(set) var handledRecords: UInt64 = 0
+
+    init(
+        from source: any StorageBackend, partitions: Int, limits: FlushJob.Limits,
+        openTarget: @escaping () throws(StorageError) -> any StorageBackend
+    ) throws(StorageError) {
+        (self.source, self.partitions, self.limits, self.openTarget) = (source, partitions, limits, openTarget)
+        target = try openTarget()
+    }
+
+    var isVerified: Bool { stage == .verified }
+
+    /// Call after the source has applied `batch`. Metadata is left to `copyMetadata`.
+    func repeatInTarget(_ batch: [StorageOperation]) throws(StorageError) {
+        let copied = batch.filter { operation in
+            switch operation {
+            case .put(let partition, let key, _), .purge(let partition, let key): hasCopied(key, of: partition)
+            case .wipe: true
+            case .metadata: false
+            }
+        }
+        if !copied.isEmpty { try target.apply(copied) }
+    }
+
+    private func hasCopied(_ key: Key, of id: PartitionID) -> Bool {
+        guard stage == .copying, Int(id.rawValue) >= partition else { return true }
+        return Int(id.rawValue) == partition && lastKey.map { key <= $0 } == true
+    }
+
+    /// Copies or verifies the next records.
+    func step() throws(StorageError) {
+        switch stage {
+        case .copying:
+            var batch: [StorageOperation] = []
+            try walk { id, page throws(StorageError) in
+                batch += page.map { .put(id, $0.key, $0.record) }
+                return page.count
+            }
+            if !batch.isEmpty { try target.apply(batch) }
+            guard partition == partitions else { return }
+            // Verification must see what a restarted node would see.
+            try target.close()
+            target = try openTarget()
+            (stage, partition) = (.verifying, 0)
+        case .verifying:
+            try walk(verify)
+            if partition == partitions { stage = .verified }
+        case .verified: break
+        }
+    }
+
+    private typealias Page = [(key: Key, record: Record)]
+
+    /// Passes pages of the source to `handle`, which returns the number of records that it has dealt with. An empty
+    /// page ends a partition.
+    private func walk(_ handle: (PartitionID, Page) throws(StorageError) -> Int) throws(StorageError) {
+        var (records, bytes) = (0, 0)
+        while partition < partitions, records < limits.operations, bytes < limits.bytes {
+            let id = PartitionID(UInt16(partition))
+            let page = try nextPage(of: source, id)
+            let handled = page.prefix(try handle(id, page))
+            records += handled.count
+            bytes += handled.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
+            lastKey = handled.last?.key
+            if handled.isEmpty { partition += 1 }
+        }
+        handledRecords += UInt64(records)
+    }
+
+    private func nextPage(of backend: any StorageBackend, _ id: PartitionID) throws(StorageError) -> Page {
+        var pages = RecordPages(backend, id, after: lastKey, limits: limits)
+        return try pages.next() ?? []
+    }
+
+    /// The two backends may end their pages at different keys.
+    private func verify(_ id: PartitionID, _ expected: Page) throws(StorageError) -> Int {
+        let found: Page
+        do throws(StorageError) {
+            found = try nextPage(of: target, id)
+        } catch  where error.code == .damaged {
+            throw Self.mismatch("partition \(id)")
+        }
+        guard expected.isEmpty == found.isEmpty, zip(expected, found).allSatisfy({ $0 == $1 }) else {
+            throw Self.mismatch("partition \(id)")
+        }
+        return min(expected.count, found.count)
+    }
+
+    /// Copies and verifies all metadata. Call it last and between two flushes, when no value is half written.
+    /// - Parameter nodeNames: the names in the node's scope, apart from the storage's own.
+    func copyMetadata(nodeNames: [String]) throws(StorageError) {
+        var batch: [StorageOperation] = []
+        var bytes = 0
+        for index in 0..<partitions {
+            let id = PartitionID(UInt16(index))
+            let values =
+                try ConversionCopy.stateAndRegister(of: id, in: source)
+                + stored(.partition(id), [StorageCheckpoint.digestName])
+            batch += values
+            bytes += values.reduce(0) { $0 + $1.metadataBytes }
+            guard bytes >= limits.bytes || batch.count >= limits.operations else { continue }
+            try store(batch)
+            (batch, bytes) = ([], 0)
+        }
+        try store(batch + stored(.node, nodeNames + [StorageManifest.name, StorageCheckpoint.name]))
+    }
+
+    private func stored(_ scope: MetadataScope, _ names: [String]) throws(StorageError) -> [StorageOperation] {
+        var values: [StorageOperation] = []
+        for name in names {
+            if let bytes = try source.metadata(scope, name) { values.append(.metadata(scope, name, bytes)) }
+        }
+        return values
+    }
+
+    private func store(_ batch: [StorageOperation]) throws(StorageError) {
+        guard !batch.isEmpty else { return }
+        try target.apply(batch)
+        for case .metadata(let scope, let name, let bytes) in batch {
+            guard try target.metadata(scope, name) == bytes else { throw Self.mismatch("the metadata '\(name)'") }
+        }
+    }
+
+    private static func mismatch(_ what: String) -> StorageError {
+        StorageError(
+            .io,
+            "the copy of \(what) differs from the original; check the disk, and the backend with `kv backend verify`")
+    }
+}

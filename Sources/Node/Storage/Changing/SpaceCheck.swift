@@ -1,0 +1,46 @@
+internal import KVProtocols
+
+/// Keeps a copy of the backend from taking the disk space that the node needs for writes.
+struct SpaceCheck {
+    /// One step of a copy creates at most this many files.
+    private static let spareFiles: UInt64 = 6_000
+    private static let sampledPartitions = 16
+    private static let sampledRecords = 64
+
+    let folder: DataFolder
+    /// The free space below which the node rejects writes.
+    let reserveBytes: Int
+
+    /// The least that a copy needs: the size of the keys and values, from a sample, or of the backend's live pages if
+    /// those are smaller. An upper bound would reject a fragmented store exactly when compaction is needed most.
+    static func estimate(_ backend: any StorageBackend, partitions: Int) throws(StorageError) -> UInt64 {
+        let statistics = try backend.statistics()
+        var (records, bytes): (UInt64, UInt64) = (0, 0)
+        let limits = FlushJob.Limits(operations: sampledRecords, bytes: 1 << 20)
+        for index in stride(from: 0, to: partitions, by: max(1, partitions / sampledPartitions)) {
+            var pages = RecordPages(backend, PartitionID(UInt16(index)), after: nil, limits: limits)
+            for (key, record) in try pages.next() ?? [] {
+                records += 1
+                bytes += UInt64(RecordHeader.length + key.bytes.count + (record.value?.count ?? 0))
+            }
+        }
+        let live = statistics.bytesOnDisk - min(statistics.bytesOnDisk, statistics.bytesReusable)
+        let sampled = (bytes / max(1, records)).multipliedReportingOverflow(by: statistics.keys)
+        return sampled.overflow ? live : min(live, sampled.partialValue)
+    }
+
+    /// - Throws: `.full` unless `bytes` more can be written with a margin above the reserve.
+    func require(_ bytes: UInt64) throws(StorageError) {
+        let room = try folder.disk.room(in: folder.path)
+        let needed = min(bytes, 1 << 62) + UInt64(max(0, reserveBytes)) + min(64 << 20, room.total / 16)
+        guard room.bytes >= needed else {
+            throw StorageError(
+                .full,
+                "the copy needs at least \(((needed - room.bytes) >> 20) + 1) MiB more free disk space; free some, or "
+                    + "wipe the data directory so that the node is rebuilt from its peers", path: folder.path)
+        }
+        guard room.files >= Self.spareFiles else {
+            throw StorageError(.full, "the disk has too few free inodes for the copy; free some", path: folder.path)
+        }
+    }
+}

@@ -1,0 +1,62 @@
+import Foundation
+import KVProtocols
+import KVStorage
+import KVSystem
+
+/// The options with which backends were opened in a data directory. After the configuration has changed, they are
+/// needed to read the previous backend's data; a plugin cannot even be loaded without them.
+struct SavedBackendOptions {
+    private static let maximumBytes = 1 << 20
+
+    private let path: String
+
+    init(dataDirectory: String) { path = "\(DataFolder.place(of: dataDirectory))/.kv/backend-options.json" }
+
+    /// Empty if none were saved. An unreadable file counts as absent: a backend that needs its options then fails to
+    /// load, and the node resyncs from its peers instead.
+    func options(type: String, marker: String) -> [String: OptionValue] {
+        all()[Self.key(type, marker)]?.mapValues(\.value) ?? [:]
+    }
+
+    /// Durable on return. Writes nothing if the options are unchanged.
+    func save(_ options: [String: OptionValue], type: String, marker: String) throws {
+        guard options != self.options(type: type, marker: marker) else { return }
+        var all = all()
+        all[Self.key(type, marker)] = options.mapValues(Value.init)
+        try FileReplacement.write(Array(JSONEncoder().encode(all)), to: path)
+    }
+
+    /// All plugins have the same type.
+    private static func key(_ type: String, _ marker: String) -> String { type == "plugin" ? marker : type }
+
+    private func all() -> [String: [String: Value]] {
+        guard let data = try? FileHandle(forReadingAtPath: path)?.read(upToCount: Self.maximumBytes) else { return [:] }
+        return (try? JSONDecoder().decode([String: [String: Value]].self, from: data)) ?? [:]
+    }
+
+    /// Names the type, because JSON would turn the number 1.0 into an integer.
+    private enum Value: Codable {
+        case string(String)
+        case integer(Int64)
+        case number(Double)
+        case boolean(Bool)
+
+        init(_ value: OptionValue) {
+            switch value {
+            case .string(let text): self = .string(text)
+            case .integer(let number): self = .integer(number)
+            case .number(let number): self = .number(number)
+            case .boolean(let flag): self = .boolean(flag)
+            }
+        }
+
+        var value: OptionValue {
+            switch self {
+            case .string(let text): .string(text)
+            case .integer(let number): .integer(number)
+            case .number(let number): .number(number)
+            case .boolean(let flag): .boolean(flag)
+            }
+        }
+    }
+}

@@ -1,0 +1,15 @@
+internal import Glibc
+package import KVProtocols
+
+/// Removes a file, or a directory with all its contents. Follows no links, and accepts a missing path. Not durable.
+package func removeTree(_ path: String) throws(StorageError) {
+    var status = stat()
+    guard lstat(path, &status) == 0 else {
+        if errno == ENOENT { return }
+        throw Posix.error("inspect the file", path: path)
+    }
+    let disk = SystemDisk()
+    guard status.st_mode & S_IFMT == S_IFDIR else { return try disk.remove(path) }
+    for name in try disk.names(in: path) { try removeTree("\(path)/\(name)") }
+    guard rmdir(path) == 0 else { throw Posix.error("remove the directory", path: path) }
+}

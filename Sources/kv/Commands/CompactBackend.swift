@@ -1,0 +1,84 @@
+import ArgumentParser
+import KVClient
+import KVDocuments
+import KVMeasure
+import KVProtocols
+import KVServer
+
+/// `kv backend compact`
+struct CompactBackend: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "compact", abstract: "Return a running node's unused disk space.",
+        discussion: """
+            The node rewrites its data in the background and keeps serving. It needs free disk space for one copy \
+            of its live data, and checks that first. The rewrite also migrates the data to the newest format that \
+            the cluster version permits.
+
+            The command waits for the result. Interrupting it does not stop the node's compaction.
+            """)
+
+    /// How long a node may take to begin, and the controller or the node may be unreachable.
+    private static let patience = Duration.seconds(40)
+
+    @OptionGroup var target: TargetOptions
+    @Argument(help: "The node's name.") var name: String?
+    @Flag(help: "Compact every node, one at a time. Exits with status 1 if any of them fails.") var all = false
+
+    func validate() throws {
+        guard all != (name != nil) else { throw ValidationError("specify either a node's name or --all") }
+    }
+
+    func run() async throws {
+        let client = target.controller()
+        if let name { return try await compact(name, client) }
+        var failed: [String] = []
+        for name in try await client.document("/nodes", as: NodesDocument.self).nodes.map(\.name).sorted() {
+            do {
+                try await compact(name, client)
+            } catch let failure as CommandFailure {
+                Output.note(failure.message)
+                failed.append(name)
+            }
+        }
+        guard failed.isEmpty else { throw CommandFailure(.error, "not compacted: \(failed.joined(separator: ", "))") }
+    }
+
+    private func compact(_ name: String, _ client: CommandClient) async throws {
+        let path = "/nodes/\(name.percentEncoded)"
+        let before = try await client.document(path, as: NodeDocument.self)
+        _ = try await client.request(.post, path + "/compact")
+        let bar = ProgressBar()
+        defer { bar.end() }
+        while true {
+            let change = try await Retry(for: Self.patience).run(
+                explanation: { "the result of compacting \(name) is unknown: \($0); see `kv status`" },
+                { try await Self.change(after: before, client.document(path, as: NodeDocument.self)) })
+            if change.state == .running {
+                bar.show(
+                    "compacting \(Terminal.printable(name))", share: Double(min(max(change.percent, 0), 100)) / 100)
+                try await Task.sleep(for: .milliseconds(250))
+                continue
+            }
+            bar.end()
+            guard change.state == .finished else {
+                throw CommandFailure(.error, "\(name) was not compacted: \(change.error ?? change.state.rawValue)")
+            }
+            let sizes = [change.bytesBefore, change.bytesAfter ?? 0].map { BenchFormat.bytes(Double(min($0, 1 << 62))) }
+            return Output.line(Terminal.printable("compacted \(name) from \(sizes[0]) to \(sizes[1])"))
+        }
+    }
+
+    /// The change that began after `before` was read.
+    private static func change(after before: NodeDocument, _ node: NodeDocument) throws -> BackendChangeDocument {
+        guard (node.id, node.boot) == (before.id, before.boot) else {
+            throw CommandFailure(.error, "\(node.name) restarted during its compaction; no data was lost, so repeat it")
+        }
+        guard node.state != .down, node.state != .failed else {
+            throw CommandFailure(.error, "the node is not up", isTransient: true)
+        }
+        guard let change = node.backendChange, change.id != before.backendChange?.id else {
+            throw CommandFailure(.error, "the node has not begun", isTransient: true)
+        }
+        return change
+    }
+}

@@ -1,0 +1,271 @@
+import Foundation
+import KVProtocols
+import KVTestSupport
+import Synchronization
+import Testing
+
+@testable import KVSimulatedStorage
+@testable import KVStorage
+
+/// Fake stores by path, which keep their content when they are closed and lose it when they are destroyed.
+private final class Stores: Sendable {
+    typealias Filter = @Sendable (_ path: String, [StorageOperation]) throws(StorageError) -> [StorageOperation]
+
+    let stores = Mutex<[String: FakeBackend]>([:])
+    /// Decides what reaches a store.
+    let filter = Mutex<Filter?>(nil)
+
+    func open(_ path: String) -> any StorageBackend {
+        let store = stores.withLock { stores in
+            let store = stores[path]?.reopened() ?? FakeBackend(pageLimit: path.hasSuffix("staging") ? 2 : 5)
+            stores[path] = store
+            return store
+        }
+        return Handle(store: store, path: path, owner: self)
+    }
+
+    var paths: [String] { stores.withLock { $0.keys.sorted() } }
+
+    private final class Handle: StorageBackend {
+        let store: FakeBackend
+        let path: String
+        let owner: Stores
+
+        init(store: FakeBackend, path: String, owner: Stores) {
+            (self.store, self.path, self.owner) = (store, path, owner)
+        }
+
+        var capabilities: BackendCapabilities { store.capabilities }
+        func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+            try store.read(partition, key)
+        }
+        func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage { try store.scan(request) }
+        func apply(_ batch: [StorageOperation]) throws(StorageError) {
+            try store.apply(owner.filter.withLock { $0 }?(path, batch) ?? batch)
+        }
+        func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
+            try store.metadata(scope, name)
+        }
+        func statistics() throws(StorageError) -> BackendStatistics { try store.statistics() }
+        func close() throws(StorageError) { try store.close() }
+        func destroy() throws(StorageError) {
+            try store.close()
+            owner.stores.withLock { $0[path] = nil }
+        }
+    }
+}
+
+/// A directory of the type `old` that is being changed to `new`, and a model of its content.
+private final class World {
+    static let partitions = 3
+
+    let place: TestFolder
+    let folder: DataFolder
+    let stores = Stores()
+    let model = FakeBackend()
+    let changer: BackendChanger
+    var random: SplitMix64
+    private var sequence: UInt64 = 0
+
+    init(seed: UInt64 = 1, disk: any StorageDisk = SystemDisk(), reserveBytes: Int = 0) throws {
+        place = try TestFolder()
+        random = SplitMix64(seed: seed)
+        folder = try DataFolder(path: place.path, backendType: "old", disk: disk, newIdentity: 7)
+        func choice(_ type: String, _ stores: Stores) -> BackendChanger.Choice {
+            BackendChanger.Choice(type: type, name: type) { stores.open($0) }
+        }
+        var settings = BackendChanger.Settings(
+            partitions: Self.partitions, metadataNames: { _ in ["note"] }, openLeftover: { [stores] in stores.open($0) }
+        )
+        (settings.limits, settings.reserveBytes) = (FlushJob.Limits(operations: 3, bytes: 1 << 10), reserveBytes)
+        changer = BackendChanger(
+            stores.open(place.path), as: choice("old", stores), changingTo: choice("new", stores), in: folder,
+            settings: settings)
+        for _ in 0..<15 { try flush(wipes: false) }
+    }
+
+    /// Random changes in two batches, of which the second ends with a checkpoint.
+    func flush(wipes: Bool = true) throws {
+        for isLast in [false, true] {
+            var batch = try (0..<3).map { _ in try operation(wipes: wipes) }
+            if isLast { batch.append(.metadata(.node, StorageCheckpoint.name, Array("\(sequence)".utf8))) }
+            try changer.backend.apply(batch)
+            try model.apply(batch)
+        }
+    }
+
+    private func operation(wipes: Bool) throws -> StorageOperation {
+        sequence += 1
+        let key = try Key("key\(random.next() % 40)")
+        let partition = key.partition(of: Self.partitions)
+        let bytes = Array("\(sequence)".utf8)
+        let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: sequence)
+        return switch random.next() % 40 {
+        case 0 where wipes: .wipe(partition)
+        case 1...2: .metadata(.node, "note", bytes)
+        case 3...4: .metadata(.partition(partition), StorageCheckpoint.stateName, bytes)
+        case 5...6: .metadata(.partition(partition), StorageCheckpoint.digestName, bytes)
+        case 7...14: .purge(partition, key)
+        case 15...18: .put(partition, key, Record(key: key, version: version, value: nil))
+        default: .put(partition, key, Record(key: key, version: version, value: bytes))
+        }
+    }
+
+    /// The type in the marker on disk, and whether the place that it names has exactly the model's content.
+    func stored() throws -> (type: String?, isComplete: Bool) {
+        let path = try DataFolder.backendPath(of: place.path)
+        let store = try #require(stores.stores.withLock { $0[path] })
+        let (found, wanted) = (store.state.withLock { $0.content }, model.state.withLock { $0.content })
+        let isComplete =
+            found.records.filter { !$1.isEmpty } == wanted.records.filter { !$1.isEmpty }
+            && found.metadata == wanted.metadata
+        return (try DataFolder.occupant(of: place.path), isComplete)
+    }
+}
+
+@Suite(.timeLimit(.minutes(3))) struct BackendChangerTests {
+    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    func `writes during a change all reach the new backend, and reads never fail`(seed: UInt64) throws {
+        let world = try World(seed: seed)
+        try world.changer.start()
+        while world.changer.change?.state == .running {
+            try world.flush()
+            let key = try Key("key\(world.random.next() % 40)")
+            let partition = key.partition(of: World.partitions)
+            #expect(try world.changer.backend.read(partition, key) == world.model.read(partition, key))
+        }
+        #expect(world.changer.change?.state == .finished, "\(world.changer.change?.error ?? "")")
+        try world.changer.backend.close()
+        #expect(try world.stored() == ("new", true))
+        #expect(world.stores.paths == [world.place.path])
+        #expect(!FileManager.default.fileExists(atPath: world.folder.stagingPath))
+    }
+
+    /// Without a thread, so that a seed always gives the same interleaving.
+    @Test(arguments: 1...30 as ClosedRange<UInt64>)
+    func `a copy equals its source after writes between all its steps`(seed: UInt64) throws {
+        let world = try World(seed: seed)
+        let (backend, path) = (world.changer.backend, world.folder.stagingPath)
+        try backend.beginCopy(partitions: World.partitions, limits: FlushJob.Limits(operations: 3, bytes: 1 << 10)) {
+            world.stores.open(path)
+        }
+        while try !backend.withCopy({ $0.isVerified }) {
+            try backend.withCopy { copy throws(StorageError) in try copy.step() }
+            try world.flush()
+        }
+        let previous = try backend.switchToCopy(nodeNames: { _ in ["note"] }) { () throws(StorageError) in
+            try world.folder.switchPlace(toBackend: "new")
+        }
+        #expect(previous != nil)
+        #expect(try world.stored() == ("new", true))
+    }
+
+    @Test func `the switch waits for the end of a flush`() throws {
+        let world = try World()
+        try world.changer.backend.apply([.metadata(.node, "note", [1])])
+        try world.changer.backend.beginCopy(partitions: World.partitions, limits: LiveCopy.stepLimits) { FakeBackend() }
+        let previous = try world.changer.backend.switchToCopy(nodeNames: { _ in [] }) { Issue.record("it switched") }
+        #expect(previous == nil)
+    }
+
+    @Test func `batches count as atomic only after the new type has taken over`() throws {
+        let world = try World()
+        #expect(!world.changer.backend.capabilities.atomicBatches)
+        world.changer.finishNow()
+        #expect(world.changer.backend.capabilities.atomicBatches)
+    }
+
+    enum Fault: CaseIterable { case losesRecord, altersRecord, losesMetadata, isFull }
+
+    @Test(arguments: Fault.allCases, [false, true])
+    func `a faulty copy is deleted instead of its source, and the retry succeeds`(fault: Fault, isSecond: Bool) throws {
+        let world = try World()
+        let faulty = isSecond ? world.place.path : world.folder.stagingPath
+        world.stores.filter.withLock { filter in
+            filter = { path, batch throws(StorageError) in
+                guard path == faulty else { return batch }
+                switch (fault, batch.last) {
+                case (.isFull, _): throw StorageError(.full, "the disk is full")
+                case (.losesRecord, .put?), (.losesMetadata, .metadata?): return batch.dropLast()
+                case (.altersRecord, .put(let partition, let key, let record)?):
+                    return batch + [.put(partition, key, Record(key: key, version: record.version, value: [0]))]
+                default: return batch
+                }
+            }
+        }
+        world.changer.finishNow()
+        #expect(world.changer.change?.state == .failed)
+        #expect(world.changer.change?.error?.contains(fault == .isFull ? "full" : "differs") == true)
+        try world.flush()
+        #expect(try world.stored() == (isSecond ? "new" : "old", true))
+        #expect(world.stores.paths == [world.folder.backendPath])
+
+        world.stores.filter.withLock { $0 = nil }
+        world.changer.finishNow()
+        #expect(world.changer.change?.state == .finished)
+        #expect(try world.stored() == ("new", true))
+        #expect(world.stores.paths == [world.place.path])
+    }
+
+    @Test func `a failed write to the copy ends the copy, not the node's batch`() throws {
+        let world = try World()
+        let (backend, target) = (world.changer.backend, FakeBackend())
+        try backend.beginCopy(partitions: World.partitions, limits: LiveCopy.stepLimits) { target }
+        target.state.withLock { $0.failures = [StorageError(.full, "the disk is full")] }
+        try backend.apply([.wipe(PartitionID(0))])
+        #expect(code { try backend.withCopy { _ in } } == .full)
+    }
+
+    @Test func `a corrupt record is not copied as if it were absent`() throws {
+        let world = try World()
+        let source = try #require(world.stores.stores.withLock { $0[world.place.path] })
+        source.state.withLock { $0.damaged = Set($0.content.records.values.flatMap(\.keys).sorted().suffix(1)) }
+        world.changer.finishNow()
+        #expect(world.changer.change?.error?.hasPrefix("damaged") == true)
+        #expect(try world.stored() == ("old", true))
+    }
+
+    @Test func `nothing is written when the disk has too little space`() throws {
+        let world = try World(reserveBytes: 1 << 60)
+        world.changer.finishNow()
+        #expect(world.changer.change?.error?.contains("MiB more free disk space") == true)
+        #expect(!FileManager.default.fileExists(atPath: world.folder.stagingPath))
+        #expect(try world.stored() == ("old", true))
+    }
+
+    @Test func `whichever file operation fails, the marker names a complete store`() throws {
+        var (poisoned, calls) = (0, 0)
+        while true {
+            calls += 1
+            let disk = FailingDisk(after: calls)
+            guard let world = try? World(disk: disk) else { continue }
+            world.changer.finishNow()
+            if code({ try world.flush() }) == .poisoned {
+                poisoned += 1
+                world.changer.finishNow()
+                #expect(world.stores.paths.count == 2, "a later start may use either copy")
+            }
+            #expect(try world.stored().isComplete, "after \(calls) calls")
+            if !disk.hasFailed { break }
+        }
+        #expect(poisoned == 4, "the rename and the sync of two markers")
+    }
+
+    @Test func `a compaction runs once for each request, and keeps a level that was raised`() throws {
+        let world = try World()
+        world.changer.finishNow()
+        try world.folder.replaceMark {
+            $0.level = 8
+        } write: { bytes, path throws(StorageError) in
+            try FileReplacement.write(bytes, to: path)
+        }
+        for expected in [BackendChange.State.running, .finished] {
+            world.changer.compact(id: 5)
+            #expect(world.changer.change?.state == expected)
+            world.changer.finishNow()
+        }
+        #expect(world.changer.change?.isCompaction == true)
+        #expect(try world.stored() == ("new", true))
+        #expect(try DataFolder.level(of: world.place.path) == 8)
+    }
+}
