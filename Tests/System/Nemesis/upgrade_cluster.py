@@ -1,7 +1,9 @@
 """A cluster whose servers change between an older program and this one, with one configuration file throughout."""
 
+import contextlib
 import os
 import re
+import sqlite3
 import subprocess
 import threading
 from collections.abc import Callable
@@ -125,6 +127,9 @@ class Releases(Cluster):
         for name in self.programs:
             with open(os.path.join(self.data(name), ".kv", "backend")) as file:
                 texts[name] = file.readline().strip()
+            if os.path.exists(database := os.path.join(self.data(name), "kv.sqlite3")):
+                with contextlib.closing(sqlite3.connect(f"file:{database}?mode=ro", uri=True)) as connection:
+                    texts[name] += f", sqlite {connection.execute('PRAGMA user_version').fetchone()[0]}"
         return texts
 
 
