@@ -144,6 +144,7 @@ COMMANDS = {
     "idle a b --warm-up 8": {"binaries": ["a", "b"], "warm_up": 8, "nodes": 50},
     "import": {"keys": 1_000_000, "value_bytes": 100},
     "join --rounds 3": {"rounds": 3, "partitions": 64},
+    "compaction --backends lmdb sqlite rocksdb": {"backends": ["lmdb", "sqlite", "rocksdb"], "keys": 1_000_000},
     "locks --seconds 0.5": {"seconds": 0.5, "contenders": 20},
     "redis-failover --setups redis kv-local --faults kill": {"setups": ["redis", "kv-local"], "faults": ["kill"]},
     "redis-protocol ratios --rounds 3 --rows set queue": {"rows": ["set", "queue"], "seconds": 1.5},

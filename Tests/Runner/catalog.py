@@ -79,6 +79,7 @@ EXTENDED = [
     backends("plugin-backends", "extended", omit=f"{CONFORMANCE}|{BROKEN}"),
     conformance("rocksdb", "extended", "^plugin:rocksdb$", {}),
     conformance("plugins", "extended", "^plugin:(?!rocksdb$)", {}),
+    conformance("sqlite-formats", "extended", "^sqlite-", {}),
     backends("broken-backends", "extended", only=BROKEN),
     Swift(name="cluster-simulation", groups="extended", target=SIMULATION),
     Swift(name="controller-simulation", groups="extended", target="KVControllerTests", only="SimulationTests/"),

@@ -64,7 +64,7 @@ def test_backend_changes_are_planned_work(page):
     assert lines == [
         running,
         "Compaction of worker2 finished: 4.0 MiB before, 1.0 MiB after.",
-        "Compaction of worker3 failed: the disk is full. The node's data is unchanged.",
+        "Compaction of worker3 failed: the disk is full. No data was lost.",
         "worker3 would benefit from a newer disk format. Run kv backend compact worker3",
     ], lines
     page.go("#/")

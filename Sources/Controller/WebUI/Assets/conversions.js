@@ -25,7 +25,7 @@ function describe(node) {
     return { text: `${subject} finished: ${bytes(change.bytes_before)} before, ${bytes(change.bytes_after)} after.` };
   if (change.state !== "failed") return null;
   const cause = change.error ? `: ${change.error.replace(/\.$/, "")}` : "";
-  return { text: `${subject} failed${cause}. The node's data is unchanged.`, tone: "warn" };
+  return { text: `${subject} failed${cause}. No data was lost.`, tone: "warn" };
 }
 
 const advise = (node) =>

@@ -99,7 +99,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         }
     }
 
-    /// `UpgradableBackend.gainsFromMigration` as of the last `statistics`, so that a heartbeat never waits for the disk.
+    /// `UpgradableBackend.gainsFromMigration` as of the last `statistics`, so that heartbeats need no disk read.
     package var gainsFromMigration: Bool { gains.load(ordering: .relaxed) }
 
     /// A failure of the copy does not fail the batch; it ends the copy.
