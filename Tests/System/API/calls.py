@@ -6,46 +6,15 @@ from harness.waiting import eventually
 
 PATHS = {
     # Sources/Node/HTTP/NodeRoutes.swift
-    "/ttl/{key}",
-    "/count",
-    "/kv/{key}",
-    "/kv/{key}/increment",
-    "/keys",
-    "/batch",
-    "/txn",
-    "/replicas",
-    "/watch",
-    "/backup",
-    "/backup/page",
-    "/restore/floor",
-    "/livez",
-    "/readyz",
-    "/health",
-    "/metrics",
-    "/version",
-    "/whoami",
-    "/openapi.json",
+    "/ttl/{key}", "/count",
+    "/kv/{key}", "/kv/{key}/increment", "/keys", "/batch", "/txn", "/replicas", "/watch",
+    "/backup", "/backup/page", "/restore/floor",
+    "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
-    "/nodes/{name}",
-    "/nodes/{name}/dispensable",
-    "/nodes/{name}/drain",
-    "/nodes/{name}/undrain",
-    "/alarm/acknowledge",
-    "/nodes/{name}/hand-over",
-    "/nodes/{name}/compact",
-    "/policy",
-    "/upgrade",
-    "/upgrade/finish",
-    "/recover",
-    "/controller/retire",
-    "/nodes",
-    "/partitions",
-    "/map",
-    "/events",
-    "/stream",
-    "/history",
-    "/redis/describe",
-    "/",
+    "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
+    "/nodes/{name}/hand-over", "/nodes/{name}/compact",
+    "/policy", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire",
+    "/nodes", "/partitions", "/map", "/events", "/stream", "/history", "/redis/describe", "/",
 }
 """What the servers' code tells apart."""
 JSON = {"Content-Type": "application/json"}
@@ -183,12 +152,7 @@ def transactions(ask, node, key):
     both = {"then": [{"op": "put", "key": f"{key}{name}", "value": name} for name in "ab"]}
     ask("POST", f"/txn?timeout=5000&node={node}", 200, body=both)
     reads = {"else": [{"op": "get", "key": f"{key}{name}"} for name in "ac"]}
-    ask(
-        "POST",
-        "/txn",
-        200,
-        body={"if": [{"key": f"{key}a", "value": "b"}, {"key": f"{key}c", "absent": True}], **reads},
-    )
+    ask("POST", "/txn", 200, body={"if": [{"key": f"{key}a", "value": "b"}, {"key": f"{key}c", "absent": True}], **reads})
     ask("POST", "/txn", 409, "not_a_number", body={"then": [{"op": "increment", "key": f"{key}a"}]})
     ask("POST", "/txn", 400, "different_slots", body={"then": [{"op": "get", "key": "a"}, {"op": "get", "key": "b"}]})
     ask("POST", "/txn", 400, "duplicate_key", body={"then": [{"op": "get", "key": "a"}, {"op": "get", "key": "a"}]})
@@ -212,7 +176,6 @@ def backups(ask, node):
 
 def watches(ask, other):
     """Changes, made through another server."""
-
     def change():
         other("PUT", "/kv/watched/a", 200, body={"value": "one"})
         other("DELETE", "/kv/watched/a", 204)
