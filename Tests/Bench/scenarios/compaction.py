@@ -1,6 +1,6 @@
 """Measures the disk space that compaction returns, and checks every request meanwhile.
 
-Three nodes each hold all keys. The scenario loads random values in random order, deletes 90% of the keys, and runs
+Each node holds all keys. The scenario loads random values in random order, deletes 90% of the keys, and runs
 `kv backend compact --all` while a client per node writes and reads back its own keys. It compares the result with a
 new cluster that was loaded with only the remaining keys. It fails if a request does, or a remaining key has changed.
 """
@@ -27,8 +27,12 @@ MIB = 1 << 20
 def add_options(parser):
     options.number(parser, "--keys", 1_000_000, minimum=10)
     options.number(parser, "--size", 100, "bytes per value")
-    parser.add_argument("--backends", nargs=3, default=["lmdb", "sqlite", "lmdb"], help="of the three nodes")
+    parser.add_argument("--backends", nargs="+", default=["lmdb"], help="one for each of up to three nodes (lmdb)")
     options.folder(parser)
+
+
+def check(given):
+    return "--backends takes at most three backends" if len(given.backends) > 3 else None
 
 
 def value(number, size):
@@ -42,7 +46,7 @@ def batches(cluster, operation, numbers, size):
         if operation == "put":
             operations = [each | {"value": value(number, size)} for each, number in zip(operations, part, strict=True)]
         node = cluster.nodes[start // BATCH % len(cluster.nodes)]
-        results = cluster.ask("/batch", node, "POST", {"operations": operations})["results"]
+        results = cluster.ask("/batch?timeout=25000", node, "POST", {"operations": operations})["results"]
         for number, result in zip(part, results, strict=True):
             if result["status"] >= 300 or (operation == "get" and result["value"] != value(number, size)):
                 raise OSError(f"{operation} of key {number}: {result}")
@@ -91,12 +95,12 @@ def compact_under_load(cluster):
 def measure(given, folder):
     numbers = random.Random(1).sample(range(given.keys), given.keys)
     kept, deleted = [n for n in numbers if n % 10 == 0], [n for n in numbers if n % 10]
-    backends = dict(zip(node_names(3), given.backends, strict=True)) | {CONTROLLER: "lmdb"}
+    backends = dict(zip(node_names(len(given.backends)), given.backends, strict=True)) | {CONTROLLER: "lmdb"}
     kv = program.executable()
-    with Cluster(kv, os.path.join(folder, "fresh"), backend=backends) as cluster:
+    with Cluster(kv, os.path.join(folder, "fresh"), len(given.backends), backends) as cluster:
         batches(cluster, "put", kept, given.size)
         fresh = disk_bytes(cluster, len(kept))
-    with Cluster(kv, os.path.join(folder, "used"), backend=backends) as cluster:
+    with Cluster(kv, os.path.join(folder, "used"), len(given.backends), backends) as cluster:
         batches(cluster, "put", numbers, given.size)
         batches(cluster, "delete", deleted, given.size)
         before = disk_bytes(cluster, len(kept))

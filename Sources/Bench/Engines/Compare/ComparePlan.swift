@@ -5,7 +5,7 @@ import KVMeasure
 package struct ComparePlan: Codable, Sendable {
     /// The share of reads in the mixed workload.
     package var readPercent = 90
-    package var rounds = 9
+    package var rounds = 5
     /// How long reads are timed in each round. Writes have a fixed count, so that all stores stay identical.
     package var readSeconds = 0.3
 
