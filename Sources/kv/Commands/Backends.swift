@@ -3,7 +3,7 @@ import ArgumentParser
 /// `kv backend`
 struct Backends: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backend", abstract: "List, verify and convert storage backends.",
+        commandName: "backend", abstract: "List, compare, verify, compact and convert storage backends.",
         subcommands: [
             ListBackends.self, CompareBackends.self, VerifyBackend.self, CompactBackend.self, ConvertBackend.self,
         ])

@@ -17,7 +17,7 @@ struct CompactBackend: AsyncParsableCommand {
             The command waits for the result. Interrupting it does not stop the node's compaction.
             """)
 
-    /// How long a node may take to begin, and the controller or the node may be unreachable.
+    /// How long a node may take to begin, and the controller may be unreachable.
     private static let patience = Duration.seconds(40)
 
     @OptionGroup var target: TargetOptions
@@ -46,16 +46,20 @@ struct CompactBackend: AsyncParsableCommand {
     private func compact(_ name: String, _ client: CommandClient) async throws {
         let path = "/nodes/\(name.percentEncoded)"
         let before = try await client.document(path, as: NodeDocument.self)
+        // Without a heartbeat, an earlier change could later be mistaken for this one.
+        guard before.lastHeartbeatMsAgo != nil else {
+            throw CommandFailure(.error, "\(name) is not up; start it first")
+        }
         _ = try await client.request(.post, path + "/compact")
+        Output.note("compacting \(name)")
         let bar = ProgressBar()
         defer { bar.end() }
         while true {
             let change = try await Retry(for: Self.patience).run(
                 explanation: { "the result of compacting \(name) is unknown: \($0); see `kv status`" },
-                { try await Self.change(after: before, client.document(path, as: NodeDocument.self)) })
+                { try await Self.change(after: before, at: path, client) })
             if change.state == .running {
-                bar.show(
-                    "compacting \(Terminal.printable(name))", share: Double(min(max(change.percent, 0), 100)) / 100)
+                bar.show(Terminal.printable(name), share: Double(min(max(change.percent, 0), 100)) / 100)
                 try await Task.sleep(for: .milliseconds(250))
                 continue
             }
@@ -64,21 +68,30 @@ struct CompactBackend: AsyncParsableCommand {
                 throw CommandFailure(.error, "\(name) was not compacted: \(change.error ?? change.state.rawValue)")
             }
             let sizes = [change.bytesBefore, change.bytesAfter ?? 0].map { BenchFormat.bytes(Double(min($0, 1 << 62))) }
-            return Output.line(Terminal.printable("compacted \(name) from \(sizes[0]) to \(sizes[1])"))
+            let conversion = change.from == change.to ? "" : ", and converted it from \(change.from) to \(change.to)"
+            return Output.line(Terminal.printable("compacted \(name) from \(sizes[0]) to \(sizes[1])\(conversion)"))
         }
     }
 
-    /// The change that began after `before` was read.
-    private static func change(after before: NodeDocument, _ node: NodeDocument) throws -> BackendChangeDocument {
+    /// The change that began after `before` was read. Throws a transient failure while there is none yet.
+    private static func change(
+        after before: NodeDocument, at path: String, _ client: CommandClient
+    ) async throws -> BackendChangeDocument {
+        let node = try await client.document(path, as: NodeDocument.self)
         guard (node.id, node.boot) == (before.id, before.boot) else {
             throw CommandFailure(.error, "\(node.name) restarted during its compaction; no data was lost, so repeat it")
         }
         guard node.state != .down, node.state != .failed else {
-            throw CommandFailure(.error, "the node is not up", isTransient: true)
+            throw CommandFailure(.error, "\(node.name) went down; no data was lost, so start it and repeat the command")
         }
-        guard let change = node.backendChange, change.id != before.backendChange?.id else {
-            throw CommandFailure(.error, "the node has not begun", isTransient: true)
+        if let change = node.backendChange, change.id != before.backendChange?.id { return change }
+        // The request is lost if the controller fails over before it has delivered it. The controller merges a repeated
+        // one with the first; at worst the node compacts twice.
+        do throws(CommandFailure) {
+            _ = try await client.request(.post, path + "/compact")
+        } catch {
+            throw CommandFailure(.error, error.message, isTransient: true)
         }
-        return change
+        throw CommandFailure(.error, "the node has not begun", isTransient: true)
     }
 }

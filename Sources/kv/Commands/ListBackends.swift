@@ -59,7 +59,9 @@ struct ListBackends: AsyncParsableCommand {
         var options = Table("type", "option", "values", "default", "meaning")
         for entry in entries {
             let summary = entry.isInstalled ? entry.summary : "not installed: \(entry.summary)"
-            types.add(entry.type, entry.options.joined(separator: " "), summary)
+            // In a configuration, the library is a field beside the options.
+            let names = entry.options.filter { $0 != BackendFactory.libraryOption }
+            types.add(entry.type, names.joined(separator: " "), summary)
             for option in entry.declarations {
                 options.add(entry.type, option.name, option.expectation, option.defaultValue.text, option.summary)
             }

@@ -68,16 +68,22 @@ struct BackendChanges {
     }
 
     static func notes(_ view: ClusterView) -> [String] {
-        view.state.members.compactMap { member in
-            guard view.detector.isLive(member.id), let report = view.reports[member.id] else { return nil }
-            if let change = report.backendChange {
-                if change.state == .running { return progress(of: change, on: member.name) }
-                if change.state == .failed { return event(for: change, on: member.name).message }
+        var (notes, outdated): ([String], [String]) = ([], [])
+        for member in view.state.members.sorted(by: { $0.name < $1.name }) where view.detector.isLive(member.id) {
+            guard let report = view.reports[member.id] else { continue }
+            if let change = report.backendChange, change.state != .finished {
+                let isRunning = change.state == .running
+                notes.append(
+                    isRunning ? progress(of: change, on: member.name) : event(for: change, on: member.name).message)
+            } else if report.gainsFromMigration == true {
+                outdated.append(member.name)
             }
-            guard report.gainsFromMigration == true else { return nil }
-            return "\(member.name) would be smaller and faster in its backend's newer format. To migrate it, run kv "
-                + "backend compact \(member.name)"
         }
+        guard let first = outdated.first else { return notes }
+        return notes + [
+            "A newer disk format would make \(outdated.joined(separator: ", ")) smaller and faster. To migrate, run kv "
+                + "backend compact \(outdated.count == 1 ? first : "--all")"
+        ]
     }
 
     private static func activity(_ change: BackendChange) -> String {

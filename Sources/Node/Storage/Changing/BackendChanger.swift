@@ -179,7 +179,7 @@ package final class BackendChanger: Sendable {
             try target.open(path)
         }
         guard backend.capabilities.durable, try backend.withCopy({ $0.target.capabilities.durable }) else {
-            throw StorageError(.unsupported, "both backends must store their data on disk; wipe the data directory")
+            throw StorageError(.unsupported, "both backends must store their data on disk; restore the previous type")
         }
         while try !backend.withCopy({ $0.isVerified }) {
             if state.look({ $0.isStopping }) { throw Self.stopped }

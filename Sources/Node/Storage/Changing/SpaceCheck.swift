@@ -36,8 +36,8 @@ struct SpaceCheck {
         guard room.bytes >= needed else {
             throw StorageError(
                 .full,
-                "the copy needs at least \(((needed - room.bytes) >> 20) + 1) MiB more free disk space; free some, or "
-                    + "wipe the data directory so that the node is rebuilt from its peers", path: folder.path)
+                "the copy needs at least \(((needed - room.bytes) >> 20) + 1) MiB more free disk space; free some",
+                path: folder.path)
         }
         guard room.files >= Self.spareFiles else {
             throw StorageError(.full, "the disk has too few free inodes for the copy; free some", path: folder.path)
