@@ -23,9 +23,12 @@ import Testing
         return values
     }
 
+    /// `make test` runs this suite on a debug build, next to others that saturate the disk.
+    private static let patient = "?timeout=20000"
+
     private func check(_ values: [String: String?], at servers: [HTTP]) async throws {
         try await concurrently(values.sorted { $0.key < $1.key }.enumerated()) { index, entry in
-            let answer = try await servers[index % servers.count].get("/kv/\(entry.key)")
+            let answer = try await servers[index % servers.count].get("/kv/\(entry.key)\(Self.patient)")
             #expect(answer.status == (entry.value == nil ? 404 : 200), "\(entry.key): \(answer.text)")
             #expect(answer.json["value"].string == entry.value, "\(entry.key)")
         }
@@ -63,7 +66,7 @@ import Testing
                 try await eventually("all three engines hold \(key)") { try await cluster.agrees(key) }
             }
             for index in 0..<20 {
-                let answer = try await cluster.servers()[index % 3].put("key-\(index)", "newer \(index)")
+                let answer = try await cluster.servers()[index % 3].put("key-\(index)\(Self.patient)", "newer \(index)")
                 #expect(answer.status == 200, "\(answer.text)")
                 values["key-\(index)"] = "newer \(index)"
             }

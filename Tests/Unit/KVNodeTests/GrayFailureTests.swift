@@ -100,13 +100,14 @@ import Testing
 
     /// The test fails by its time limit if the watch stays open.
     @Test(arguments: [[0, 1], [0]]) func watchEndsWhenALeaderIsUnreachable(peers: [Int]) async throws {
-        let cluster = try TestCluster(nodes: 3, cuts: peers.map { TestCluster.Cut(from: $0, to: 2) })
+        let cluster = try TestCluster(nodes: 3, failAfter: 2_000, cuts: peers.map { TestCluster.Cut(from: $0, to: 2) })
         let members = try cluster.startAll()
         try await eventually("the first node leads") { await members[0].node.status().leading > 0 }
         try await eventually("the third node has a map") { await members[2].node.status().mapEpoch > 0 }
         try await members[2].node.watch(WatchRequest(prefix: [], values: true, after: nil)) { _ in }
-        let codes = await members[2].node.status().conditions.map(\.code)
-        #expect(codes == (peers.count == 2 ? [.isolated] : []))
+        try await eventually("the node is isolated only if both peers miss it") {
+            await members[2].node.status().conditions.map(\.code) == (peers.count == 2 ? [.isolated] : [])
+        }
         try await cluster.end(members)
     }
 

@@ -22,7 +22,7 @@ import Testing
     @Test(arguments: [false, true]) func aNodeThatCanTalkToNobodyIsNotReady(isCutBothWays: Bool) async throws {
         let inwards = [Cut(from: 0, to: 2), Cut(from: 1, to: 2)]
         let outwards = [Cut(from: 2, to: 0), Cut(from: 2, to: 1)]
-        let cluster = try TestCluster(nodes: 3, cuts: isCutBothWays ? inwards + outwards : inwards)
+        let cluster = try TestCluster(nodes: 3, failAfter: 2_000, cuts: isCutBothWays ? inwards + outwards : inwards)
         let members = try cluster.startAll()
         try await eventually("the others serve") { try await isWritten(members[0].node, "key") }
         try await eventually("the node says that it is cut off") { await !members[2].node.status().isReady }

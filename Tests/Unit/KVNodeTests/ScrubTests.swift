@@ -13,9 +13,13 @@ import Testing
     private static let text = "a value that lies there and is not read"
 
     private func put(_ node: Node, _ key: String, _ value: String) async throws {
-        let answer = await node.execute(
-            .put(try Key(key), value: Array(value.utf8), expiresAt: 0, .none), timeoutMilliseconds: 30_000)
-        guard case .written = answer.outcome else { throw TestFailure(what: "a put, got \(answer.outcome)") }
+        // Every attempt writes the same value, so an unknown outcome can be repeated.
+        try await eventually("\(key) is written") {
+            let answer = await node.execute(
+                .put(try Key(key), value: Array(value.utf8), expiresAt: 0, .none), timeoutMilliseconds: 30_000)
+            if case .written = answer.outcome { return true }
+            throw TestFailure(what: "a put, got \(answer.outcome)")
+        }
     }
 
     private func file(_ cluster: TestCluster, _ member: TestCluster.Member, _ key: String) -> URL {
@@ -53,7 +57,8 @@ import Testing
 
     @Test(arguments: [true, false])
     func `a flipped bit heals although nobody reads the key`(onLeader: Bool) async throws {
-        let cluster = try TestCluster(nodes: 3, scrubBytesPerSecond: 64 << 20)
+        // A follower is repaired at its leader's next comparison, after 16 election timeouts.
+        let cluster = try TestCluster(nodes: 3, scrubBytesPerSecond: 64 << 20, electionTimeout: 400)
         let members = try await cluster.startSettled()
         for index in 0..<12 { try await put(members[index % 3].node, "key\(index)", Self.text) }
         for member in members {

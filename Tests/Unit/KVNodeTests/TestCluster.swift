@@ -33,6 +33,8 @@ final class TestCluster: Sendable {
     let policy: ReplicationPolicy
     private let scrubBytesPerSecond: Int
     private let cuts: [Cut]
+    /// An fsync on a busy machine can take a second, and a leader that is deposed reports unknown outcomes.
+    private let electionTimeout: UInt64
 
     /// One node can't connect to another.
     struct Cut: Hashable, Sendable {
@@ -42,9 +44,9 @@ final class TestCluster: Sendable {
 
     init(
         nodes: Int = 4, policy: ReplicationPolicy = .standard, failAfter: Int = 60_000, replaceAfter: Int = 500,
-        scrubBytesPerSecond: Int = 0, cuts: [Cut] = []
+        scrubBytesPerSecond: Int = 0, cuts: [Cut] = [], electionTimeout: UInt64 = 1_200
     ) throws {
-        self.cuts = cuts
+        (self.cuts, self.electionTimeout) = (cuts, electionTimeout)
         self.scrubBytesPerSecond = scrubBytesPerSecond
         folder = FileManager.default.temporaryDirectory.appending(path: "kv-node-tests-\(UUID().uuidString)")
         try FileManager.default.createDirectory(at: folder, withIntermediateDirectories: true)
@@ -72,8 +74,7 @@ final class TestCluster: Sendable {
         let backend = wrap(try FileBackend.factory.open(BackendContext(path: path, partitions: Self.partitions)))
         var machine = MachineSettings()
         machine.beacon = 50
-        // An fsync on a busy machine can take a second, and a leader that is deposed reports unknown outcomes.
-        machine.electionTimeout = 2_000
+        machine.electionTimeout = electionTimeout
         let settings = NodeSettings(
             name: name, clusterName: "test", policy: policy, partitions: Self.partitions,
             address: "127.0.0.1:\(20_000 + index)", peerAddress: "127.0.0.1:\(ports[index])", zone: "",
@@ -91,7 +92,7 @@ final class TestCluster: Sendable {
             loop: loop, logger: logger
         ) { identity, onEvent in
             var links = PeerNetworkSettings()
-            if !cuts.isEmpty { links.linkTimeout = .seconds(2) }
+            if !cuts.isEmpty { links.linkTimeout = .seconds(1) }
             return PeerNetwork(
                 identity: identity, listen: ("127.0.0.1", port), group: loop, settings: links,
                 logger: logger, onEvent: onEvent)
@@ -112,7 +113,7 @@ final class TestCluster: Sendable {
 
     /// Waits until the elections are over. While they compete, a leader can be deposed in the middle of a write.
     func settle(_ members: [Member]) async throws {
-        try await eventually("every partition has a leader that all replicas follow") {
+        try await eventually("every partition has a leader that all replicas follow", every: .milliseconds(100)) {
             var leading = 0
             for member in members {
                 let status = await member.node.status()
