@@ -58,6 +58,8 @@ def connections(pid, ports):
             port = int(fields[2].rpartition(":")[2], 16)
             if fields[3] == "01" and port in counts and fields[9] in sockets:
                 counts[port] += 1
+                # The kernel can list a socket twice if others are opened between two reads of the table.
+                sockets.remove(fields[9])
     return counts
 
 
