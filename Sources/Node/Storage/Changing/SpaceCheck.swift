@@ -6,6 +6,7 @@ struct SpaceCheck {
     private static let spareFiles: UInt64 = 6_000
     private static let sampledPartitions = 16
     private static let sampledRecords = 64
+    private static let sampledBytes: UInt64 = 16 << 20
 
     let folder: DataFolder
     /// The free space below which the node rejects writes.
@@ -16,10 +17,11 @@ struct SpaceCheck {
     static func estimate(_ backend: any StorageBackend, partitions: Int) throws(StorageError) -> UInt64 {
         let statistics = try backend.statistics()
         var (records, bytes): (UInt64, UInt64) = (0, 0)
-        let limits = FlushJob.Limits(operations: sampledRecords, bytes: 1 << 20)
         for index in stride(from: 0, to: partitions, by: max(1, partitions / sampledPartitions)) {
-            var pages = RecordPages(backend, PartitionID(UInt16(index)), after: nil, limits: limits)
-            for (key, record) in try pages.next() ?? [] {
+            let request = ScanRequest(partition: PartitionID(UInt16(index)), limit: sampledRecords, values: false)
+            for key in try backend.scan(request).entries.map(\.key) where bytes < sampledBytes {
+                // Batches continue meanwhile, so a listed key may be gone.
+                guard let record = try backend.read(request.partition, key) else { continue }
                 records += 1
                 bytes += UInt64(RecordHeader.length + key.bytes.count + (record.value?.count ?? 0))
             }
