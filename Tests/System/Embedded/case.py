@@ -1,5 +1,7 @@
 """The base of the embedded controller's tests."""
 
+import pathlib
+import re
 import shutil
 import tempfile
 import unittest
@@ -71,6 +73,11 @@ class Case(unittest.TestCase):
             "/map", lambda map: all(name not in one["members"] and not one["previous"] for one in map["partitions"])
         )
         self.await_document("/health", lambda health: "active" in health and name not in health["controller_nodes"])
+
+    def retire_backend(self, name):
+        """Makes a stopped node's data look like that of a backend which the binary lacks, so that it must resync."""
+        marker = pathlib.Path(self.cluster.data(name), ".kv", "backend")
+        marker.write_text(re.sub(r"backend \w+", "backend retired", marker.read_text()))
 
     def wipe(self, name):
         self.cluster.servers[name].kill()

@@ -67,7 +67,7 @@ class Addresses(Case):
         cluster = self.start_behind_relays()
         cluster.stop()
         self.relays["worker1"].set(other.control["worker1"])
-        cluster.edit(lambda content: content["nodes"][2]["backend"].update(type="sqlite"))
+        self.retire_backend("worker3")
         cluster.servers["worker3"].start()
         moved, rejected = "old data moved aside", "does not belong to the cluster"
         eventually(lambda: any(text in self.log("worker3") for text in (moved, rejected)), "a decision")

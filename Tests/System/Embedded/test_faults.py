@@ -64,9 +64,24 @@ class Faults(Case):
         active = cluster.await_active()
         self.kv("upgrade", "next", active)
         cluster.servers[active].stop()
+        self.retire_backend(active)
         cluster.edit(lambda content: content["nodes"][cluster.nodes.index(active)]["backend"].update(type="sqlite"))
         self.assert_rebuilt(active)
         self.assertEqual(cluster.ask(f"/nodes/{active}")["backend"], "sqlite")
+
+    def test_changing_all_types_at_once_keeps_the_nodes(self):
+        cluster = self.start(self.create())
+        ids = {name: cluster.ask(f"/nodes/{name}")["id"] for name in cluster.nodes}
+        cluster.kill()
+        cluster.edit(lambda content: [node["backend"].update(type="sqlite") for node in content["nodes"]])
+        cluster.start()
+        for name in cluster.nodes:
+            self.await_document(f"/nodes/{name}", lambda node: node.get("backend_change", {}).get("percent") == 100)
+        cluster.kill()
+        cluster.start()
+        self.assert_intact()
+        nodes = cluster.ask("/nodes")["nodes"]
+        self.assertEqual({node["name"]: node["id"] for node in nodes if node["backend"] == "sqlite"}, ids)
 
     def test_converting_all_backends_keeps_the_state(self):
         cluster = self.start(self.create())
