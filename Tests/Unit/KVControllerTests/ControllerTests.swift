@@ -211,6 +211,22 @@ import Testing
         cluster.checkHistory()
     }
 
+    @Test func aDrainEndsAlthoughTheControllerStopsRightAfterAnnouncingThat() async throws {
+        var cluster = try await started()
+        try await cluster.controller.drain("worker2")
+        for step in 0..<10_000 where await !cluster.kinds("worker2").contains(.nodeDrained) {
+            // One heartbeat at a time, so that no later tick saves the state.
+            try await cluster.beat(step % cluster.nodes.count)
+            guard await !cluster.kinds("worker2").contains(.nodeDrained) else { break }
+            cluster.clock.advance(50)
+            await cluster.controller.tick(nowMilliseconds: cluster.clock.now)
+        }
+        try await cluster.restartController()
+        #expect(await cluster.controller.partitions().work.count == 1, "the stored state still has the task")
+        try await cluster.run(2_000)
+        #expect(await cluster.controller.partitions().work.isEmpty)
+    }
+
     @Test func undrainingBringsReplicasBack() async throws {
         var cluster = try await started()
         await #expect(throws: ControllerError.self) { try await cluster.controller.undrain("worker2") }

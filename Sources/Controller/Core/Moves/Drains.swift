@@ -63,7 +63,10 @@ struct Drains {
     }
 
     func endDrains(_ map: ClusterMap, now: Int, onRemoval: (String) -> Void) {
-        for record in store.state.members where record.isDraining && !(record.isDrained && !record.isRemoving) {
+        for record in store.state.members where record.isDraining {
+            // The end of the task is saved after `isDrained`, so a controller that stops in between leaves the task.
+            let hasTask = store.state.work.contains { $0.kind == .drain && $0.node == record.id }
+            guard !record.isDrained || record.isRemoving || hasTask else { continue }
             guard !map.partitions.contains(where: { $0.contains(record.id) }), map.system?.contains(record.id) != true
             else { continue }
             do {
