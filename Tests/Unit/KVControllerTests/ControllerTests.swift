@@ -214,14 +214,17 @@ import Testing
     @Test func aDrainEndsAlthoughTheControllerStopsRightAfterAnnouncingThat() async throws {
         var cluster = try await started()
         try await cluster.controller.drain("worker2")
-        for step in 0..<10_000 where await !cluster.kinds("worker2").contains(.nodeDrained) {
+        for step in 0..<2_000 {
             // One heartbeat at a time, so that no later tick saves the state.
             try await cluster.beat(step % cluster.nodes.count)
             guard await !cluster.kinds("worker2").contains(.nodeDrained) else { break }
             cluster.clock.advance(50)
             await cluster.controller.tick(nowMilliseconds: cluster.clock.now)
         }
-        try await cluster.restartController()
+        // Unlike `restartController`, this does not flush.
+        cluster.controller = try Controller(
+            settings: cluster.settings, backend: cluster.backend, logger: FakeCluster.silent, clock: cluster.clock.clock
+        )
         #expect(await cluster.controller.partitions().work.count == 1, "the stored state still has the task")
         try await cluster.run(2_000)
         #expect(await cluster.controller.partitions().work.isEmpty)
