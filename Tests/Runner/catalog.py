@@ -30,6 +30,17 @@ DIVIDED = {
     "KVStorageTests": "CrashTests/|HandingOverTests/",
 }
 """Suites that take half of their target's time. They get their own process, so that `make unit` uses two cores."""
+SERVER_TARGETS = {
+    "KVClientTests",
+    "KVCommandTests",
+    "KVControllerHTTPTests",
+    "KVLoadTests",
+    "KVNodeHTTPTests",
+    "KVNodeTests",
+    "KVServerTests",
+    "KVTransportTests",
+}
+"""Unit tests that run servers on real sockets and clocks."""
 
 
 def system(name: str, directory: str, groups: str = "system", **more) -> Python:
@@ -116,7 +127,7 @@ SYSTEM = [
     system("packages", "Packages"),
     Program(name="http-api", groups="system", line="Tests/System/API/run"),
     Program(name="job-queue", groups="system", line="Tests/System/Redis/queues huey --seed 1"),
-    cluster("crashes-and-old-data", "short", only="CrashTests/|RecordedFolderTests/", environment=SHORT),
+    cluster("old-data", "short", only="RecordedFolderTests/", environment=SHORT),
     Program(name="readme", groups="system short", line="Tests/System/Docs/readme"),
     Program(
         name="killed-nodes",
@@ -154,6 +165,14 @@ LONG = [
 ]
 QUICK_UNIT = [suite for target in sorted(OTHER_TARGETS) for suite in unit(target)]
 SUITES: list[Suite] = [*EXTENDED, *UNIT, *SYSTEM, *TOOLS, *QUICK_UNIT, *SEEDS, *LONG]
+
+
+def runs_kv(suite: Suite) -> bool:
+    return not {"unit", "extended", "tools"} & set(suite.groups.split())
+
+
+def runs_servers(suite: Suite) -> bool:
+    return runs_kv(suite) or (isinstance(suite, Swift) and suite.target in SERVER_TARGETS)
 
 
 def select(names: list[str]) -> list[Suite]:

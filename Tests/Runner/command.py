@@ -64,11 +64,16 @@ def left_out(names: list[str], chosen: list[Suite]) -> list[str]:
     return lines
 
 
-def default_jobs(chosen: list[Suite]) -> int:
-    """Unit tests wait for disks and timers about half of the time. A cluster has several busy processes."""
+def stages(chosen: list[Suite], jobs: int | None) -> list[tuple[list[Suite], int]]:
+    """The suites that run together, and how many at a time.
+
+    Storage tests wait for the disk half of the time, and can stall it for seconds. A node that is stalled for that long
+    rightly loses its links and leaderships, so suites with servers run afterwards, and fewer at a time."""
     cores = len(os.sched_getaffinity(0))
-    are_light = all({"short", "extended"} & set(suite.groups.split()) for suite in chosen)
-    return min(2 * cores + 1 if are_light else cores + 1, schedule.MAXIMUM_JOBS)
+    servers = [suite for suite in chosen if catalog.runs_servers(suite)]
+    others = [suite for suite in chosen if suite not in servers]
+    defaults = [(others, 2 * cores + 1), (servers, cores + 1)]
+    return [(suites, jobs or min(default, schedule.MAXIMUM_JOBS)) for suites, default in defaults if suites]
 
 
 def choose_executable() -> str:
@@ -90,14 +95,10 @@ def choose(parser: argparse.ArgumentParser, given: argparse.Namespace) -> list[S
     return [suite for suite in chosen if suite.name not in whole]
 
 
-def runs_kv(suite: Suite) -> bool:
-    return not {"unit", "extended", "tools"} & set(suite.groups.split())
-
-
 def missing_file(chosen: list[Suite], products: pathlib.Path) -> str | None:
     """The first prerequisite that does not exist, and the command that provides it."""
     for suite in chosen:
-        needed = {os.environ["KV_EXECUTABLE"]: "`make build`, or set KV_EXECUTABLE"} if runs_kv(suite) else {}
+        needed = {os.environ["KV_EXECUTABLE"]: "`make build`, or set KV_EXECUTABLE"} if catalog.runs_kv(suite) else {}
         if isinstance(suite, Swift):
             needed[suite.command(Options(products=products))[0]] = f"`make debug-build` or `make unit T={suite.target}`"
         elif isinstance(suite, Python) and suite.python:
@@ -108,7 +109,7 @@ def missing_file(chosen: list[Suite], products: pathlib.Path) -> str | None:
     return None
 
 
-def run(chosen: list[Suite], options: Options, jobs: int, notes: list[str]) -> int:
+def run(chosen: list[Suite], options: Options, jobs: int | None, notes: list[str]) -> int:
     began, done = time.monotonic(), []
 
     def finished(result: results.Result) -> None:
@@ -120,7 +121,8 @@ def run(chosen: list[Suite], options: Options, jobs: int, notes: list[str]) -> i
         print(f"[{len(done)}/{len(chosen)}] {result.name}: {verdict} ({results.duration(result.seconds)})", flush=True)
 
     try:
-        schedule.run(chosen, options, jobs, finished)
+        for suites, count in stages(chosen, jobs):
+            schedule.run(suites, options, count, finished, is_shown=len(chosen) == 1)
     except KeyboardInterrupt:
         notes = [f"Interrupted: {len(chosen) - len(done)} of {len(chosen)} suites did not finish."]
     for result in done:
@@ -150,7 +152,7 @@ def main(description: str) -> int:
         os.environ["TEST_SECONDS"] = str(given.seconds)
     if missing := missing_file(chosen, given.products):
         parser.error(missing)
-    if any(map(runs_kv, chosen)):
+    if any(map(catalog.runs_kv, chosen)):
         print(f"Processes run {os.environ['KV_EXECUTABLE']}", flush=True)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
@@ -160,4 +162,4 @@ def main(description: str) -> int:
         seed=given.seed,
         unittest_options=tuple(unknown),
     )
-    return run(chosen, options, given.jobs or default_jobs(chosen), left_out(given.names, chosen))
+    return run(chosen, options, given.jobs, left_out(given.names, chosen))

@@ -82,8 +82,8 @@ class Job:
             self._shown.close()
 
 
-def run(suites: list[Suite], options: Options, jobs: int, finished: Callable[[Result], None]) -> None:
-    """Starts the suites in order, except that those which run alone come last. A single suite's output is shown."""
+def run(suites: list[Suite], options: Options, jobs: int, finished: Callable[[Result], None], is_shown: bool) -> None:
+    """Starts the suites in order, except that those which run alone come last. `is_shown` prints their output."""
     waiting = sorted(suites, key=lambda suite: suite.runs_alone)
     running: dict[int, Job] = {}
     options.logs.mkdir(parents=True, exist_ok=True)
@@ -91,7 +91,7 @@ def run(suites: list[Suite], options: Options, jobs: int, finished: Callable[[Re
         while waiting or running:
             while waiting and len(running) < (1 if waiting[0].runs_alone else jobs):
                 suite, slot = waiting.pop(0), min(set(range(jobs)) - running.keys())
-                running[slot] = Job(suite, options, ports_of(slot, jobs), is_shown=len(suites) == 1)
+                running[slot] = Job(suite, options, ports_of(slot, jobs), is_shown)
             time.sleep(0.05)
             for slot, job in list(running.items()):
                 if result := job.poll():

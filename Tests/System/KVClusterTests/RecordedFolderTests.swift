@@ -23,7 +23,7 @@ import Testing
         return values
     }
 
-    /// `make test` runs this suite on a debug build, next to others that saturate the disk.
+    /// `make test` runs this suite on a debug build, next to other clusters.
     private static let patient = "?timeout=20000"
 
     private func check(_ values: [String: String?], at servers: [HTTP]) async throws {
@@ -67,7 +67,7 @@ import Testing
             }
             for index in 0..<20 {
                 let answer = try await cluster.servers()[index % 3].put("key-\(index)\(Self.patient)", "newer \(index)")
-                #expect(answer.status == 200, "\(answer.text)")
+                try #require(answer.status == 200, "\(answer.text)")
                 values["key-\(index)"] = "newer \(index)"
             }
             for name in Self.servers.reversed() { #expect(await cluster.stop(name) == 0) }
