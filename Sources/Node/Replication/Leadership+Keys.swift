@@ -74,6 +74,7 @@ extension Leadership {
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard queries[key]?.round == round else { return }
+        if Electorate.bit(at: index) != mine { queryResponses.note(round, now: turn.now) }
         queries[key]?.answered |= Electorate.bit(at: index)
         queries[key]?.records[index] = record
         guard let query = queries[key] else { return }
@@ -172,7 +173,10 @@ extension Leadership {
     /// make runs irreproducible.
     mutating func tickKeys(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard !queries.isEmpty || !copies.isEmpty else { return }
-        let due = queries.filter { turn.now >= $0.value.sentAt + replica.settings.retransmit }.keys.sorted()
+        let (now, timeout) = (turn.now, replica.settings.retransmit)
+        let due = queries.filter { _, query in
+            now >= query.sentAt + timeout && !queryResponses.isQueued(query.round, now: now, timeout: timeout)
+        }.keys.sorted()
         for key in due.prefix(2_048) {
             if let query = queries[key], replica.electorate.meetsEveryWrite(query.answered) {
                 // Some member can't answer, perhaps because its record is damaged: the other answers are enough.

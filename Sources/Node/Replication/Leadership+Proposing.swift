@@ -100,7 +100,11 @@ extension Leadership {
             let flight = proposals[sequence]
             guard flight.part != .held else { continue }
             guard turn.now >= flight.sentAt + replica.settings.resendTimeout(bytes: flight.bytes) else { continue }
-            let missing = round.open & ~flight.acks
+            var missing = round.open & ~flight.acks
+            for index in peers.indices
+            where peers[index].votes.isQueued(sequence, now: turn.now, timeout: replica.settings.retransmit) {
+                missing &= ~Electorate.bit(at: index)
+            }
             guard missing != 0 else { continue }
             if flight.key.isRegister {
                 proposals.markResent(sequence, now: turn.now)

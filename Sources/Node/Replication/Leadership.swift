@@ -26,6 +26,8 @@ struct Leadership: Sendable {
     let digestBefore: PartitionDigest
     var knownKeys = KnownKeys()
     var queries: [Key: KeyQuery] = [:]
+    /// The other members' responses to queries, by round.
+    var queryResponses = ResponseProgress()
     var copies: [Key: KeyCopy] = [:]
     var sync: Sync?
 
@@ -90,6 +92,7 @@ struct Leadership: Sendable {
     ) {
         switch answer {
         case .accepted(let sequence):
+            peers[index].votes.note(sequence, now: turn.now)
             accepted(sequence, by: index, of: &replica, in: &turn)
         case .confirmed(let round):
             confirmed(round, isVerified: false, by: index, of: &replica, in: &turn)

@@ -21,6 +21,7 @@ public enum Message: Hashable, Sendable {
     /// Would you promise? Changes nothing; asked before a ballot is raised, so that a node with a bad connection
     /// doesn't disturb a working leader. `polite`: the leader itself agreed to hand over.
     case preVote(Membership, polite: Bool)
+    /// Also accompanies a promise that is slow to transmit.
     case preVoteGranted
     /// Promise to answer no lower ballot.
     case prepare(Membership, polite: Bool)

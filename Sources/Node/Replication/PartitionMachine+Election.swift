@@ -39,6 +39,7 @@ extension PartitionMachine {
         if let candidacy {
             if turn.now >= candidacy.giveUpAt {
                 self.candidacy = nil
+                if candidacy.phase == .preparing { expiredCandidacies += 1 }
                 scheduleElection(now: turn.now, first: false)
             } else if turn.now >= candidacy.sentAt + replica.settings.retransmit / 2 {
                 self.candidacy?.sentAt = turn.now
@@ -75,6 +76,9 @@ extension PartitionMachine {
         Ballot(counter: max(highestSeen, replica.state.promised.counter) + 1, node: replica.me)
     }
 
+    /// Doubles with each candidacy that ran out of time, so that elections also end on slow disks and links.
+    private var promiseTimeout: UInt64 { replica.settings.electionTimeout << min(expiredCandidacies, 5) }
+
     private mutating func prepareIfSupported(in turn: inout Turn<some ReplicaStore>) {
         guard let candidacy, candidacy.phase == .preVoting,
             replica.electorate.isReadQuorum(candidacy.supporters)
@@ -100,8 +104,7 @@ extension PartitionMachine {
         replica.promise(ballot, store: turn.store)
         turn.store.save(replica.state)
         candidacy = Candidacy(
-            phase: .preparing, ballot: ballot, polite: polite, sentAt: turn.now,
-            giveUpAt: turn.now + replica.settings.electionTimeout)
+            phase: .preparing, ballot: ballot, polite: polite, sentAt: turn.now, giveUpAt: turn.now + promiseTimeout)
         for node in replica.electorate.nodes where !replica.lost.contains(node) || node == replica.me {
             let message: Message =
                 node == replica.me
@@ -128,7 +131,13 @@ extension PartitionMachine {
     // MARK: - Answers
 
     mutating func preVoteGranted(by from: NodeID, _ header: Header, in turn: inout Turn<some ReplicaStore>) {
-        guard candidacy?.phase == .preVoting, candidacy?.ballot == header.ballot else { return }
+        guard let current = candidacy, current.ballot == header.ballot else { return }
+        guard current.phase == .preVoting else {
+            // The member's promise is in transit. A new ballot would only make it start again.
+            let deadline = turn.now + promiseTimeout
+            candidacy?.giveUpAt = max(current.giveUpAt, deadline)
+            return
+        }
         candidacy?.supporters |= replica.electorate.bit(of: from)
         prepareIfSupported(in: &turn)
     }
@@ -157,7 +166,7 @@ extension PartitionMachine {
     }
 
     private mutating func lead(_ candidacy: Candidacy, in turn: inout Turn<some ReplicaStore>) {
-        self.candidacy = nil
+        (self.candidacy, expiredCandidacies) = (nil, 0)
         leadership = Leadership(candidacy, of: replica, in: turn)
         leadership?.expectLog(of: &replica)
         leader = replica.me

@@ -112,7 +112,7 @@ extension PartitionMachine {
 
     private mutating func heard(leader from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         guard from != replica.me else { return }
-        heardAt = turn.now
+        (heardAt, expiredCandidacies) = (turn.now, 0)
         if candidacy?.phase == .preVoting { candidacy = nil }
         let timeout = replica.settings.electionTimeout
         electionAt = turn.now + timeout + random.below(timeout / 2)
@@ -228,6 +228,10 @@ extension PartitionMachine {
         electionAt = max(electionAt, turn.now + timeout / 2 + random.below(timeout / 2))
         turn.sendWhenDurable(
             .promised(replica.digestAtPromise(store: turn.store), turn.store.register), to: from, header)
+        if let register = turn.store.register.value, register.isLong {
+            // This overtakes the promise, and tells the candidate to keep waiting. Older releases ignore it.
+            turn.send(.preVoteGranted, to: from, header)
+        }
         guard transfersLogs else { return }
         turn.sendWhenDurable(replica.logTransfer.report(under: replica.state.membership), to: from, header)
     }

@@ -12,6 +12,8 @@ public struct PartitionMachine: Sendable {
     var leadership: Leadership?
     /// The state of the candidacy, while this node tries to become leader.
     var candidacy: Candidacy?
+    /// How often this node has waited in vain for promises since it last knew a leader.
+    var expiredCandidacies: Int = 0
     /// Memberships of a lower epoch than this are rejected: see `Input.fence`.
     public var fence: UInt64 = 0
     /// A newer membership that the leader is expected to introduce, and until when this node waits for that.

@@ -15,6 +15,8 @@ struct PeerProgress: Sendable {
     var repairableAt: UInt64 = 0
     /// Limits how many unanswered requests are resent, and how often.
     var resendWindow = ResendWindow()
+    /// Its votes, by the sequence numbers of the proposals.
+    var votes = ResponseProgress()
     var isInSync: Bool { hasPromised && lackingBuckets == 0 }
 
     /// - Parameter differing: the buckets in which the leader's digest differed from `digest`.
@@ -46,7 +48,9 @@ extension Leadership {
         for index in peers.indices {
             peers[index].preparedAt = 0
             peers[index].resendWindow = ResendWindow()
+            peers[index].votes = ResponseProgress()
         }
+        queryResponses = ResponseProgress()
         sync?.sentAt = 0
         repair?.sentAt = 0
         confirmation.resendSoon()

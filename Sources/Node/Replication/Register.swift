@@ -1,5 +1,10 @@
 internal import KVProtocols
 
+extension Register {
+    /// Whether the transport may send a promise with this register after later messages.
+    var isLong: Bool { entries.reduce(0) { $0 + $1.bytes } >= 8 << 10 }
+}
+
 extension Key {
     /// Stands for the register among the proposals of a leader. No client can name it, because keys are not empty.
     static let register = Key(unchecked: [])

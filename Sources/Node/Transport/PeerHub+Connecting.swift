@@ -109,6 +109,7 @@ extension PeerHub {
                 if !wasHeldUp, now - connection.openedAt >= intervals.silence { timeOut(connection) }
                 continue
             }
+            connection.outbox?.tick()
             if wasHeldUp { connection.keepAlive.hasHeard = true }
             switch connection.keepAlive.tick(now: now, intervals, mayIdle: mayIdle, isIdleRound: isIdleRound) {
             case .none: break

@@ -1,29 +1,30 @@
-internal import KVProtocols
-internal import KVReplication
 internal import KVSystem
 internal import Synchronization
 
-/// The messages that wait for one peer. Any thread fills it, and the event loop empties it; the lock is held only for
-/// as long as it takes to append or to swap an array.
+/// The messages that wait for one peer. Any thread fills it, and the event loop empties it.
 ///
-/// Large messages have a queue of their own. Small ones must neither wait behind them nor find the queue full of them,
-/// or leaders could not show that they are alive. The protocol tolerates messages that arrive out of order.
+/// Heartbeats must neither wait behind data nor find the queue full of it, or leaders could not show that they are
+/// alive. So only a little data joins them in the queue that is sent next; the rest waits in a `PeerBacklog` or a
+/// `LargeMessageQueue`. The protocol tolerates messages that arrive out of order.
 final class PeerOutbox: Sendable {
     /// The length from which on a message counts as large.
     static let largeLength = PeerCodec.targetFrameLength
+    /// The same for responses to a candidate, whose repetitions would fill a slow link.
+    private static let largeElectionLength: Int = 16 << 10
+    /// How much data an urgent message may find ahead of it: a tenth of a second at 10 Mbit/s.
+    private static let readyBytes: Int = 128 << 10
+    private static let turnBytes: Int = 64 << 10
 
     private struct State {
+        /// The messages that are sent next.
         var messages: [PeerMessage] = []
         /// The size of `messages`, and of messages that were taken and not yet released.
         var bytes = 0
-        /// Large messages, each with its length; the first may have been taken and not yet released.
-        var large: [(message: PeerMessage, cost: Int)] = []
-        var isFirstTaken = false
+        var backlog = PeerBacklog()
+        var large = LargeMessageQueue()
         var isOpen = false
         /// Whether the loop will look at the queue anyway, so that it need not be woken.
         var isAwake = false
-
-        var largeBytes: Int { large.reduce(0) { $0 + $1.cost } }
     }
 
     private let state = Mutex(State())
@@ -35,7 +36,9 @@ final class PeerOutbox: Sendable {
         self.maximumLargeBytes = maximumLargeBytes
     }
 
-    var isHalfFull: Bool { state.locked { $0.bytes >= maximumBytes / 2 || $0.largeBytes >= maximumLargeBytes / 2 } }
+    var isHalfFull: Bool {
+        state.locked { $0.bytes + $0.backlog.bytes >= maximumBytes / 2 || $0.large.bytes >= maximumLargeBytes / 2 }
+    }
 
     /// The memory of a waiting message: its place in the array and its content.
     static func cost(of message: PeerMessage) -> Int {
@@ -49,52 +52,64 @@ final class PeerOutbox: Sendable {
         return state.locked { state in
             guard state.isOpen else { return (false, messages.count) }
             var dropped = 0
-            if cost < PeerOutbox.largeLength, state.bytes + cost <= maximumBytes, state.large.isEmpty {
+            if state.bytes + cost <= min(Self.readyBytes, maximumBytes), state.backlog.isEmpty, state.large.isEmpty,
+                cost < Self.largeElectionLength || !messages.contains(where: \.isForElection)
+            {
                 if state.messages.isEmpty { state.messages = messages } else { state.messages += messages }
                 state.bytes += cost
             } else {
                 for message in messages where !append(message, to: &state) { dropped += 1 }
             }
-            let wake = !state.isAwake && !(state.messages.isEmpty && state.large.isEmpty)
+            let wake = !state.isAwake && !(state.messages.isEmpty && state.backlog.isEmpty && state.large.isEmpty)
             if wake { state.isAwake = true }
             return (wake, dropped)
         }
     }
 
+    /// Returns `false` if the message is dropped for lack of space. A repetition that is left out is not lost.
     private func append(_ message: PeerMessage, to state: inout State) -> Bool {
-        let cost = PeerOutbox.cost(of: message)
-        if cost >= PeerOutbox.largeLength || !state.large.isEmpty && message.isLast {
-            // The message repeats one that still waits or is being sent, which is enough.
-            if state.large.contains(where: { $0.message.isRepeated(by: message) }) { return true }
-            guard cost <= PeerCodec.maximumFrameLength,
-                state.large.isEmpty || state.largeBytes + cost <= maximumLargeBytes
+        let queued = QueuedMessage(message: message, cost: PeerOutbox.cost(of: message), identity: message.identity)
+        if let identity = queued.identity { state.large.remove(supersededBy: identity) }
+        if queued.cost >= (message.isForElection ? Self.largeElectionLength : Self.largeLength) {
+            if let identity = queued.identity, state.large.has(identity) { return true }
+            guard queued.cost <= PeerCodec.maximumFrameLength,
+                state.large.isEmpty || state.large.bytes + queued.cost <= maximumLargeBytes
             else { return false }
-            state.large.append((message, cost))
-            return true
+            state.large.append(queued)
+        } else if message.isUrgent
+            || state.bytes + queued.cost <= Self.readyBytes && !state.backlog.has(message.flow)
+        {
+            guard state.bytes + queued.cost <= maximumBytes else { return false }
+            makeReady(queued, in: &state)
+        } else {
+            if let identity = queued.identity, state.backlog.has(identity) { return true }
+            guard state.bytes + state.backlog.bytes + queued.cost <= maximumBytes else { return false }
+            state.backlog.append(queued)
         }
-        guard state.bytes + cost <= maximumBytes else { return false }
-        state.messages.append(message)
-        state.bytes += cost
         return true
     }
 
-    /// Swaps the waiting small messages into `messages`, which must be empty. If none are waiting, the next `append`
+    private func makeReady(_ queued: QueuedMessage, in state: inout State) {
+        guard state.large.isEmpty || !queued.message.isLast else { return state.large.append(queued) }
+        state.messages.append(queued.message)
+        state.bytes += queued.cost
+    }
+
+    /// Swaps the next small messages into `messages`, which must be empty. If none are waiting, the next `append`
     /// wakes the event loop.
     func take(into messages: inout [PeerMessage]) {
         state.locked { state in
+            let target = state.bytes + Self.turnBytes
+            while !state.backlog.isEmpty, state.bytes < target {
+                for queued in state.backlog.takeTurn(limit: target - state.bytes) { makeReady(queued, in: &state) }
+            }
             swap(&state.messages, &messages)
-            if messages.isEmpty, state.large.isEmpty || state.isFirstTaken { state.isAwake = false }
+            if messages.isEmpty, !state.large.hasNext { state.isAwake = false }
         }
     }
 
     /// Takes the next large message; its space stays reserved until `releaseLarge`.
-    func takeLarge() -> PeerMessage? {
-        state.locked { state in
-            guard !state.isFirstTaken, let first = state.large.first else { return nil }
-            state.isFirstTaken = true
-            return first.message
-        }
-    }
+    func takeLarge() -> PeerMessage? { state.locked { $0.large.take() } }
 
     /// Frees the space of messages that were taken and have been sent.
     func release(_ bytes: Int) {
@@ -102,13 +117,10 @@ final class PeerOutbox: Sendable {
     }
 
     /// Removes the large message that was taken and has been sent.
-    func releaseLarge() {
-        state.locked { state in
-            guard state.isFirstTaken, !state.large.isEmpty else { return }
-            state.large.removeFirst()
-            state.isFirstTaken = false
-        }
-    }
+    func releaseLarge() { state.locked { $0.large.release() } }
+
+    /// To be called about every 50 ms.
+    func tick() { state.locked { $0.large.tick() } }
 
     func open() {
         state.locked { $0 = State(isOpen: true) }
@@ -121,28 +133,6 @@ final class PeerOutbox: Sendable {
             state = State()
             return left
         }
-        return waiting.messages.count + waiting.large.count
-    }
-}
-
-extension PeerMessage {
-    /// Whether the message must not overtake others: a replica's answer may serve to confirm that all earlier messages
-    /// have arrived.
-    fileprivate var isLast: Bool { if case .reply(_, .replica) = self { true } else { false } }
-
-    /// Whether another message repeats this one. Compares what identifies the records, not their values.
-    fileprivate func isRepeated(by other: PeerMessage) -> Bool {
-        guard case .machine(let partition, let header, let message) = self,
-            case .machine(partition, header, let again) = other
-        else { return false }
-        return switch (message, again) {
-        case (.accept(let key, let record), .accept(let otherKey, let otherRecord)),
-            (.copy(let key, let record), .copy(let otherKey, let otherRecord)):
-            key == otherKey && record.version == otherRecord.version
-        case (.copyAll(let round, _), .copyAll(let otherRound, _)): round == otherRound
-        case (.known(let round, let key, _), .known(let otherRound, let otherKey, _)):
-            round == otherRound && key == otherKey
-        default: false
-        }
+        return waiting.messages.count + waiting.backlog.count + waiting.large.count
     }
 }

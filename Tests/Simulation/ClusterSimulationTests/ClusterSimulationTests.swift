@@ -4,7 +4,7 @@ import Testing
 @testable import KVSimulator
 
 private let environment = ProcessInfo.processInfo.environment
-private let isShort = environment["TEST_SHORT"] != nil
+let isShort = environment["TEST_SHORT"] != nil
 
 @Suite(.serialized) struct ClusterSimulationTests {
     @Test(.enabled(if: isShort, "the fixed seeds include these"), arguments: 0..<ClusterProfile.allCases.count)

@@ -7,6 +7,10 @@ import KVTransport
 /// The listening processes and the partitions between their hosts.
 final class Network {
     var listeners: [String: Endpoint] = [:]
+    /// The bytes per second of each connection that is opened from now on; `nil` is unlimited.
+    var bandwidth: UInt64?
+    /// The bytes that connections with a bandwidth have carried.
+    fileprivate(set) var carriedBytes = 0
     /// The values that leaders have sent to followers.
     fileprivate(set) var proposedValues: Set<[UInt8]> = []
     private let time: Timeline
@@ -35,6 +39,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         var isEstablished = false
         var inFlight: [(due: UInt64, messages: [PeerMessage])] = []
         var silentSince: UInt64?
+        var wire: Wire?
     }
 
     private final class Link {
@@ -99,6 +104,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         guard isListening else { return }
         for link in links {
             if let outgoing = link.outgoing {
+                outgoing.wire?.tick()
                 if outgoing.receiver == nil { checkSilence(outgoing) }
             } else {
                 dial(link)
@@ -114,6 +120,10 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
             return
         }
         for message in messages { record(message, to: node) }
+        if let wire = connection.wire { wire.send(messages) } else { transmit(messages, over: connection) }
+    }
+
+    private func transmit(_ messages: [PeerMessage], over connection: Connection) {
         let due = max(time.now + network.latency(), connection.inFlight.last?.due ?? 0)
         connection.inFlight.append((due, messages))
         time.after(due - time.now) { Self.deliver(connection) }
@@ -170,6 +180,13 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         }
         let connection = Connection()
         (connection.sender, connection.receiver, link.outgoing, back.incoming) = (link, back, connection, connection)
+        connection.wire = network.bandwidth.map { bandwidth in
+            Wire(bytesPerSecond: bandwidth, time: time) { [weak self, weak connection] messages, bytes in
+                guard let self, let connection, isListening else { return }
+                network.carriedBytes += bytes
+                if !messages.isEmpty { transmit(messages, over: connection) }
+            }
+        }
         Self.report(back)
         time.after(network.latency()) {
             connection.isEstablished = true

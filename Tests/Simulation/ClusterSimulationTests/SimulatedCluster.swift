@@ -38,6 +38,20 @@ final class SimulatedCluster {
         return time
     }
 
+    /// Runs a script in place of random clients and faults. The cluster is healthy before it, and must be after it.
+    static func run(seed: UInt64, bandwidth: UInt64, script: (SimulatedCluster) -> Void) -> Timeline {
+        let cluster = SimulatedCluster(.crashes, time: Timeline(seed: seed, isTracing: false))
+        cluster.network.bandwidth = bandwidth
+        cluster.controller.start()
+        for host in cluster.hosts { host.start() }
+        cluster.require { cluster.problem(draining: nil) }
+        script(cluster)
+        cluster.require { cluster.problem(draining: nil) }
+        for host in cluster.hosts { host.lose() }
+        cluster.time.end()
+        return cluster.time
+    }
+
     private func run(_ profile: ClusterProfile) {
         time.trace("\(scenario)")
         controller.start()

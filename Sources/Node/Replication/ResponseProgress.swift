@@ -1,0 +1,12 @@
+/// The last response to a series of numbered requests. Links keep their order, so while responses keep coming, a
+/// request that follows the last answered one is queued, not lost. Resending it would only slow a slow link further.
+struct ResponseProgress: Sendable {
+    private var last: (number: UInt64, at: UInt64)?
+
+    mutating func note(_ number: UInt64, now: UInt64) { last = (number, now) }
+
+    /// - Parameter timeout: the milliseconds without a response after which every request counts as lost.
+    func isQueued(_ number: UInt64, now: UInt64, timeout: UInt64) -> Bool {
+        last.map { number > $0.number && now < $0.at + timeout } ?? false
+    }
+}

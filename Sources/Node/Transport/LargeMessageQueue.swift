@@ -1,0 +1,57 @@
+/// The messages that are sent in pieces, one after another. On a slow link each takes longer than any resend timer, so
+/// repetitions and superseded messages are left out.
+struct LargeMessageQueue: Sendable {
+    /// How many calls of `tick` a sent message is remembered for. A repetition that was requested while the message was
+    /// in the network, or was being decoded or stored, comes within this time.
+    static let rememberedTicks: Int = 30
+
+    private var waiting: [QueuedMessage] = []
+    private var inTransit: QueuedMessage?
+    private var sent: [(identity: MessageIdentity, ticksLeft: Int)] = []
+    /// Includes the message in transit.
+    private(set) var bytes: Int = 0
+
+    var count: Int { waiting.count + (inTransit == nil ? 0 : 1) }
+    var isEmpty: Bool { count == 0 }
+    var hasNext: Bool { inTransit == nil && !waiting.isEmpty }
+
+    /// Whether the message is waiting, in transit or was just sent.
+    func has(_ identity: MessageIdentity) -> Bool {
+        inTransit?.identity == identity || waiting.contains { $0.identity == identity }
+            || sent.contains { $0.identity == identity }
+    }
+
+    /// Removes the waiting messages that this one makes unnecessary.
+    mutating func remove(supersededBy identity: MessageIdentity) {
+        waiting.removeAll { queued in
+            guard let older = queued.identity, identity.supersedes(older) else { return false }
+            bytes -= queued.cost
+            return true
+        }
+    }
+
+    mutating func append(_ queued: QueuedMessage) {
+        waiting.append(queued)
+        bytes += queued.cost
+    }
+
+    /// The next message, unless one is still in transit.
+    mutating func take() -> PeerMessage? {
+        guard hasNext else { return nil }
+        inTransit = waiting.removeFirst()
+        return inTransit?.message
+    }
+
+    /// The message in transit has been sent.
+    mutating func release() {
+        guard let queued = inTransit.take() else { return }
+        bytes -= queued.cost
+        if let identity = queued.identity { sent.append((identity, Self.rememberedTicks)) }
+    }
+
+    /// Lets a message be sent again after a while, because its recipient may have dropped it.
+    mutating func tick() {
+        for index in sent.indices { sent[index].ticksLeft -= 1 }
+        sent.removeAll { $0.ticksLeft <= 0 }
+    }
+}

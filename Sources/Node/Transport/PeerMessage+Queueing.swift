@@ -1,0 +1,100 @@
+internal import KVProtocols
+internal import KVReplication
+
+/// Identifies a replication message by everything except its values. A resent message has the same identity.
+struct MessageIdentity: Hashable, Sendable {
+    enum Subject: Hashable, Sendable {
+        case promise, predecessor
+        case register(sequence: UInt64)
+        case record(Key, Version, isCopy: Bool)
+        case copies(round: UInt64)
+        case query(round: UInt64)
+        case known(round: UInt64)
+        case page(round: UInt64)
+        case versionsQuery(round: UInt64)
+        case versions(round: UInt64)
+    }
+
+    let partition: PartitionID
+    let header: Header
+    let subject: Subject
+
+    /// Whether the recipient no longer needs the other message once it gets this one.
+    func supersedes(_ other: MessageIdentity) -> Bool {
+        guard partition == other.partition else { return false }
+        return switch (subject, other.subject) {
+        case (.promise, .promise), (.predecessor, .predecessor): header.ballot > other.header.ballot
+        case (.register(let sequence), .register(let older)):
+            (header.ballot, sequence) > (other.header.ballot, older)
+        default: false
+        }
+    }
+}
+
+/// The properties of a message that decide where it waits in a `PeerOutbox`.
+extension PeerMessage {
+    /// Messages of one flow keep their order, unless they are large or urgent.
+    enum Flow: Hashable, Sendable {
+        case partition(PartitionID)
+        /// Requests on behalf of clients, their responses, and notices.
+        case requests
+    }
+
+    var flow: Flow { if case .machine(let partition, _, _) = self { .partition(partition) } else { .requests } }
+
+    /// Whether leaders and elections time out if the message waits behind data.
+    var isUrgent: Bool {
+        switch self {
+        case .journal: true
+        case .request, .reply: false
+        case .machine(_, _, let message):
+            switch message {
+            case .preVote, .preVoteGranted, .prepare, .promised, .confirm, .confirmed, .verify, .verified, .accepted,
+                .wishToLead, .handOver, .resigned, .install, .rejected:
+                true
+            default: false
+            }
+        }
+    }
+
+    /// Whether a candidate requests the message, which it does several times a second.
+    var isForElection: Bool {
+        switch self {
+        case .machine(_, _, .promised), .machine(_, _, .predecessor): true
+        default: false
+        }
+    }
+
+    /// Whether the message must not overtake other requests or responses: a replica's answer may serve to confirm that
+    /// they have arrived.
+    var isLast: Bool { if case .reply(_, .replica) = self { true } else { false } }
+
+    /// `nil` for messages whose repetitions cost little.
+    var identity: MessageIdentity? {
+        guard case .machine(let partition, let header, let message) = self else { return nil }
+        let subject: MessageIdentity.Subject? =
+            switch message {
+            case .promised: .promise
+            case .predecessor: .predecessor
+            case .register(let register): .register(sequence: register.version.sequence)
+            case .accept(let key, let record): .record(key, record.version, isCopy: false)
+            case .copy(let key, let record): .record(key, record.version, isCopy: true)
+            case .copyAll(let round, _): .copies(round: round)
+            case .query(let round, _): .query(round: round)
+            case .known(let round, _, _): .known(round: round)
+            case .walked(let round, _): .page(round: round)
+            case .recentVersions(let round, _, _, _): .versionsQuery(round: round)
+            case .recentVersionsFound(let round, _): .versions(round: round)
+            default: nil
+            }
+        return subject.map { MessageIdentity(partition: partition, header: header, subject: $0) }
+    }
+}
+
+/// A message in a queue.
+struct QueuedMessage: Sendable {
+    let message: PeerMessage
+    /// Its memory in bytes.
+    let cost: Int
+    let identity: MessageIdentity?
+}
