@@ -10,6 +10,9 @@ package import KVProtocols
 ///
 /// `@unchecked Sendable`: `handle` is set before the initialiser returns and cleared by `join`, which one thread calls.
 package final class WorkerThread: @unchecked Sendable {
+    /// Lua needs this much. The default follows `ulimit -s`, and is only 2 MiB if that is unlimited.
+    private static let stackBytes = 8 << 20
+
     private var handle: pthread_t?
 
     private final class Body {
@@ -21,6 +24,12 @@ package final class WorkerThread: @unchecked Sendable {
     /// Starts `run`.
     /// - Parameter name: shown in lists of threads; at most 15 bytes.
     package init(_ name: StaticString, _ run: @escaping @Sendable () -> Void) throws(StorageError) {
+        var attributes = pthread_attr_t()
+        let initialized = pthread_attr_init(&attributes)
+        guard initialized == 0 else { throw Posix.error("start a thread", path: "", number: initialized) }
+        defer { pthread_attr_destroy(&attributes) }
+        let sized = pthread_attr_setstacksize(&attributes, Self.stackBytes)
+        guard sized == 0 else { throw Posix.error("set a thread's stack size", path: "", number: sized) }
         let body = Unmanaged.passRetained(
             Body {
                 WorkerThread.nameCaller(name)
@@ -32,7 +41,7 @@ package final class WorkerThread: @unchecked Sendable {
         var thread: pthread_t?
         #endif
         let result = pthread_create(
-            &thread, nil,
+            &thread, &attributes,
             { argument in
                 #if canImport(Glibc)
                 guard let argument else { return nil }
