@@ -106,7 +106,7 @@ final class LuaHost {
         case .integer(let integer): return number(.integer, Double(integer))
         case .boolean(let flag): return number(isRESP3 ? .boolean : .integer, flag ? 1 : 0)
         case .double(let value): return isRESP3 ? number(.double, value) : text(.string, Bytes(double: value))
-        case .bulk(let bytes): return text(.string, bytes)
+        case .bulk(let bytes), .encoded(let bytes): return text(.string, bytes)
         case .status(let bytes): return text(.status, bytes)
         case .error(let bytes): return text(.error, bytes)
         case .bigNumber(let digits): return text(isRESP3 ? .bigNumber : .string, digits)

@@ -33,7 +33,7 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
     /// Stores the writes of `body`, unless it throws.
     func commit<Result>(_ body: (CommandContext) throws -> Result) rethrows -> Result {
         sequence += 1
-        reads = 0
+        (reads, writes) = (0, 0)
         let set = RecordSet(source: self, now: now, limits: limits)
         let keyspace = Keyspace(records: set, layout: layout, seed: sequence << 32)
         let context = CommandContext(keyspace: keyspace, environment: self, database: database, version: version)

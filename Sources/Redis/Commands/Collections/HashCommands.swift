@@ -14,9 +14,9 @@ enum HashCommands {
         Command("hexists", 3, keys: .one) { .count(try fields($0, $1)?.contains($0[2]) == true ? 1 : 0) },
         Command("hstrlen", 3, keys: .one) { .count(try fields($0, $1)?.valueLength(of: $0[2]) ?? 0) },
         Command("hlen", 2, keys: .one) { .count(try $1.get($0[1], as: .hash)?.count ?? 0) },
-        Command("hkeys", 2, keys: .one) { .array(try contents($0, .keys, $1)) },
-        Command("hvals", 2, keys: .one) { .array(try contents($0, .values, $1)) },
-        Command("hgetall", 2, keys: .one) { .map(try contents($0, .both, $1)) },
+        Command("hkeys", 2, keys: .one) { try contents($0, .keys, as: .array, $1) },
+        Command("hvals", 2, keys: .one) { try contents($0, .values, as: .array, $1) },
+        Command("hgetall", 2, keys: .one) { try contents($0, .both, as: .map, $1) },
         Command("hrandfield", -2, .long, keys: .one, randomFields),
         Command("hscan", -3, .long, keys: .one, scan),
     ]
@@ -68,10 +68,13 @@ enum HashCommands {
     }
 
     private static func incrementFloat(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        try context.budget.spend(2 * FloatIncrement.work(for: arguments[3]))
         try FloatIncrement.checkFinite(arguments[3])
         let hash = try TreeCollection.openOrCreate(arguments[1], as: .hash, context)
+        let current = try hash.tree().get(arguments[2])
+        try context.budget.spend(FloatIncrement.work(for: current ?? []))
         let sum = try FloatIncrement.add(
-            arguments[3], to: try hash.tree().get(arguments[2]),
+            arguments[3], to: current,
             invalidCurrent: CommandError("hash value is not a float"))
         try set(arguments[2], to: sum, in: hash, context)
         try hash.save()
@@ -94,10 +97,11 @@ enum HashCommands {
         return replies
     }
 
-    private static func contents(_ arguments: [Bytes], _ parts: Tree.Parts, _ context: CommandContext) throws -> [Reply]
-    {
-        guard let tree = try fields(arguments, context) else { return [] }
-        return replies(try tree.items(in: tree.ranks, parts), parts)
+    private static func contents(
+        _ arguments: [Bytes], _ parts: Tree.Parts, as kind: AggregateReply.Kind, _ context: CommandContext
+    ) throws -> Reply {
+        let tree = try TreeCollection.openOrCreate(arguments[1], as: .hash, context).tree()
+        return try tree.reply(kind, in: tree.ranks, parts, context)
     }
 
     private static func getMany(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
@@ -107,6 +111,7 @@ enum HashCommands {
             try arguments[2...].map { field in
                 let value = try tree?.get(field)
                 try budget.addBytes(value?.count ?? 0)
+                try context.budget.hold(element: value ?? [])
                 return .optional(value)
             })
     }

@@ -50,7 +50,7 @@ enum ListCommands {
     private static func range(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let (start, stop) = (try arguments[2].integer(), try arguments[3].integer())
         guard let list = try TreeCollection.open(arguments[1], as: .list, context) else { return .array([]) }
-        return .array(try list.tree().items(in: ranks(start, stop, count: list.count)).map { .bulk($0.value) })
+        return try list.tree().reply(.array, in: ranks(start, stop, count: list.count), .values, context)
     }
 
     private static func trim(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {

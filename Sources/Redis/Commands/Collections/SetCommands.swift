@@ -8,7 +8,7 @@ enum SetCommands {
                 .count(try MemberSet(arguments[1], context).contains(arguments[2]) ? 1 : 0)
             },
             Command("smembers", 2, keys: .one) { arguments, context in
-                .set(try MemberSet(arguments[1], context).members().map(Reply.bulk))
+                try MemberSet(arguments[1], context).reply(context)
             },
             Command("smismember", -3, keys: .one) { arguments, context in
                 let set = try MemberSet(arguments[1], context)

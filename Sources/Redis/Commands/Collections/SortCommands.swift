@@ -43,6 +43,7 @@ enum SortCommands {
             let selected = isSorted ? try sorted(context) : try unsorted(context)
             var (budget, lookup) = (ReplyBudget(), SortLookup(context))
             try budget.addElements(selected.count * outputs.count)
+            try context.budget.hold(selected.count * (outputs.count - 1) * Footprint.slots)
             var values: [Bytes?] = []
             for element in selected {
                 for pattern in outputs {
@@ -80,6 +81,7 @@ enum SortCommands {
 
         private func sorted(_ context: CommandContext) throws -> [Bytes] {
             let elements = try elements(context) { 0..<$0 }
+            try context.budget.hold(elements.count * Footprint.slots / 2)
             var lookup = SortLookup(context)
             let weights = try elements.map { try lookup.value(of: self.weights, for: $0) }
             let precedes: (Int, Int) -> Bool
@@ -88,10 +90,13 @@ enum SortCommands {
                     weights[right].map { weights[left]?.lexicographicallyPrecedes($0) ?? true } ?? false
                 }
             } else {
+                try context.budget.spend(weights.reduce(0) { $0 + Work.lookup + Work.examining($1?.count ?? 0) })
                 let scored = try zip(elements, weights).map { ScoredMember(member: $0, score: try Self.number($1)) }
                 precedes = { scored[$0] < scored[$1] }
             }
-            let order = elements.indices.sorted(by: isDescending ? { precedes($1, $0) } : precedes)
+            let order = try context.budget.sorted(
+                elements.indices, length: { elements[$0].count + (weights[$0]?.count ?? 0) },
+                by: isDescending ? { precedes($1, $0) } : precedes)
             return order.dropFirst(offset).prefix(limit).map { elements[$0] }
         }
 

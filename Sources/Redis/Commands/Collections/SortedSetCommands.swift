@@ -113,7 +113,9 @@ enum SortedSetCommands {
         guard set.count > 0 else { return cursor.reply([], next: nil, context) }
         let (elements, next) = try set.scan(ScanOptions(arguments[2...], key: arguments[1], context))
         // Redis returns a small sorted set in order, and its scores as strings even in RESP3.
-        let items = elements.sorted().flatMap { [Reply.bulk($0.member), .bulk(Bytes(double: $0.score))] }
+        let items = try elements.sorted(within: context.budget).flatMap {
+            [Reply.bulk($0.member), .bulk(Bytes(double: $0.score))]
+        }
         return cursor.reply(items, next: next, context)
     }
 }

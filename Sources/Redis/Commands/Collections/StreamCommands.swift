@@ -91,8 +91,7 @@ enum StreamCommands {
         let stream = try EntryStream(arguments[1], context)
         guard limit > 0 || !stream.exists else { return .nullArray }
         let ranks = try stream.ranks(from: lower, through: upper)
-        var budget = ReplyBudget()
-        let entries = try stream.replies(in: isReversed ? ranks.suffix(limit) : ranks.prefix(limit), &budget)
-        return .array(isReversed ? entries.reversed() : entries)
+        return try stream.reply(
+            in: isReversed ? ranks.suffix(limit) : ranks.prefix(limit), reversed: isReversed, context)
     }
 }

@@ -20,6 +20,9 @@ package final class CommandContext {
         package var retry: [Bytes]?
     }
 
+    /// About the length of a value's header and line end.
+    private static let framingBytes = 12
+
     package let keyspace: Keyspace
     package let environment: any CommandEnvironment
     package var database: Int
@@ -29,6 +32,8 @@ package final class CommandContext {
     package var mayWrite = true
     /// False inside a transaction or script, which can neither block nor continue later.
     package var isStandalone = true
+    /// Whether replies go to a client, so that commands may return `Reply.encoded`.
+    package var encodesReplies = false
     /// The place in line of a blocking command that is being retried.
     package var ticket: UInt64?
     /// The position that an incremental command passed to `continueLater`.
@@ -47,6 +52,7 @@ package final class CommandContext {
     /// Milliseconds since 1970. It does not advance during a group commit.
     package var now: UInt64 { keyspace.records.now }
     package var limits: CommandLimits { keyspace.records.limits }
+    package var budget: RequestBudget { keyspace.records.budget }
 
     /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
     package func call(_ command: Command, _ arguments: [Bytes]) throws -> Reply {
@@ -55,13 +61,27 @@ package final class CommandContext {
             return CommandError("the '\(command.name)' command is not allowed here").reply
         }
         keyspace.records.beginCommand()
+        try budget.spend(arguments.reduce(Work.edit) { $0 + Work.value + $1.count / 2 })
         do {
-            return try handler(arguments, self)
+            let reply = try handler(arguments, self)
+            // This pays for encoding the reply, or for passing it to a script.
+            let size = reply.size
+            try budget.spend(size.values * Work.value + Work.copying(size.bytes))
+            return reply
         } catch let error as CommandError {
             keyspace.records.rollBackCommand()
             keyspace.forgetRoot()
             return error.reply
         }
+    }
+
+    /// The wire form of the last command's reply.
+    /// - Parameter earlierBytes: the length of the request's reply so far.
+    package func encode(_ reply: Reply, after earlierBytes: Int = 0) throws -> Bytes {
+        let size = reply.size
+        try CommandAbort.checkReply(size: earlierBytes + size.bytes)
+        try budget.keep(size.bytes + size.values * Self.framingBytes)
+        return reply.encoded(as: version)
     }
 
     // MARK: The selected database

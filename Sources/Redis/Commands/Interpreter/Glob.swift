@@ -3,25 +3,47 @@ package struct Glob: Hashable, Sendable {
     /// As in Redis, a pattern with more runs of `*` before its end matches nothing.
     private static let maximumStars = 1_000
 
+    private static let stepsPerCharge = 4_096
+
     private let pattern: Bytes
 
     package init(_ pattern: Bytes) { self.pattern = pattern }
 
     /// The bytes that every match starts with.
-    package var literalPrefix: Bytes { Array(pattern.prefix { !"*?[\\".utf8.contains($0) }) }
+    package var literalPrefix: Bytes {
+        Array(pattern.prefix(CommandLimits.keyBytes).prefix { !"*?[\\".utf8.contains($0) })
+    }
 
-    /// O(pattern length × text length) at worst, without recursion.
+    /// Only for short patterns and texts: it takes O(pattern length × text length) at worst.
     package func matches(_ text: Bytes) -> Bool {
+        var steps = 0
+        return matches(text, steps: &steps) { _ in }
+    }
+
+    package func matches(_ text: Bytes, within budget: RequestBudget) throws -> Bool {
+        var steps = 0
+        let isMatch = try matches(text, steps: &steps) { try budget.spend(Work.examining($0)) }
+        try budget.spend(Work.step + Work.examining(steps))
+        return isMatch
+    }
+
+    /// - Parameter steps: those that were not passed to `charge` yet.
+    private func matches(_ text: Bytes, steps: inout Int, charge: (Int) throws -> Void) rethrows -> Bool {
         var (position, index, stars) = (0, 0, 0)
         var lastStar: (position: Int, index: Int)?
         while index < text.count {
+            steps += 2
+            if steps >= Self.stepsPerCharge {
+                try charge(steps)
+                steps = 0
+            }
             if position < pattern.count, pattern[position] == UInt8(ascii: "*") {
                 position += 1
                 if position == pattern.count { return true }
                 if pattern[position] != UInt8(ascii: "*") { stars += 1 }
                 if stars > Self.maximumStars { return false }
                 lastStar = (position, index)
-            } else if position < pattern.count, let next = match(text[index], at: position) {
+            } else if position < pattern.count, let next = match(text[index], at: position, steps: &steps) {
                 (position, index) = (next, index + 1)
             } else if let star = lastStar {
                 (position, index) = (star.position, star.index + 1)
@@ -30,20 +52,22 @@ package struct Glob: Hashable, Sendable {
                 return false
             }
         }
-        return pattern[position...].allSatisfy { $0 == UInt8(ascii: "*") }
+        let trailingStars = pattern[position...].prefix { $0 == UInt8(ascii: "*") }.count
+        steps += trailingStars
+        return position + trailingStars == pattern.count
     }
 
     /// The position after the pattern's element, if it matches the byte.
-    private func match(_ byte: UInt8, at position: Int) -> Int? {
+    private func match(_ byte: UInt8, at position: Int, steps: inout Int) -> Int? {
         switch pattern[position] {
         case UInt8(ascii: "?"): position + 1
-        case UInt8(ascii: "["): matchClass(byte, at: position + 1)
+        case UInt8(ascii: "["): matchClass(byte, at: position + 1, steps: &steps)
         case UInt8(ascii: "\\") where position + 1 < pattern.count: pattern[position + 1] == byte ? position + 2 : nil
         default: pattern[position] == byte ? position + 1 : nil
         }
     }
 
-    private func matchClass(_ byte: UInt8, at start: Int) -> Int? {
+    private func matchClass(_ byte: UInt8, at start: Int, steps: inout Int) -> Int? {
         let isNegated = start < pattern.count && pattern[start] == UInt8(ascii: "^")
         var (position, isFound) = (start + (isNegated ? 1 : 0), false)
         while position < pattern.count, pattern[position] != UInt8(ascii: "]") {
@@ -58,6 +82,7 @@ package struct Glob: Hashable, Sendable {
             if (min(low, high)...max(low, high)).contains(byte) { isFound = true }
             position += 1
         }
+        steps += position - start
         return isFound != isNegated ? min(position + 1, pattern.count) : nil
     }
 }

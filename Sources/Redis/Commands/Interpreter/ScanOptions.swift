@@ -9,6 +9,7 @@ struct ScanOptions {
     private(set) var count = 10
     private(set) var type: String?
     private let scope: Bytes
+    private let budget: RequestBudget
 
     /// - Parameters:
     ///   - arguments: the cursor and the options.
@@ -20,7 +21,7 @@ struct ScanOptions {
         scope.appendSized(key ?? [])
         let stored = context.environment.cursors.position(of: cursor)
         position = stored.flatMap { $0.starts(with: scope) ? Array($0.dropFirst(scope.count)) : nil }
-        self.scope = scope
+        (self.scope, budget) = (scope, context.budget)
         var rest = arguments.dropFirst()
         while let option = rest.popFirst() {
             guard let value = rest.popFirst() else { throw CommandError.syntax }
@@ -36,7 +37,7 @@ struct ScanOptions {
         }
     }
 
-    func matches(_ name: Bytes) -> Bool { pattern?.matches(name) ?? true }
+    func matches(_ name: Bytes) throws -> Bool { try pattern?.matches(name, within: budget) ?? true }
 
     /// - Parameter next: where to continue; `nil` at the end.
     func reply(_ items: [Reply], next: Bytes?, _ context: CommandContext) -> Reply {

@@ -12,7 +12,8 @@ enum ScanCommands {
         let pattern = Glob(arguments[1])
         var (found, size) = ([Reply](), 0)
         try KeyWalk.visitAll(prefix: pattern.literalPrefix, context) { keys in
-            for key in keys where pattern.matches(key) {
+            for key in keys where try pattern.matches(key, within: context.budget) {
+                try context.budget.hold(element: key)
                 found.append(.bulk(key))
                 size += key.count
             }
@@ -25,7 +26,7 @@ enum ScanCommands {
         let options = try ScanOptions(arguments[1...], key: nil, context)
         let allowance = KeyWalk.ReadAllowance(context)
         var (keys, next) = try nextKeys(options, allowance, context)
-        keys.removeAll { !options.matches($0) }
+        keys = try keys.filter(options.matches)
         guard let type = options.type else { return options.reply(keys.map(Reply.bulk), next: next, context) }
         // The type is in the value, so this part ends early if the values are large.
         let batchSize = max(context.limits.readBytes / 4 / max(context.limits.valueBytes, 1), 1)
@@ -70,6 +71,7 @@ enum ScanCommands {
     /// A corrupt value has no type. An error would keep the iteration from ever getting past it.
     private static func typeName(of key: Bytes, _ context: CommandContext) throws -> String? {
         let stored = try context.keyspace.records.get(context.keyspace.storedKey(key, in: context.database))
+        try context.budget.spend(Work.copying(stored?.bytes.count ?? 0))
         return stored.flatMap { try? Entry(stored: $0) }?.type.name
     }
 }

@@ -43,6 +43,12 @@ package struct CommandAbort: Error, Hashable, Sendable {
 
     package init(_ error: CommandError) { self.error = error }
 
+    /// For the size of one argument or value. Redis would accept it, so a client does not expect that only this part of
+    /// its transaction fails.
+    package static func tooLarge(_ text: String) -> CommandAbort {
+        CommandAbort(CommandError("\(text); nothing was changed"))
+    }
+
     /// - Parameter excess: completes "the command ...".
     package static func overLimit(_ excess: String) -> CommandAbort {
         CommandAbort(CommandError("the command \(excess); nothing was changed. Split it into smaller commands"))

@@ -29,6 +29,8 @@ package enum Reply: Hashable, Sendable {
     /// The format has three bytes, such as `txt`.
     case verbatim(format: Bytes, Bytes)
     case push([Reply])
+    /// A reply in the wire form of the client's protocol version. See `AggregateReply`.
+    case encoded(Bytes)
 
     package static let ok = Reply.status(Array("OK".utf8))
 
@@ -38,7 +40,23 @@ package enum Reply: Hashable, Sendable {
     package static func failure(_ text: String) -> Reply { .error(Array(text.utf8)) }
     package static func optional(_ value: Bytes?) -> Reply { value.map(Reply.bulk) ?? .null }
 
+    /// The number of values including nested ones, and the bytes of their contents.
+    var size: (values: Int, bytes: Int) {
+        switch self {
+        case .status(let bytes), .error(let bytes), .bulk(let bytes), .bigNumber(let bytes), .verbatim(_, let bytes),
+            .encoded(let bytes):
+            return (1, bytes.count)
+        case .integer, .null, .nullArray, .double, .boolean: return (1, 0)
+        case .array(let items), .map(let items), .set(let items), .pairs(let items), .push(let items):
+            return items.reduce((values: 1, bytes: 0)) { total, item in
+                let size = item.size
+                return (total.values + size.values, total.bytes + size.bytes)
+            }
+        }
+    }
+
     package func encoded(as version: ProtocolVersion) -> Bytes {
+        if case .encoded(let bytes) = self { return bytes }
         var output = Bytes()
         write(to: &output, as: version)
         return output
@@ -48,6 +66,7 @@ package enum Reply: Hashable, Sendable {
     package func write(to output: inout Bytes, as version: ProtocolVersion) {
         let isRESP3 = version == .resp3
         switch self {
+        case .encoded(let bytes): output += bytes
         case .status(let text): output.appendLine("+", text)
         case .error(let text): output.appendLine("-", text)
         case .integer(let number): output.appendHeader(":", number)

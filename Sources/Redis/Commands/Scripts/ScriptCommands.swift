@@ -56,6 +56,7 @@ enum ScriptCommands {
     }
 
     private static func compile(_ text: Bytes, _ context: CommandContext) throws -> Script {
+        try context.budget.spend(Work.digesting(text.count))
         let (engine, digest) = (try engine(of: context), SHA1.hexadecimal(text))
         if let script = engine.cached(digest) { return script }
         let script = try Script(text, digest: digest)
@@ -82,6 +83,7 @@ enum ScriptCommands {
             let text = try context.keyspace.records.get(context.keyspace.scriptKey(digest))?.bytes
         else { return nil }
         if let script = context.environment.scripts?.cached(digest) { return script }
+        try context.budget.spend(Work.digesting(text.count))
         return SHA1.hexadecimal(text) == digest ? try Script(text, digest: digest) : nil
     }
 

@@ -51,8 +51,12 @@ package struct ScriptRun {
     /// Runs the script, and undoes its changes to the context, such as a SELECT.
     func perform(with engine: any ScriptEngine) throws -> Reply {
         let saved = (context.database, context.version, context.mayWrite, context.isStandalone)
-        defer { (context.database, context.version, context.mayWrite, context.isStandalone) = saved }
-        context.isStandalone = false
+        let encodesReplies = context.encodesReplies
+        defer {
+            (context.database, context.version, context.mayWrite, context.isStandalone) = saved
+            context.encodesReplies = encodesReplies
+        }
+        (context.isStandalone, context.encodesReplies) = (false, false)
         if isReadOnly { context.mayWrite = false }
         return try engine.run(self)
     }

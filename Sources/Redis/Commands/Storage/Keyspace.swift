@@ -9,18 +9,23 @@ package final class Keyspace {
     package var random: SplitMix64
     /// Marks the pages that this group commit writes.
     package let stamp: UInt64
-    /// For a full disk, which accepts only deletes: a deleted collection's pages are deleted with it.
+    /// For a full disk, which accepts only deletes: each request must end with `UnrecordedGarbage(replacingTasksOf:)`.
     package var reclaimsImmediately = false
+    /// The trees that become garbage if this group commit succeeds.
+    package var unrecordedGarbage = UnrecordedGarbage()
     /// When the first of the reclaim tasks that were written is due, in milliseconds since 1970.
     package private(set) var earliestTask: UInt64?
     /// The collections that were written, for which clients may be waiting.
     package private(set) var storedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
+    private var newTreeTasks: [ReclaimTask] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
 
     package init(records: RecordSet, layout: KeyLayout, seed: UInt64) {
         (self.records, self.layout, random) = (records, layout, SplitMix64(seed: seed))
         stamp = random.next()
     }
+
+    var budget: RequestBudget { records.budget }
 
     /// An ID for a tree, space or script generation. It is random, because a restore would turn a counter back.
     package func newID() -> UInt64 { random.next() | 1 << 63 }
@@ -30,6 +35,7 @@ package final class Keyspace {
     /// - Throws: `CommandError` if the stored value is corrupt.
     package func get(_ key: Bytes, in database: Int) throws -> Entry? {
         guard let stored = try records.get(storedKey(key, in: database)) else { return nil }
+        if Envelope.isPresent(in: stored.bytes) { try budget.spend(Work.copying(stored.bytes.count)) }
         do { return try Entry(stored: stored) } catch { throw CommandError.corrupt(key) }
     }
 
@@ -52,6 +58,7 @@ package final class Keyspace {
         if let old, old.tree != entry.tree { try reclaim(old, at: name) }
         if !isKept { try reclaim(entry, at: name) }
         if isKept, entry.type != .string, storedCollections.last.map({ $0 != (database, key, entry.type) }) ?? true {
+            try budget.keep(Footprint.slots + Footprint.of(key))
             storedCollections.append((database, key, entry.type))
         }
         try records.put(name, isKept ? entry.stored(cutKey: isCut ? key : nil) : nil)
@@ -77,8 +84,10 @@ package final class Keyspace {
     /// Call this before building a string or element, so that a huge length allocates nothing.
     package func checkLength(_ length: Int) throws {
         guard length > records.limits.valueBytes else { return }
-        throw CommandError(
-            "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_value_bytes)")
+        let text = "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_value_bytes)"
+        // Redis rejects such a length too, and continues the transaction.
+        if length > CommandLimits.redisStringBytes { throw CommandError(text) }
+        throw CommandAbort.tooLarge(text)
     }
 
     package func storedKey(_ key: Bytes, in database: Int) throws -> Key { try name(of: key, in: database).key }
@@ -112,13 +121,15 @@ package final class Keyspace {
         let key =
             try KeyLayout.unescaped(name.bytes[space.count...])
             ?? records.get(name).flatMap { try? Entry.key(in: $0.bytes) }
+        try budget.spend(Work.digesting(key?.count ?? 0))
         return key.flatMap { KeyLayout.stored($0, in: space).key == name ? $0 : nil }
     }
 
     private func name(of key: Bytes, in database: Int) throws -> (key: Key, isCut: Bool) {
         guard key.count <= CommandLimits.keyBytes else {
-            throw CommandError("the key has \(key.count) bytes; the limit is \(CommandLimits.keyBytes)")
+            throw CommandAbort.tooLarge("the key has \(key.count) bytes; the limit is \(CommandLimits.keyBytes)")
         }
+        try budget.spend(Work.value + Work.digesting(key.count))
         return KeyLayout.stored(key, in: try space(of: database))
     }
 
@@ -127,6 +138,7 @@ package final class Keyspace {
     /// The entry at a stored key, if it is a readable collection.
     func head(at name: Key) throws -> Entry? {
         guard let stored = try records.get(name), Envelope.isPresent(in: stored.bytes) else { return nil }
+        try budget.spend(Work.copying(stored.bytes.count))
         return try? Entry(stored: stored)
     }
 
@@ -143,13 +155,7 @@ package final class Keyspace {
 
     private func reclaim(_ entry: Entry, at name: Key) throws {
         guard entry.pageCount > 0 else { return }
-        guard reclaimsImmediately else { return try schedule(ReclaimTask(.tree, id: entry.tree, owner: name.bytes)) }
-        var after: Key?
-        repeat {
-            let page = try records.scan(prefix: layout.pages(of: entry.tree), after: after, limit: 1_000)
-            for key in page.keys { try records.put(key, nil) }
-            after = page.reach
-        } while after != nil
+        try schedule(ReclaimTask(.tree, id: entry.tree, owner: name.bytes))
     }
 
     /// The store deletes an expired head without running a command, so a task has to wait for that moment.
@@ -167,6 +173,13 @@ package final class Keyspace {
     func schedule(_ task: ReclaimTask) throws {
         try records.put(task.key(in: layout), task.stored)
         earliestTask = min(earliestTask ?? .max, task.due)
+        if reclaimsImmediately, task.kind == .tree, task.due == 0 { newTreeTasks.append(task) }
+    }
+
+    /// The due tasks for trees that were scheduled on a full disk since the last call, even if they were rolled back.
+    func takeNewTreeTasks() -> [ReclaimTask] {
+        defer { newTreeTasks = [] }
+        return newTreeTasks
     }
 
     // MARK: The root

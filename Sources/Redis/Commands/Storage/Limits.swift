@@ -7,6 +7,8 @@ package struct CommandLimits: Hashable, Sendable {
     package static let patternBytes = 256
     /// Below the limit of a message between nodes.
     package static let replyBytes = 64 << 20
+    /// The default of Redis's `proto-max-bulk-len`.
+    static let redisStringBytes = 512 << 20
 
     /// The longest string or collection element: the node's `max_value_bytes`, but at most half of `writtenBytes`.
     package var valueBytes = 1 << 20
@@ -18,6 +20,9 @@ package struct CommandLimits: Hashable, Sendable {
     /// Keys that are read. The pages of a collection count only towards `readBytes`.
     package var readRecords = 25_000
     package var readBytes = 128 << 20
+    /// See `RequestBudget`. The work is in the units of `Work`, and the memory excludes the arguments and Lua's heap.
+    package var work = 4_000_000_000
+    package var memoryBytes = 256 << 20
 
     package init() {}
 }

@@ -1,7 +1,7 @@
 import KVProtocols
 
 /// Deletes the records that reclaim tasks name, in bounded steps. Its position only saves time: a new one finds the
-/// same garbage.
+/// same garbage, except for `UnrecordedGarbage`.
 package struct Reclaimer {
     private static let stepRecords = 500
     private static let stepBytes = 2 << 20
@@ -11,6 +11,8 @@ package struct Reclaimer {
     private var lastTask: Key?
     /// The task in progress, and the key up to which its records are deleted.
     private var progress: (task: Key, reach: Key)?
+
+    package var unrecorded = UnrecordedGarbage()
 
     /// When the next task may be due, in milliseconds since 1970, after a step that has left no work.
     package private(set) var nextDue: UInt64?
@@ -22,6 +24,32 @@ package struct Reclaimer {
 
     /// Returns whether more work is due. If the writes are not committed, discard this value too.
     package mutating func step(in keyspace: Keyspace) throws -> Bool {
+        guard unrecorded.tasks.isEmpty else {
+            try keyspace.reclaimsImmediately ? deleteUnrecorded(in: keyspace) : recordTasks(in: keyspace)
+            return true
+        }
+        let hasMore = try workOnQueue(in: keyspace)
+        // The collections of a flushed database get tasks of their own.
+        unrecorded = try UnrecordedGarbage(replacingTasksOf: keyspace)
+        return hasMore
+    }
+
+    private mutating func recordTasks(in keyspace: Keyspace) throws {
+        for _ in 0..<Self.stepRecords {
+            guard let task = unrecorded.tasks.popLast() else { return }
+            try keyspace.schedule(task)
+        }
+    }
+
+    private mutating func deleteUnrecorded(in keyspace: Keyspace) throws {
+        guard let task = unrecorded.tasks.last else { return }
+        if case .garbage = try judge(task, in: keyspace) {
+            guard try deleteRecords(of: task, at: task.key(in: keyspace.layout), in: keyspace) else { return }
+        }
+        unrecorded.tasks.removeLast()
+    }
+
+    private mutating func workOnQueue(in keyspace: Keyspace) throws -> Bool {
         let (records, layout) = (keyspace.records, keyspace.layout)
         if isAtStart { nextDue = nil }
         let page = try records.scan(prefix: layout.reclaimQueue, after: lastTask, limit: Self.stepScans)
@@ -54,19 +82,25 @@ package struct Reclaimer {
             nextDue = min(nextDue ?? .max, expiry)
             return true
         case .garbage:
-            let after = progress?.task == key ? progress?.reach : nil
-            let page = try records.scan(prefix: task.prefix(in: keyspace.layout), after: after, limit: Self.stepRecords)
-            try records.prefetch(page.keys, upTo: Self.stepBytes)
-            for name in page.keys {
-                try keyspace.delete(name)
-                progress = (key, name)
-                if records.readBytes >= 2 * Self.stepBytes { return false }
-            }
-            progress = page.reach.map { (key, $0) }
-            guard progress == nil else { return false }
+            guard try deleteRecords(of: task, at: key, in: keyspace) else { return false }
         }
         try records.put(key, nil)
         return true
+    }
+
+    /// Deletes the next of a task's records. Returns whether none remains.
+    private mutating func deleteRecords(of task: ReclaimTask, at key: Key, in keyspace: Keyspace) throws -> Bool {
+        let records = keyspace.records
+        let after = progress?.task == key ? progress?.reach : nil
+        let page = try records.scan(prefix: task.prefix(in: keyspace.layout), after: after, limit: Self.stepRecords)
+        try records.prefetch(page.keys, upTo: Self.stepBytes)
+        for name in page.keys {
+            try keyspace.delete(name)
+            progress = (key, name)
+            if records.readBytes >= 2 * Self.stepBytes { return false }
+        }
+        progress = page.reach.map { (key, $0) }
+        return progress == nil
     }
 
     private enum Verdict {

@@ -9,6 +9,12 @@ package protocol RecordSource: AnyObject {
     /// The next live keys with a prefix, ascending, at most `limit`. `reach` is the last key examined, or `nil` at the
     /// end. A page may be empty although more keys follow.
     func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)
+    /// Called at intervals, before the group commit's work reaches `total`. Throwing interrupts it.
+    func willWork(total: Int) throws
+}
+
+extension RecordSource {
+    package func willWork(total: Int) {}
 }
 
 /// The records that a group commit has read and written. Reads see earlier writes, and time stands still.
@@ -39,6 +45,7 @@ package final class RecordSet {
     /// Milliseconds since 1970.
     package let now: UInt64
     package var limits: CommandLimits
+    package let budget: RequestBudget
     private let source: any RecordSource
     private var indices: [Key: Int] = [:]
     /// In order of first use, so that seeded runs repeat.
@@ -55,6 +62,7 @@ package final class RecordSet {
 
     package init(source: any RecordSource, now: UInt64, limits: CommandLimits) {
         (self.source, self.now, self.limits) = (source, now, limits)
+        budget = RequestBudget(source: source, limits: limits)
     }
 
     // MARK: Reading
@@ -85,10 +93,11 @@ package final class RecordSet {
     /// Loads records in few requests to the source, which is faster than one request each.
     /// - Parameter bytes: stops once this much has been loaded.
     package func prefetch(_ wanted: [Key], upTo bytes: Int = .max) throws {
+        try budget.spend(wanted.count * Work.lookup)
         var missing = wanted.filter { indices[$0] == nil }[...]
         let before = usage.readBytes
         while !missing.isEmpty, usage.readBytes - before < bytes {
-            let found = try source.read(Array(missing.prefix(256)))
+            let found = try read(Array(missing.prefix(256)))
             for (key, record) in zip(missing, found) where indices[key] == nil { try add(key, record) }
             missing = missing.dropFirst(max(found.count, 1))
         }
@@ -99,19 +108,28 @@ package final class RecordSet {
 
     /// Like `RecordSource.scan`, with this group commit's writes applied. The page may exceed `limit` by those.
     package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+        try budget.spend(Work.scan)
         let page = try source.scan(prefix: prefix, after: after, limit: limit)
+        try budget.spend((page.reach == nil ? page.keys.count : limit) * Work.read)
         guard usage.written > 0 else { return page }
+        try budget.spend(keys.count * Work.step)
         var found = page.keys.filter { key in indices[key].map { !slots[$0].isWritten } ?? true }
         for (key, slot) in zip(keys, slots) where slot.isWritten && slot.value != nil && key.hasPrefix(prefix) {
             if after.map({ $0 < key }) ?? true, page.reach.map({ key <= $0 }) ?? true { found.append(key) }
         }
-        return (found.sorted(), page.reach)
+        return (try budget.releasing { try budget.sorted(found, length: \.bytes.count, by: <) }, page.reach)
+    }
+
+    private func read(_ keys: [Key]) throws -> [Record?] {
+        try budget.spend(keys.count * Work.read)
+        return try source.read(keys)
     }
 
     private func load(_ key: Key) throws -> Int {
-        guard let index = indices[key] else { return try add(key, try source.read([key]).first ?? nil) }
+        try budget.spend(Work.lookup)
+        guard let index = indices[key] else { return try add(key, try read([key]).first ?? nil) }
         if !slots[index].isWritten, !unread.isEmpty, unread.contains(index) {
-            slots[index] = try slot(for: try source.read([key]).first ?? nil)
+            slots[index] = try slot(for: try read([key]).first ?? nil)
             unread.remove(index)
         }
         return index
@@ -125,11 +143,14 @@ package final class RecordSet {
         guard usage.readBytes - baseline.readBytes <= limits.readBytes else {
             throw CommandAbort.overLimit("reads more than \(limits.readBytes) bytes")
         }
+        try budget.spend(Work.copying(bytes.count))
+        try budget.keep(bytes.count)
         return Slot(value: Value(bytes, expiresAt: record.expiresAt), version: record.version)
     }
 
     @discardableResult
     private func add(_ key: Key, _ record: Record?) throws -> Int {
+        try budget.keep(Footprint.record)
         slots.append(try slot(for: record))
         keys.append(key)
         indices[key] = slots.count - 1
@@ -151,10 +172,11 @@ package final class RecordSet {
     package func put(_ key: Key, _ value: Value?) throws {
         // A restore writes records over HTTP, so each must be within that limit with its header.
         if let length = value?.bytes.count, length > max(limits.valueBytes, 64 << 10) {
-            throw CommandError(
+            throw CommandAbort.tooLarge(
                 "the value needs \(length) bytes with its header; the limit is \(limits.valueBytes) (limits.max_value_bytes)"
             )
         }
+        try budget.spend(Work.edit + Work.copying(value?.bytes.count ?? 0))
         let index: Int
         if let known = indices[key] {
             index = known
@@ -162,6 +184,7 @@ package final class RecordSet {
             index = try add(key, nil)
             unread.insert(index)
         }
+        let bytesBefore = usage.writtenBytes
         undo.append((index, slots[index].value, slots[index].isWritten))
         set(index, value, isWritten: true)
         guard usage.written - baseline.written <= limits.writtenRecords else {
@@ -170,8 +193,9 @@ package final class RecordSet {
         guard usage.writtenBytes - baseline.writtenBytes <= limits.writtenBytes else {
             throw CommandAbort.overLimit("writes more than \(limits.writtenBytes) bytes")
         }
-        replacedBytes += undo[undo.count - 1].value?.bytes.count ?? 0
-        if replacedBytes > limits.readBytes { compactUndo() }
+        try budget.keep(usage.writtenBytes - bytesBefore)
+        replacedBytes += Footprint.array + (undo[undo.count - 1].value?.bytes.count ?? 0)
+        if replacedBytes > min(limits.readBytes, limits.writtenBytes) { try compactUndo() }
     }
 
     private func set(_ index: Int, _ value: Value?, isWritten: Bool) {
@@ -193,10 +217,14 @@ package final class RecordSet {
     package func beginUnit() {
         undo.removeAll(keepingCapacity: true)
         (baseline, replacedBytes, command) = (usage, 0, 0)
+        budget.beginRequest()
     }
 
     /// Starts a single command. It replaces the previous command's savepoint.
-    package func beginCommand() { command = undo.count }
+    package func beginCommand() {
+        command = undo.count
+        budget.beginCommand()
+    }
 
     /// Discards the writes since `beginCommand`. Reads remain, because the reply depends on them.
     package func rollBackCommand() { rollBack(to: command) }
@@ -210,6 +238,9 @@ package final class RecordSet {
     /// Whether those writes include more than deletes.
     package var hasUnitStoredValues: Bool { undo.contains { slots[$0.index].value != nil } }
 
+    /// How many more records may be written before the next `beginUnit`.
+    var remainingWrites: Int { limits.writtenRecords - (usage.written - baseline.written) }
+
     private func rollBack(to position: Int) {
         while undo.count > position, let last = undo.popLast() {
             set(last.index, last.value, isWritten: last.wasWritten)
@@ -218,7 +249,8 @@ package final class RecordSet {
     }
 
     /// A loop that rewrites one record would otherwise keep every intermediate value.
-    private func compactUndo() {
+    private func compactUndo() throws {
+        try budget.spend(undo.count * Work.step)
         var seen: Set<Int> = []
         let earlier = undo[..<command].filter { seen.insert($0.index).inserted }
         seen = []

@@ -39,6 +39,7 @@ enum BitCommands {
             if start < 0, start > end { return .integer(0) }
             bits = range(from: start, through: end, unit: try unit(arguments.dropFirst(4).first), in: value)
         }
+        try context.budget.spend(Work.examining(bytes(of: bits).count))
         return .count(bytes(of: bits).reduce(0) { $0 + (value[$1] & mask(of: bits, at: $1)).nonzeroBitCount })
     }
 
@@ -52,6 +53,8 @@ enum BitCommands {
         let end = try arguments.dropFirst(4).first?.integer()
         let bits = range(from: start, through: end ?? -1, unit: unit, in: value)
         for index in bytes(of: bits) {
+            // The bit is often near the start, so the whole range is not charged in advance.
+            if index.isMultiple(of: 1_024) { try context.budget.spend(Work.examining(1_024)) }
             let found = (bit == 1 ? value[index] : ~value[index]) & mask(of: bits, at: index)
             if found != 0 { return .count(8 * index + found.leadingZeroBitCount) }
         }
@@ -73,6 +76,7 @@ enum BitCommands {
             guard size <= context.limits.readBytes else {
                 throw CommandAbort.overLimit("combines more than \(context.limits.readBytes) bytes")
             }
+            try context.budget.spend(Work.examining(max(source.count, result.count)))
             source.padWithZeros(to: result.count)
             result.padWithZeros(to: source.count)
             switch operation {

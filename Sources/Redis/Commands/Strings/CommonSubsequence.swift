@@ -39,8 +39,12 @@ enum CommonSubsequence {
         let (first, second) = (try string(arguments[1], context), try string(arguments[2], context))
         let options = try Options(arguments[3...])
         guard first.count * second.count <= maximumCells else {
-            throw CommandError("the strings are too long for LCS; the product of their lengths exceeds \(maximumCells)")
+            throw CommandAbort.tooLarge(
+                "the strings are too long for LCS; the product of their lengths exceeds \(maximumCells)")
         }
+        let cells = (first.count + 1) * (second.count + 1)
+        try context.budget.spend(Work.examining(cells))
+        try context.budget.hold(cells * MemoryLayout<UInt16>.stride)
         let matches = matches(first, second)
         let length = Reply.count(matches.reduce(0) { $0 + $1.length })
         if options.wantsLength { return length }

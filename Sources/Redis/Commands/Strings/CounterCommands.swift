@@ -24,6 +24,8 @@ enum CounterCommands {
 
     private static func addFloat(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let entry = try context.get(arguments[1], as: .string)
+        try context.budget.spend(
+            FloatIncrement.work(for: arguments[2]) + FloatIncrement.work(for: entry?.payload ?? []))
         let sum = try FloatIncrement.add(arguments[2], to: entry?.payload)
         try context.put(arguments[1], Entry(payload: sum, expiresAt: entry?.expiresAt ?? 0))
         return .bulk(sum)

@@ -15,6 +15,17 @@ enum FloatIncrement {
         return sum.decimalText
     }
 
+    /// The price of parsing a number and printing the sum, which is quadratic in its digits when written out in full.
+    static func work(for text: Bytes) -> Int {
+        let maximumDigits = 10_000
+        let exponent = text.suffix(maximumDigits).reversed().prefix { $0 | 0x20 != 0x65 && $0 | 0x20 != 0x70 }
+        let power =
+            exponent.count == text.count
+            ? 0 : exponent.reversed().reduce(0) { $1 &- 0x30 < 10 ? min($0 * 10 + Int($1 - 0x30), maximumDigits) : $0 }
+        let digits = min(text.count + power, maximumDigits)
+        return Work.edit + digits * Work.value + digits * digits / 16
+    }
+
     /// The check that HINCRBYFLOAT makes before it reads the key.
     static func checkFinite(_ increment: Bytes) throws {
         guard let number = ExtendedFloat(parsing: increment) else { throw CommandError.notAFloat }

@@ -95,9 +95,3 @@ enum StringCommands {
         return stride(from: 1, to: arguments.count, by: 2)
     }
 }
-
-extension CommandAbort {
-    static func checkReply(size: Int) throws {
-        if size > CommandLimits.replyBytes { throw overLimit("returns more than \(CommandLimits.replyBytes) bytes") }
-    }
-}

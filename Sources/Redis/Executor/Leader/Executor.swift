@@ -192,7 +192,7 @@ final class Executor {
     }
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
-        reclaiming.expectTasks(of: group.keyspace, now: host.now, wall: host.wall)
+        reclaiming.expectTasks(of: group.keyspace, after: outcome, now: host.now, wall: host.wall)
         var again = Array(group.batches[group.replies.count...])
         for index in again.indices { again[index].isPostponed = true }
         let ran = group.batches[..<group.replies.count]
@@ -234,7 +234,7 @@ final class Executor {
 
     private func reclaim() {
         let (keyspace, source) = makeKeyspace()
-        var (reclaimer, hasMore) = (reclaiming.begin(now: host.now), false)
+        var (reclaimer, hasMore) = (reclaiming.begin(in: keyspace, now: host.now), false)
         offload(source) {
             hasMore = try reclaimer.step(in: keyspace)
             return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace)
@@ -247,7 +247,8 @@ final class Executor {
             state = .committing
             host.submit(.transaction(transaction)) { [self] outcome in
                 state = .idle
-                reclaiming.expectTasks(of: keyspace, now: host.now, wall: host.wall)
+                reclaiming.expectTasks(of: keyspace, after: outcome, now: host.now, wall: host.wall)
+                if case .refused(.full) = outcome { reclaiming.retryWithDeletes(now: host.now) }
                 if case .transacted(true, _) = outcome {
                     reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall)
                 }

@@ -17,10 +17,13 @@ final class LeaderSource: RecordSource {
     }
 
     private static let inlineBytes = 2 << 20
+    /// The work of a group commit on the event loop, in the units of `RequestBudget`.
+    private static let inlineWork = 20_000_000
 
     private var reader: any PartitionReader
     private var isInline = true
     private var bytes = 0
+    private var work = 0
     private let scans: Scans
 
     init(_ reader: any PartitionReader, scans: Scans) { (self.reader, self.scans) = (reader, scans) }
@@ -29,8 +32,14 @@ final class LeaderSource: RecordSource {
 
     /// Monotonic.
     var milliseconds: UInt64 { reader.milliseconds }
-    /// How long a group commit may keep taking requests.
-    var budgetMilliseconds: UInt64 { isInline ? 10 : 100 }
+    /// How long a group commit may keep taking requests. It stops at half of the inline work, so that a series of short
+    /// requests is not interrupted and repeated.
+    var budgetMilliseconds: UInt64 { !isInline ? 100 : work > Self.inlineWork / 2 ? 0 : 10 }
+
+    func willWork(total: Int) throws {
+        work = total
+        if isInline, total > Self.inlineWork { throw Interruption.needsWorker }
+    }
 
     func read(_ keys: [Key]) throws -> [Record?] {
         guard isInline else { return try reader.read(keys) }

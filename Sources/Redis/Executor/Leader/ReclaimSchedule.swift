@@ -1,3 +1,4 @@
+import KVOperations
 import KVRedisCommands
 
 /// Paces the reclaimer, whose steps delay clients. Times are in milliseconds.
@@ -8,6 +9,8 @@ struct ReclaimSchedule {
     private static let retryPause: UInt64 = 1_000
     /// With the size of a step, this stays below the rate at which tombstones are purged.
     private static let shortestPause: UInt64 = 50
+    /// After a full disk has rejected a step, this many only delete before the next one tries to write tasks again.
+    private static let stepsOnFullDisk = 20
 
     private var reclaimer = Reclaimer()
     private var dueAt: UInt64 = 0
@@ -16,19 +19,29 @@ struct ReclaimSchedule {
     private var expectedAt = UInt64.max
     /// No step starts before this.
     private var pausedUntil: UInt64 = 0
+    private var deletingSteps = 0
 
     func isDue(now: UInt64) -> Bool { now >= max(min(dueAt, expectedAt), pausedUntil) }
 
     /// Notes the tasks that a transaction may have written.
-    mutating func expectTasks(of keyspace: Keyspace, now: UInt64, wall: UInt64) {
+    mutating func expectTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wall: UInt64) {
+        // After an unknown outcome the collection may still exist, and be renamed, so its pages have to stay.
+        if case .transacted(true, _) = outcome { reclaimer.unrecorded.add(keyspace.unrecordedGarbage) }
         guard let due = keyspace.earliestTask else { return }
         expectedAt = min(expectedAt, now + min(max(due - min(due, wall), Self.shortestPause), Self.idleInterval))
     }
 
-    mutating func begin(now: UInt64) -> Reclaimer {
+    mutating func begin(in keyspace: Keyspace, now: UInt64) -> Reclaimer {
+        keyspace.reclaimsImmediately = deletingSteps > 0
+        deletingSteps = max(deletingSteps - 1, 0)
         (begunAt, pausedUntil) = (now, now + Self.retryPause)
         if reclaimer.isAtStart, now >= expectedAt { (dueAt, expectedAt) = (now, .max) }
         return reclaimer
+    }
+
+    /// Call if a full disk has rejected the step.
+    mutating func retryWithDeletes(now: UInt64) {
+        (deletingSteps, pausedUntil) = (Self.stepsOnFullDisk, now + Self.shortestPause)
     }
 
     /// Call once the step's deletes are committed.

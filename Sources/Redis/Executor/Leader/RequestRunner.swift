@@ -25,11 +25,14 @@ struct RequestRunner {
         let context = CommandContext(
             keyspace: keyspace, environment: environment, database: request.database, version: request.version)
         context.mayWrite = request.isWritePermitted && batch.mode != .reads
+        context.encodesReplies = true
         let failure: CommandError
         do {
             let response = try respond(to: request, from: sender, in: batch, context)
+            let garbage = try UnrecordedGarbage(replacingTasksOf: keyspace)
             let hasEffect = records.hasUnitWritten || !context.publications.isEmpty
             try check(response, hasEffect: hasEffect, mode: batch.mode)
+            keyspace.unrecordedGarbage.add(garbage)
             publications += context.publications
             return (response, hasEffect)
         } catch let abort as CommandAbort {
@@ -63,7 +66,7 @@ struct RequestRunner {
             context.resumePosition = request.resumePosition
             let reply = try context.call(call.command, call.arguments)
             let isIncremental = request.resumePosition != nil || context.continuation != nil
-            return isIncremental ? Self.part(reply, context) : .reply(reply.encoded(as: request.version))
+            return isIncremental ? Self.part(reply, context) : .reply(try context.encode(reply))
         case .transaction(let steps, let watches):
             return try transact(steps, watches, context)
         case .watch(let keys):
@@ -91,7 +94,9 @@ struct RequestRunner {
         for step in steps where output.count <= CommandLimits.replyBytes {
             switch step {
             case .answered(let reply): output += reply
-            case .call(let call): try context.call(call.command, call.arguments).write(to: &output, as: version)
+            case .call(let call):
+                let reply = try context.call(call.command, call.arguments)
+                output += try context.encode(reply, after: output.count)
             }
         }
         return context.database == database ? .reply(output) : .selected(output, database: context.database)
@@ -105,7 +110,7 @@ struct RequestRunner {
         context.ticket = waiter.ticket
         environment.yieldsToWaiters = !waiter.isLast
         let reply = try context.call(call.command, call.arguments)
-        guard let wait = context.pendingWait, !waiter.isLast else { return .reply(reply.encoded(as: context.version)) }
+        guard let wait = context.pendingWait, !waiter.isLast else { return .reply(try context.encode(reply)) }
         let ticket = waiter.ticket ?? environment.waitList.newTicket(wall: context.now)
         let awaited = wait.keys.map { WaitList.Target(database: context.database, key: $0, type: wait.type) }
         environment.waitList.add(id, ticket: ticket, targets: awaited)

@@ -24,8 +24,15 @@ final class MemberSet {
 
     func contains(_ member: Bytes) throws -> Bool { try tree.contains(member) }
 
+    func rank(of member: Bytes) throws -> Int? { try tree.rank(of: member) }
+
     /// In byte order.
     func members(in ranks: Range<Int>? = nil) throws -> [Bytes] { try tree.items(in: ranks ?? tree.ranks).map(\.key) }
+
+    /// Visits the members in byte order until `body` returns false. See `Tree.forEach`.
+    func forEach(_ body: (Bytes) throws -> Bool) throws { try tree.forEach(in: tree.ranks, .keys) { try body($0.key) } }
+
+    func reply(_ context: CommandContext) throws -> Reply { try tree.reply(.set, in: tree.ranks, .keys, context) }
 
     /// See `Tree.randomItems`.
     func randomMembers(_ wanted: Int64) throws -> [Bytes] { try tree.randomItems(wanted).map(\.key) }
@@ -53,12 +60,16 @@ final class MemberSet {
 
     /// Removes and returns at most `number` random members.
     func pop(_ number: Int) throws -> [Bytes] {
-        let ranks = tree.distinctRandomRanks(number)
+        let ranks = try tree.distinctRandomRanks(number)
         guard !ranks.isEmpty else { return [] }
         isChanged = true
         guard collection.prefersRebuild(removing: ranks.count) else {
-            let popped = try ranks.map { try tree.item(at: $0).key }
-            for rank in ranks.sorted(by: >) { try tree.remove(at: rank) }
+            let popped = try ranks.map { rank in
+                let member = try tree.item(at: rank).key
+                try keyspace.budget.hold(element: member)
+                return member
+            }
+            for rank in try keyspace.budget.sorted(ranks, length: { _ in 0 }, by: >) { try tree.remove(at: rank) }
             return popped
         }
         let (all, chosen) = (try members(), Set(ranks))

@@ -29,8 +29,14 @@ enum SetAlgebra {
 
     private static func union(_ keys: ArraySlice<Bytes>, _ context: CommandContext) throws -> [Bytes] {
         var members: Set<Bytes> = []
-        for set in try open(keys, context) { members.formUnion(try set.members()) }
-        return members.sorted { $0.lexicographicallyPrecedes($1) }
+        for set in try open(keys, context) {
+            try set.forEach { member in
+                try context.budget.spend(Work.lookup + member.count)
+                if members.insert(member).inserted { try context.budget.hold(element: member) }
+                return true
+            }
+        }
+        return try context.budget.sorted(members, length: \.count) { $0.lexicographicallyPrecedes($1) }
     }
 
     private static func difference(_ keys: ArraySlice<Bytes>, _ context: CommandContext) throws -> [Bytes] {
@@ -38,11 +44,18 @@ enum SetAlgebra {
         guard let first = sets.first, !keys.dropFirst().contains(keys[keys.startIndex]) else { return [] }
         let members = try first.members()
         // Walking the smaller side of each pair keeps the work within the sum of the sizes.
-        var excluded: Set<Bytes> = []
+        var isExcluded = [Bool](repeating: false, count: members.count)
         for set in sets.dropFirst() {
-            excluded.formUnion(set.count <= members.count ? try set.members() : try members.filter(set.contains))
+            if set.count <= members.count {
+                try set.forEach { member in
+                    if let rank = try first.rank(of: member) { isExcluded[rank] = true }
+                    return true
+                }
+            } else {
+                for rank in members.indices where try set.contains(members[rank]) { isExcluded[rank] = true }
+            }
         }
-        return members.filter { !excluded.contains($0) }
+        return members.indices.compactMap { isExcluded[$0] ? nil : members[$0] }
     }
 
     private static func intersection(_ keys: ArraySlice<Bytes>, _ context: CommandContext, limit: Int) throws -> [Bytes]
@@ -50,11 +63,11 @@ enum SetAlgebra {
         let sets = try open(keys, context).sorted { $0.count < $1.count }
         guard let smallest = sets.first else { return [] }
         var common: [Bytes] = []
-        for ranks in (0..<smallest.count).batches {
-            for member in try smallest.members(in: ranks) where try sets[1...].allSatisfy({ try $0.contains(member) }) {
-                common.append(member)
-                if common.count == limit { return common }
-            }
+        try smallest.forEach { member in
+            guard try sets[1...].allSatisfy({ try $0.contains(member) }) else { return true }
+            try context.budget.hold(element: member)
+            common.append(member)
+            return common.count != limit
         }
         return common
     }
@@ -70,12 +83,5 @@ enum SetAlgebra {
             limit = try value.count(atLeast: 0, or: CommandError("LIMIT can't be negative"))
         }
         return .count(try intersection(arguments[2..<2 + keyCount], context, limit: limit == 0 ? .max : limit).count)
-    }
-}
-
-extension Range<Int> {
-    /// Consecutive parts of a range of ranks, for a walk that may stop early.
-    var batches: some Sequence<Range<Int>> {
-        stride(from: lowerBound, to: upperBound, by: 256).lazy.map { $0..<Swift.min($0 + 256, upperBound) }
     }
 }

@@ -33,6 +33,7 @@ struct SortLookup {
 
     /// `nil` if the key or field is missing, or the key has another type.
     mutating func value(of pattern: SortPattern, for element: Bytes) throws -> Bytes? {
+        try context.budget.spend(Work.value)
         switch pattern {
         case .element: return element
         case .constant: return nil
@@ -44,8 +45,11 @@ struct SortLookup {
             try spend(keyLength + (field?.count ?? 0) + (entry?.payload.count ?? 0))
             guard let entry, entry.type == (field == nil ? .string : .hash) else { return nil }
             guard let field else { return entry.payload }
-            let value = try TreeCollection(key, entry: entry, context).tree().get(field)
+            let value = try context.budget.releasing { [context] in
+                try TreeCollection(key, entry: entry, context).tree().get(field)
+            }
             try spend(value?.count ?? 0)
+            try context.budget.hold(Footprint.of(value ?? []))
             return value
         }
     }

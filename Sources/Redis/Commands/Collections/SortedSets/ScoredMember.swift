@@ -11,6 +11,10 @@ struct ScoredMember: Comparable {
 }
 
 extension [ScoredMember] {
+    func sorted(within budget: RequestBudget) throws -> [ScoredMember] {
+        try budget.sorted(self, length: \.member.count, by: <)
+    }
+
     func reply(withScores: Bool) -> Reply { withScores ? .pairs(flatMap(\.replies)) : .array(map { .bulk($0.member) }) }
 }
 

@@ -57,7 +57,23 @@ final class SortedSet {
     }
 
     func elements(in ranks: Range<Int>, by order: Order) throws -> [ScoredMember] {
-        try tree(order).items(in: ranks).map { try element($0, of: order) }
+        var elements: [ScoredMember] = []
+        try forEach(in: ranks, by: order) { element in
+            try keyspace.budget.hold(element: element.member)
+            elements.append(element)
+            return true
+        }
+        return elements
+    }
+
+    /// Visits elements until `body` returns false. See `Tree.forEach`.
+    func forEach(in ranks: Range<Int>, by order: Order, reversed: Bool = false, _ body: (ScoredMember) throws -> Bool)
+        throws
+    {
+        try tree(order).forEach(in: ranks, reversed: reversed) { item in
+            try keyspace.budget.spend(Work.value)
+            return try body(try element(item, of: order))
+        }
     }
 
     /// See `Tree.randomItems`.
@@ -117,10 +133,14 @@ final class SortedSet {
     private func tree(_ order: Order) -> Tree { collection.tree(order.rawValue) }
 
     private func fill(with elements: [ScoredMember]) throws {
-        for element in elements.sorted(by: { $0.member.lexicographicallyPrecedes($1.member) }) {
+        let budget = keyspace.budget
+        let byMember = try budget.sorted(elements, length: \.member.count) {
+            $0.member.lexicographicallyPrecedes($1.member)
+        }
+        for element in byMember {
             try tree(.member).append(element.member, element.scoreBytes)
         }
-        for element in elements.sorted() { try tree(.score).append(element.scoreKey) }
+        for element in try elements.sorted(within: budget) { try tree(.score).append(element.scoreKey) }
     }
 
     private func removeExisting(_ element: ScoredMember, from order: Order) throws {

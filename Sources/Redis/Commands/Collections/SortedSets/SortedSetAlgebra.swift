@@ -59,13 +59,13 @@ enum SortedSetAlgebra {
             }
         }
 
-        /// In member order, with weighted scores. An infinity multiplied by zero is zero.
-        func elements(in ranks: Range<Int>) throws -> [ScoredMember] {
+        /// In member order, with weighted scores, until `body` returns false. An infinity multiplied by zero is zero.
+        func forEach(_ body: (ScoredMember) throws -> Bool) throws {
             switch source {
-            case .set(let set): try set.members(in: ranks).map { ScoredMember(member: $0, score: weight) }
+            case .set(let set): try set.forEach { try body(ScoredMember(member: $0, score: weight)) }
             case .sorted(let set):
-                try set.elements(in: ranks, by: .member).map {
-                    ScoredMember(member: $0.member, score: ($0.score * weight).isNaN ? 0 : $0.score * weight)
+                try set.forEach(in: 0..<set.count, by: .member) {
+                    try body(ScoredMember(member: $0.member, score: ($0.score * weight).isNaN ? 0 : $0.score * weight))
                 }
             }
         }
@@ -80,9 +80,10 @@ enum SortedSetAlgebra {
         /// A key may be repeated with different weights, so the limit on bytes read does not bound the work.
         private var visitedBytes = 0
         private let maximumBytes: Int
+        private let budget: RequestBudget
 
         init(_ arguments: [Bytes], _ operation: Operation, _ output: Output, _ context: CommandContext) throws {
-            maximumBytes = context.limits.readBytes
+            (maximumBytes, budget) = (context.limits.readBytes, context.budget)
             var rest = arguments[(output == .store ? 2 : 1)...]
             let keyCount = try rest.removeFirst().integer()
             guard keyCount >= 1 else {
@@ -120,24 +121,25 @@ enum SortedSetAlgebra {
         /// The result in the order of a sorted set.
         mutating func run(_ operation: Operation) throws -> [ScoredMember] {
             switch operation {
-            case .difference: try difference().sorted()
-            case .intersection: try intersection().sorted()
-            case .union: try union().sorted()
+            case .difference: try difference().sorted(within: budget)
+            case .intersection: try intersection().sorted(within: budget)
+            case .union: try union().sorted(within: budget)
             }
         }
 
         mutating func intersection() throws -> [ScoredMember] {
             var common: [ScoredMember] = []
-            for ranks in (0..<inputs[0].count).batches {
-                candidates: for var element in try inputs[0].elements(in: ranks) {
-                    for input in inputs[1...] {
-                        try visit(element.member)
-                        guard let score = try input.score(of: element.member) else { continue candidates }
-                        element.score = aggregate.combine(element.score, score)
-                    }
-                    common.append(element)
-                    if common.count == limit { return common }
+            let (first, others) = (inputs[0], inputs[1...])
+            try first.forEach { candidate in
+                var element = candidate
+                for input in others {
+                    try visit(element.member)
+                    guard let score = try input.score(of: element.member) else { return true }
+                    element.score = aggregate.combine(element.score, score)
                 }
+                try budget.hold(element: element.member)
+                common.append(element)
+                return common.count != limit
             }
             return common
         }
@@ -145,30 +147,47 @@ enum SortedSetAlgebra {
         private mutating func union() throws -> [ScoredMember] {
             var scores: [Bytes: Double] = [:]
             for input in inputs {
-                for element in try input.elements(in: 0..<input.count) {
+                try input.forEach { element in
                     try visit(element.member)
                     let total = scores[element.member].map { aggregate.combine($0, element.score) }
+                    if total == nil { try budget.hold(element: element.member) }
                     scores[element.member] = total ?? element.score
+                    return true
                 }
             }
             return scores.map(ScoredMember.init)
         }
 
         private mutating func difference() throws -> [ScoredMember] {
-            let elements = try inputs[0].elements(in: 0..<inputs[0].count)
+            var elements: [ScoredMember] = []
+            try inputs[0].forEach { [budget] element in
+                try budget.hold(element: element.member)
+                elements.append(element)
+                return true
+            }
             var excluded: Set<Bytes> = []
+            // Walking the smaller side of each pair keeps the work within the sum of the sizes.
             for input in inputs[1...] {
-                // Walking the smaller side of each pair keeps the work within the sum of the sizes.
-                let isSmaller = input.count <= elements.count
-                for element in isSmaller ? try input.elements(in: 0..<input.count) : elements {
+                guard input.count <= elements.count else {
+                    for element in elements {
+                        try visit(element.member)
+                        if try input.score(of: element.member) != nil, excluded.insert(element.member).inserted {
+                            try budget.hold(Footprint.slots)
+                        }
+                    }
+                    continue
+                }
+                try input.forEach { element in
                     try visit(element.member)
-                    if try isSmaller || input.score(of: element.member) != nil { excluded.insert(element.member) }
+                    if excluded.insert(element.member).inserted { try budget.hold(element: element.member) }
+                    return true
                 }
             }
             return elements.filter { !excluded.contains($0.member) }
         }
 
         private mutating func visit(_ member: Bytes) throws {
+            try budget.spend(Work.lookup + member.count)
             visitedBytes += member.count + ScoreCoding.length
             guard visitedBytes <= maximumBytes else {
                 throw CommandAbort.overLimit("combines more than \(maximumBytes) bytes of members")

@@ -24,7 +24,7 @@ enum SortedSetRanges {
         private var offset: Int64 = 0
         /// Negative for no limit.
         private var limit: Int64 = -1
-        private(set) var withScores = false
+        private var withScores = false
 
         init(_ first: Bytes, _ second: Bytes, options: ArraySlice<Bytes>, form: Form?, isStore: Bool) throws {
             var (kind, rest) = (form?.kind, options)
@@ -51,24 +51,40 @@ enum SortedSetRanges {
             range = try SortedSetRange(kind ?? .rank, from: lower, to: upper)
         }
 
+        /// In ascending order.
         func elements(of set: SortedSet) throws -> [ScoredMember] {
+            try set.elements(in: ranks(in: set), by: range.order)
+        }
+
+        func reply(from set: SortedSet, _ context: CommandContext) throws -> Reply {
+            let ranks = try ranks(in: set).clamped(to: 0..<set.count)
+            var reply = try AggregateReply(
+                withScores ? .pairs : .array, count: ranks.count * (withScores ? 2 : 1), context)
+            try set.forEach(in: ranks, by: range.order, reversed: isReversed) { element in
+                try reply.append(.bulk(element.member))
+                if withScores { try reply.append(.double(element.score)) }
+                return true
+            }
+            return reply.reply
+        }
+
+        private func ranks(in set: SortedSet) throws -> Range<Int> {
             var ranks = try range.ranks(in: set)
             if case .rank = range {
                 if isReversed { ranks = set.count - ranks.upperBound..<set.count - ranks.lowerBound }
             } else {
-                guard offset >= 0, offset < ranks.count else { return [] }
+                guard offset >= 0, offset < ranks.count else { return 0..<0 }
                 let length = min(limit < 0 ? .max : Int(limit), ranks.count - Int(offset))
                 let start = isReversed ? ranks.upperBound - Int(offset) - length : ranks.lowerBound + Int(offset)
                 ranks = start..<start + length
             }
-            let elements = try set.elements(in: ranks, by: range.order)
-            return isReversed ? elements.reversed() : elements
+            return ranks
         }
     }
 
     private static func read(_ arguments: [Bytes], _ context: CommandContext, form: Form?) throws -> Reply {
         let query = try Query(arguments[2], arguments[3], options: arguments[4...], form: form, isStore: false)
-        return try query.elements(of: SortedSet(arguments[1], context)).reply(withScores: query.withScores)
+        return try query.reply(from: SortedSet(arguments[1], context), context)
     }
 
     private static func store(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {

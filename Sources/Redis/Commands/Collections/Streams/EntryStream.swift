@@ -38,16 +38,19 @@ final class EntryStream {
     }
 
     /// Each entry as its ID and an array of its fields and values.
-    func replies(in ranks: Range<Int>, _ budget: inout ReplyBudget) throws -> [Reply] {
-        try tree.items(in: ranks).map { item in
+    func reply(in ranks: Range<Int>, reversed: Bool = false, _ context: CommandContext) throws -> Reply {
+        var reply = try AggregateReply(.array, count: ranks.clamped(to: tree.ranks).count, context)
+        try tree.forEach(in: ranks, reversed: reversed) { item in
             var reader = ByteReader(item.value)
+            var header = reader
+            try context.budget.spend(Work.edit + 2 * Work.value * ((try? header.length()) ?? 0))
             guard let id = try? StreamID(stored: item.key), let fields = try? reader.list({ try $0.sized() }) else {
                 throw CommandError.corrupt(key)
             }
-            try budget.addElements(fields.count + 1)
-            try budget.addBytes(item.value.count)
-            return .array([.bulk(id.text), .array(fields.map(Reply.bulk))])
+            try reply.append(.array([.bulk(id.text), .array(fields.map(Reply.bulk))]))
+            return true
         }
+        return reply.reply
     }
 
     /// - Parameters:

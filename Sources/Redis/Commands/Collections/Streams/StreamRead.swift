@@ -41,7 +41,7 @@ struct StreamRead {
     }
 
     private func run(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        var (retry, budget, found) = (arguments, ReplyBudget(), [[Reply]]())
+        var (retry, found) = (arguments, [[Reply]]())
         for position in keys {
             let key = arguments[position]
             // A blocked client keeps waiting if its key is replaced by another type.
@@ -51,8 +51,8 @@ struct StreamRead {
             // `$` means the last ID when the command arrived, not when it is retried.
             retry[position + keys.count] = seen.text
             guard let first = seen.next else { continue }
-            let entries = try stream.replies(in: stream.ranks(from: first, through: .max).prefix(limit), &budget)
-            if !entries.isEmpty { found.append([.bulk(key), .array(entries)]) }
+            let ranks = try stream.ranks(from: first, through: .max).prefix(limit)
+            if !ranks.isEmpty { found.append([.bulk(key), try stream.reply(in: ranks, context)]) }
         }
         guard found.isEmpty else {
             return context.version == .resp3 ? .map(found.flatMap { $0 }) : .array(found.map(Reply.array))

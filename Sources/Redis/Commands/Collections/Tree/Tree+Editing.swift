@@ -16,11 +16,14 @@ extension Tree {
         cell.reserveCapacity(min(key.count + value.count, store.capacity) + 8)
         try store.append(key, isKey: true, to: &cell)
         try store.append(value, isKey: false, to: &cell)
+        try store.budget.spend(Work.edit)
+        try store.budget.hold(2 * (cell.count + MemoryLayout<Int>.stride))
         path.leaf.insert(cell, at: path.index)
         try settle(path, cut: cut, hasShrunk: false)
     }
 
     func replaceValue(at path: TreePath, with value: Bytes) throws {
+        try store.budget.spend(Work.edit)
         let size = path.leaf.size
         var field = Bytes()
         try store.append(value, isKey: false, to: &field, replacing: path.leaf.value(at: path.index))
@@ -95,6 +98,7 @@ extension Tree {
 
     /// - Parameter range: ranks within the node; not empty.
     private func remove(_ range: Range<Int>, from node: TreeNode) throws {
+        try store.budget.spend(Work.edit + (node.isLeaf ? range.count * Work.step : 0))
         guard !node.isLeaf else {
             for index in range {
                 try store.free(node.key(at: index))

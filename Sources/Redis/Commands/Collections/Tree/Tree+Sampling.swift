@@ -11,7 +11,7 @@ extension Tree {
         var rank = try options.position.map { try search($0).rank } ?? 0
         var (items, bytes) = ([TreeItem](), 0)
         try forEach(in: rank..<rank + (count <= Self.smallCount ? count : options.count)) { item in
-            if options.matches(item.key) { items.append(item) }
+            if try options.matches(item.key) { items.append(item) }
             rank += 1
             bytes += item.key.count + item.value.count
             return bytes < Self.scanBytes
@@ -21,19 +21,23 @@ extension Tree {
 
     /// The items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. A positive count returns at most that many distinct
     /// items, and a negative count returns exactly that many, with repeats.
-    /// - Throws: `CommandError` if the reply would exceed `CommandLimits.replyBytes`.
+    /// - Throws: `CommandAbort` if the reply would exceed `CommandLimits.replyBytes`.
     func randomItems(_ wanted: Int64, _ parts: Parts = .both) throws -> [TreeItem] {
         guard count > 0 else { return [] }
         let number = wanted < 0 ? Int(clamping: wanted.magnitude) : min(Int(clamping: wanted), count)
         var budget = ReplyBudget()
         try budget.addElements(number)
+        try store.budget.spend(number * Work.lookup)
+        try store.budget.hold(number * Footprint.slots)
         var cache: [Int: TreeItem] = [:]
         let keyspace = store.keyspace
         let chosen =
             wanted < 0
-            ? (0..<number).map { _ in Int.random(in: ranks, using: &keyspace.random) } : distinctRandomRanks(number)
+            ? (0..<number).map { _ in Int.random(in: ranks, using: &keyspace.random) } : try distinctRandomRanks(number)
         return try chosen.map { rank in
-            let item = try cache[rank] ?? item(at: rank, parts)
+            let known = cache[rank]
+            let item = try known ?? item(at: rank, parts)
+            if known == nil { try store.budget.hold(item.footprint + (wanted < 0 ? Footprint.slots : 0)) }
             if wanted < 0 { cache[rank] = item }
             try budget.addBytes(item.key.count + item.value.count)
             return item
@@ -41,10 +45,13 @@ extension Tree {
     }
 
     /// At most `number` distinct ranks in random order: a partial Fisher-Yates shuffle that stores only moved ranks.
-    func distinctRandomRanks(_ number: Int) -> [Int] {
+    func distinctRandomRanks(_ number: Int) throws -> [Int] {
+        let number = min(max(number, 0), count)
+        try store.budget.spend(number * Work.lookup)
+        try store.budget.hold(number * Footprint.slots)
         var moved: [Int: Int] = [:]
         let keyspace = store.keyspace
-        return (0..<min(max(number, 0), count)).map { position in
+        return (0..<number).map { position in
             let other = Int.random(in: position..<count, using: &keyspace.random)
             let rank = moved[other] ?? other
             moved[other] = moved[position] ?? position
@@ -67,7 +74,8 @@ struct ReplyBudget {
     mutating func addBytes(_ count: Int) throws {
         remaining -= count
         guard remaining >= 0 else {
-            throw CommandError("value is out of range: the reply would exceed \(CommandLimits.replyBytes) bytes")
+            throw CommandAbort(
+                CommandError("value is out of range: the reply would exceed \(CommandLimits.replyBytes) bytes"))
         }
     }
 }

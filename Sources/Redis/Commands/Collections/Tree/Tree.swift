@@ -2,6 +2,8 @@
 struct TreeItem: Hashable {
     var key: Bytes = []
     var value: Bytes = []
+
+    var footprint: Int { Footprint.of(key) + Footprint.of(value) }
 }
 
 /// One counted B-tree of a `TreeCollection`. A keyed tree is ordered bytewise by unique keys. A list has empty keys and
@@ -137,7 +139,8 @@ struct Tree {
     // MARK: Iteration
 
     /// Visits items until `body` returns false. `body` must not change this tree. Pages are prefetched in batches that
-    /// grow as the iteration continues, so an early exit reads few of them.
+    /// grow as the iteration continues, so an early exit reads few of them. `body` must charge the budget for the
+    /// items that it retains.
     func forEach(
         in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .both, _ body: (TreeItem) throws -> Bool
     ) throws {
@@ -147,12 +150,29 @@ struct Tree {
 
     /// With `reversed`, the item with the highest rank comes first.
     func items(in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .both) throws -> [TreeItem] {
+        let (budget, number) = (store.budget, range.clamped(to: ranks).count)
+        try budget.hold(number * Footprint.slots)
         var items: [TreeItem] = []
+        items.reserveCapacity(number)
         try forEach(in: range, reversed: reversed, parts) { item in
+            try budget.hold(item.footprint)
             items.append(item)
             return true
         }
         return items
+    }
+
+    /// The parts of the items as bulk strings, each key before its value.
+    func reply(_ kind: AggregateReply.Kind, in range: Range<Int>, _ parts: Parts, _ context: CommandContext) throws
+        -> Reply
+    {
+        var reply = try AggregateReply(kind, count: range.clamped(to: ranks).count * (parts == .both ? 2 : 1), context)
+        try forEach(in: range, parts) { item in
+            if parts != .values { try reply.append(.bulk(item.key)) }
+            if parts != .keys { try reply.append(.bulk(item.value)) }
+            return true
+        }
+        return reply.reply
     }
 
     /// The ranks of the first `limit` items with this value. It copies nothing, and reads a long value only if
@@ -161,7 +181,10 @@ struct Tree {
         var (walk, found) = (TreeWalk(store: store, reversed: reversed, prefetching: nil), [Int]())
         try walk.visit(root, range.clamped(to: ranks)) { [store] leaf, index, rank in
             let field = leaf.value(at: index)
-            if field.length == value.count, try store.compare(value, with: field, in: leaf) == 0 { found.append(rank) }
+            if field.length == value.count, try store.compare(value, with: field, in: leaf) == 0 {
+                try store.budget.hold(Footprint.slots)
+                found.append(rank)
+            }
             return found.count < limit
         }
         return found

@@ -48,6 +48,9 @@ final class TreeCollection {
             throw CommandError.corrupt(key)
         }
         guard reader.remaining == 0, count == entry.count else { throw CommandError.corrupt(key) }
+        // The entry and the roots are copies of the head.
+        try store.budget.hold(2 * entry.payload.count)
+        for root in roots { try store.charge(decoded: root) }
     }
 
     /// The number of items in tree 0, which is stored as `Entry.count`.

@@ -52,7 +52,6 @@ final class TreeNode {
         guard start < bytes.count, bytes[start] <= Self.maximumHeight else { throw MalformedBytes() }
         let height = Int(bytes[start])
         var (offsets, children, total) = ([start + 1], [Child](), 0)
-        offsets.reserveCapacity(min(bytes.count / 8, 256) + 2)
         try bytes.withUnsafeBufferPointer { buffer in
             var reader = CellReader(buffer, at: start + 1)
             while reader.offset < buffer.count {
@@ -67,6 +66,10 @@ final class TreeNode {
                     total += link.count
                 }
                 guard reader.isValid, total < Self.maximumCount else { throw MalformedBytes() }
+                // Cells tend to be alike, and a long walk keeps the offsets of every page in memory.
+                if offsets.count == 1 {
+                    offsets.reserveCapacity(min(buffer.count / (reader.offset - start - 1), 1_024) + 8)
+                }
                 offsets.append(reader.offset)
             }
         }
@@ -86,6 +89,11 @@ final class TreeNode {
     var cellCount: Int { offsets.count - 1 }
     /// The bytes of all cells.
     var size: Int { bytes.count - offsets[0] }
+
+    /// The memory that the node needs in addition to its record.
+    var footprint: Int {
+        Footprint.record + offsets.capacity * MemoryLayout<Int>.stride + children.capacity * MemoryLayout<Child>.stride
+    }
 
     func key(at index: Int) -> TreeField { field(at: offsets[index]) }
     func value(at index: Int) -> TreeField { field(at: key(at: index).end) }

@@ -25,6 +25,7 @@ enum TreePages {
 
     /// Visits the number and bytes of each record that an unchanged node refers to, directly or indirectly.
     static func forEachRecord(below node: TreeNode, in store: TreeStore, _ body: (Int, Bytes) throws -> Void) throws {
+        try store.budget.spend(node.cellCount * Work.value)
         try store.prefetchChildren(node.children.indices, of: node)
         for index in 0..<node.cellCount {
             for field in [node.key(at: index)] + (node.isLeaf ? [node.value(at: index)] : []) where field.page != 0 {

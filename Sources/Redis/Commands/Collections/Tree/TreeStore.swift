@@ -13,6 +13,7 @@ final class TreeStore {
     /// The Redis key.
     let owner: Bytes
     let keyspace: Keyspace
+    let budget: RequestBudget
     /// The size of a node's cells beyond which it is split.
     let capacity: Int
     private(set) var id: UInt64
@@ -25,6 +26,7 @@ final class TreeStore {
 
     init(owner: Bytes, keyspace: Keyspace, entry: Entry? = nil, lastPage: Int = 0) {
         (self.owner, self.keyspace, self.lastPage) = (owner, keyspace, lastPage)
+        budget = keyspace.budget
         (id, pageCount) = (entry?.tree ?? 0, entry?.pageCount ?? 0)
         // A head holds up to two roots, and should not exceed the node's limit on values.
         capacity = min(keyspace.records.limits.pageBytes, max(keyspace.records.limits.valueBytes / 2, 128))
@@ -82,15 +84,23 @@ final class TreeStore {
     // MARK: Nodes
 
     func child(_ index: Int, of parent: TreeNode) throws -> TreeNode {
+        try budget.spend(Work.step + parent.cellCount / 2)
         if let node = parent.children[index].node { return node }
         let link = parent.link(at: index)
         let record = try read(link.page, stamp: link.stamp)
         guard let node = try? TreeNode(decoding: record, from: Self.bodyOffset), node.height == parent.height - 1,
             node.total == link.count, loaded.insert(link.page).inserted
         else { throw corrupt }
+        try charge(decoded: node)
         (node.page, node.isStored) = (link.page, true)
         parent.attach(node, at: index)
         return node
+    }
+
+    /// A page is decoded again by each command, even if its record is in memory.
+    func charge(decoded node: TreeNode) throws {
+        try budget.spend(Work.edit + node.cellCount * Work.step / 4)
+        try budget.hold(node.footprint)
     }
 
     func prefetchChildren(_ indices: Range<Int>, of parent: TreeNode) throws {
@@ -164,6 +174,7 @@ final class TreeStore {
 
     func bytes(of field: TreeField, in node: TreeNode) throws -> Bytes {
         guard field.length > 0 else { return [] }
+        try budget.spend(Work.value + Work.copying(field.length))
         let bytes = try withBytes(of: field, in: node) { Array($0) }
         // `RecordSet` counts a record once, however often it is copied.
         copiedBytes += field.page == 0 ? 0 : field.length
@@ -174,7 +185,8 @@ final class TreeStore {
 
     /// Negative, zero or positive, as `bytes` sorts before, with or after the field.
     func compare(_ bytes: Bytes, with field: TreeField, in node: TreeNode) throws -> Int {
-        try bytes.withUnsafeBytes { bytes in
+        try budget.spend(Work.step + Work.copying(min(bytes.count, field.length)))
+        return try bytes.withUnsafeBytes { bytes in
             if field.page != 0 {
                 let start = UnsafeRawBufferPointer(rebasing: bytes.prefix(field.inlineCount))
                 let order = withInlineBytes(of: field, in: node) { Self.compare(start, $0) }

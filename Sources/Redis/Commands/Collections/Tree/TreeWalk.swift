@@ -53,6 +53,7 @@ struct TreeWalk {
         var pending = range
         while !pending.isEmpty {
             let batch = take(visitedItems, from: &pending)
+            try store.budget.spend(batch.count * Work.step)
             visitedItems += batch.count
             try prefetchFields(batch, of: leaf)
             for step in 0..<batch.count {

@@ -1,0 +1,60 @@
+/// Builds a reply whose length depends on stored data. For a client, each value is encoded immediately: as a `Reply`,
+/// a short element takes about ten times the memory.
+struct AggregateReply {
+    enum Kind {
+        case array
+        case map
+        case set
+        case pairs
+    }
+
+    /// The length of an empty bulk string.
+    private static let shortestValue = 6
+
+    private let kind: Kind
+    private let budget: RequestBudget
+    private let version: ProtocolVersion
+    private let isEncoded: Bool
+    private var output = Bytes()
+    private var values: [Reply] = []
+    private var appended = 0
+
+    /// - Parameter count: exactly how many values will follow. An entry of a map and a pair are two each.
+    init(_ kind: Kind, count: Int, _ context: CommandContext) throws {
+        (self.kind, budget, version, isEncoded) = (kind, context.budget, context.version, context.encodesReplies)
+        try CommandAbort.checkReply(size: count * Self.shortestValue)
+        try budget.spend(count * Work.value)
+        guard isEncoded else { return }
+        switch (kind, version) {
+        case (.array, _), (_, .resp2): output.appendHeader("*", Int64(count))
+        case (.map, .resp3): output.appendHeader("%", Int64(count / 2))
+        case (.set, .resp3): output.appendHeader("~", Int64(count))
+        case (.pairs, .resp3): output.appendHeader("*", Int64(count / 2))
+        }
+    }
+
+    mutating func append(_ value: Reply) throws {
+        guard isEncoded else {
+            let size = value.size
+            try budget.hold(size.bytes + size.values * (Footprint.array + Footprint.slots))
+            return values.append(value)
+        }
+        let before = output.count
+        if kind == .pairs, version == .resp3, appended.isMultiple(of: 2) { output.appendHeader("*", 2) }
+        value.write(to: &output, as: version)
+        appended += 1
+        try CommandAbort.checkReply(size: output.count)
+        // A growing array has spare capacity.
+        try budget.hold((output.count - before) * 3 / 2)
+    }
+
+    var reply: Reply {
+        if isEncoded { return .encoded(output) }
+        switch kind {
+        case .array: return .array(values)
+        case .map: return .map(values)
+        case .set: return .set(values)
+        case .pairs: return .pairs(values)
+        }
+    }
+}

@@ -1,0 +1,124 @@
+/// The work and memory of one command, transaction or script. Both are charged before they are used, and are counted
+/// instead of measured, so that a request has the same result on every node and in every simulation.
+///
+/// Records, pages, tree items, scans and replies are charged where they are made. A command charges only for loops and
+/// copies of its own.
+package final class RequestBudget {
+    /// How often the source is told of the work, which keeps a charge as cheap as an addition.
+    private static let reportInterval = 100_000
+
+    private let source: any RecordSource
+    private let workLimit: Int
+    private let memoryLimit: Int
+    /// Of the whole group commit.
+    package private(set) var work = 0
+    private var workBeforeRequest = 0
+    private var nextCheck = 0
+    private var keptBytes = 0
+    private var heldBytes = 0
+
+    init(source: any RecordSource, limits: CommandLimits) {
+        (self.source, workLimit, memoryLimit) = (source, limits.work, limits.memoryBytes)
+    }
+
+    func beginRequest() { (workBeforeRequest, keptBytes, heldBytes) = (work, 0, 0) }
+    func beginCommand() { heldBytes = 0 }
+
+    // MARK: Work
+
+    /// - Parameter units: see `Work`.
+    /// - Throws: `CommandAbort` beyond the limit, or the source's interruption.
+    @inline(__always)
+    package func spend(_ units: Int) throws {
+        work += units
+        if work > nextCheck { try check() }
+    }
+
+    private func check() throws {
+        guard work - workBeforeRequest <= workLimit else { throw CommandAbort.tooMuchWork }
+        try source.willWork(total: work)
+        nextCheck = work + min(Self.reportInterval, workLimit - (work - workBeforeRequest))
+    }
+
+    // MARK: Memory
+
+    /// Charges memory until the next command starts.
+    func hold(_ bytes: Int) throws {
+        heldBytes += bytes
+        guard keptBytes + heldBytes <= memoryLimit else { throw CommandAbort.tooMuchMemory(limit: memoryLimit) }
+    }
+
+    /// Charges for an element that the command collects, with its slots in two arrays or a hash table.
+    func hold(element: Bytes) throws { try hold(Footprint.slots + Footprint.of(element)) }
+
+    /// Charges memory until the request ends. A negative number returns some.
+    func keep(_ bytes: Int) throws {
+        keptBytes += bytes
+        try hold(0)
+    }
+
+    /// Returns the memory that `body` held, once it has ended.
+    func releasing<Result>(_ body: () throws -> Result) rethrows -> Result {
+        let before = heldBytes
+        defer { heldBytes = before }
+        return try body()
+    }
+
+    // MARK: Sorting
+
+    /// - Parameter length: the number of bytes that a comparison may examine.
+    func sorted<Element>(
+        _ elements: some Collection<Element>, length: (Element) -> Int, by precedes: (Element, Element) -> Bool
+    ) throws -> [Element] {
+        let rounds = Int.bitWidth - elements.count.leadingZeroBitCount
+        try spend(rounds * elements.reduce(0) { $0 + Work.step + length($1) / 2 })
+        try hold(elements.count * MemoryLayout<Element>.stride * 3 / 2)
+        return elements.sorted(by: precedes)
+    }
+}
+
+/// The prices of operations. They are estimates, in units of roughly a nanosecond of optimized code.
+enum Work {
+    /// Visiting, comparing or skipping one element.
+    static let step = 30
+    /// Creating and releasing one array, argument or reply.
+    static let value = 60
+    /// Using a hash table or a record that is in memory.
+    static let lookup = 150
+    /// Changing a page, or starting a command.
+    static let edit = 400
+    /// Fetching a record or key from the replica.
+    static let read = 1_500
+    /// Starting a scan of the replica, which may sort its unflushed writes.
+    static let scan = 100_000
+
+    static func copying(_ bytes: Int) -> Int { bytes / 8 }
+    /// For a loop that handles each byte separately.
+    static func examining(_ bytes: Int) -> Int { 2 * bytes }
+    static func digesting(_ bytes: Int) -> Int { 8 * bytes }
+}
+
+/// The approximate sizes of values in memory, in bytes.
+enum Footprint {
+    /// The header of an array, and the allocator's overhead.
+    static let array = 48
+    /// The references to an element on its way into a reply.
+    static let slots = 48
+    /// The key and the bookkeeping of a record or page.
+    static let record = 256
+
+    static func of(_ bytes: Bytes) -> Int { bytes.isEmpty ? 0 : array + bytes.count }
+}
+
+extension CommandAbort {
+    package static let tooMuchWork = overLimit("needs more work than one request may do")
+    package static let replyTooLong = overLimit("returns more than \(CommandLimits.replyBytes) bytes")
+
+    package static func tooMuchMemory(limit: Int) -> CommandAbort {
+        overLimit("needs more than \(limit) bytes of memory")
+    }
+
+    static func checkReply(size: Int) throws {
+        if size > CommandLimits.replyBytes { throw replyTooLong }
+    }
+}

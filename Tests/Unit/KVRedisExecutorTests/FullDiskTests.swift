@@ -1,0 +1,61 @@
+import KVProtocols
+import KVRedisCommands
+import Testing
+
+@testable import KVRedisExecutor
+
+/// The list has more records than one transaction may delete.
+@Suite struct FullDiskTests {
+    private let partition = FakePartition()
+    private let listener: FakeListener
+
+    init() {
+        var settings = RedisApplication.Settings { nil }
+        (settings.limits.pageBytes, settings.limits.writtenRecords) = (64, 520)
+        partition.elect(RedisApplication(host: partition, settings: settings, seed: 99))?.stop()
+        listener = partition.addListener()
+        for _ in 0..<3 { listener.run("RPUSH list" + String(repeating: " an-element-with-a-record", count: 160)) }
+    }
+
+    private var garbage: [Key] { partition.stored("!p/") + partition.stored("!r/") }
+
+    @Test func aLargeCollectionIsDeletedWhileTheDiskStaysFull() {
+        partition.isFull = true
+        #expect(listener.run("DEL list") == ":1")
+        #expect(!garbage.isEmpty)
+        #expect(listener.run("EXISTS list") == ":0")
+        partition.run(for: 3_000)
+        #expect(garbage == [])
+    }
+
+    @Test func theTaskIsStoredOnceThereIsSpaceAndThenSurvivesAFailover() {
+        partition.isFull = true
+        #expect(listener.run("UNLINK list") == ":1")
+        partition.isFull = false
+        partition.run(for: 3_000) {
+            partition.records.keys.contains { $0.hasPrefix(FakePartition.layout.reclaimQueue) }
+        }
+        #expect(!partition.stored("!p/").isEmpty)
+        partition.failOver()
+        partition.run(for: 3_000)
+        #expect(garbage == [])
+    }
+
+    @Test func aRejectedReplacementLeavesTheCollectionWhole() {
+        let pages = garbage
+        partition.isFull = true
+        #expect(listener.run("SET list 1", "DEL absent")?.hasPrefix("-OOM ") == true)
+        partition.isFull = false
+        #expect(listener.run("RENAME list renamed") == "+OK")
+        partition.run(for: 3_000)
+        #expect(garbage == pages)
+    }
+
+    @Test func aDatabaseThatWasFlushedEarlierIsReclaimed() {
+        #expect(listener.run("FLUSHDB") == "+OK")
+        partition.isFull = true
+        #expect(!partition.stored("0/").isEmpty)
+        partition.run(for: 5_000)
+        #expect(garbage + partition.stored("0/") == [])
+    }
+}
