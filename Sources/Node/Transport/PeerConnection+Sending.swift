@@ -10,10 +10,9 @@ extension PeerConnection {
         fileprivate var parcel: PeerParcel?
         /// The number of its parts that were passed to the channel and not yet accepted by the system.
         fileprivate var unsent = 0
-        /// Whether `drain` is running; whether parts were sent meanwhile, and whether everything written was flushed.
+        /// Whether `drain` is running, and whether parts were sent meanwhile.
         fileprivate var isBusy = false
         fileprivate var hasRoom = false
-        fileprivate var isFlushed = true
 
         /// The number of messages that were taken out of the queue and not yet sent.
         var left: Int { waiting.count - position }
@@ -24,7 +23,7 @@ extension PeerConnection {
 
     /// The maximum number of parts of a large message in the channel: small messages must wait behind them.
     private static let maximumUnsent = 2
-    /// The maximum number of parts written before other work on the event loop gets its turn.
+    /// The maximum number of frames and parts written before other work on the event loop gets its turn.
     private static let partsPerTurn = 16
 
     func say(_ frame: ByteBuffer) {
@@ -51,15 +50,11 @@ extension PeerConnection {
             sending.hasRoom = false
             while !isClosed, channel.isWritable, parts < Self.partsPerTurn {
                 let hasWritten = sending.isInsideFrame ? false : writeMessages()
-                if writePart() {
-                    parts += 1
-                    channel.flush()
-                } else if !hasWritten {
-                    break
-                }
+                guard writePart() || hasWritten else { break }
+                parts += 1
+                // With TLS, the channel's writability reflects only what has been flushed.
+                channel.flush()
             }
-            if !sending.isFlushed { channel.flush() }
-            sending.isFlushed = true
         } while sending.hasRoom && parts < Self.partsPerTurn
         sending.isBusy = false
         if parts == Self.partsPerTurn { channel.eventLoop.assumeIsolated().execute { self.drain() } }
@@ -89,7 +84,6 @@ extension PeerConnection {
         keepAlive.hasCarriedMessages = true
         hub.counted(sentFrames: 1, bytes: frame.readableBytes, messages: messages)
         channel.write(frame, promise: nil)
-        sending.isFlushed = false
         return true
     }
 

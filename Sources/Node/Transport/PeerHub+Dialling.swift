@@ -70,7 +70,8 @@ extension PeerHub {
         let dialled = ClientBootstrap(group: loop)
             .connectTimeout(TimeAmount(settings.connectTimeout))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .channelOption(.writeBufferWaterMark, value: .init(low: 256 << 10, high: 1 << 20))
+            // Heartbeats cannot overtake what the channel holds.
+            .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 128 << 10))
             .channelInitializer { channel in self.prepare(channel, role: .dialled(node)) }
             .resolver(FoundAddresses(loop: loop, addresses: targets))
             .connect(host: address.host, port: address.port)

@@ -13,7 +13,7 @@ final class Wire {
     private var isScheduled = false
 
     /// What the channel and the socket hold. Nothing overtakes these bytes, and the outbox takes them for sent.
-    private static let bufferBytes = 192 << 10
+    private static let bufferBytes = 256 << 10
 
     init(bytesPerSecond: UInt64, time: Timeline, deliver: @escaping ([PeerMessage], _ bytes: Int) -> Void) {
         let settings = PeerNetworkSettings()
