@@ -214,6 +214,10 @@ redis-long: fault-dependencies $(if $(KV_EXECUTABLE),,build) ## Test more Redis 
 	Tests/System/Redis/queues $(if $(SEED),--seed $(SEED))
 	Tests/System/Redis/faults $(if $(SEED),--seed $(SEED))
 
+.PHONY: limits
+limits: dependencies ## Send every command and route its largest requests, on each backend
+	Tests/System/Limits/run --backend all
+
 .PHONY: soak
 soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]
 	for round in $$(seq $(ROUNDS)); do Tests/System/Nemesis/run --backend all --seconds 90; done

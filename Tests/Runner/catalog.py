@@ -125,6 +125,7 @@ SYSTEM = [
     system("joining", "Joining"),
     system("rollback", "Rollback"),
     system("packages", "Packages"),
+    system("limits-completeness", "Limits"),
     Program(name="http-api", groups="system", line="Tests/System/API/run"),
     Program(name="job-queue", groups="system", line="Tests/System/Redis/queues huey --seed 1"),
     cluster("old-data", "short", only="RecordedFolderTests/", environment=SHORT),
@@ -158,10 +159,12 @@ LONG = [
     long("mutants", "make mutants"),
     long("upgrade", "make upgrade-test"),
     *(long(target, f"make {target} SEED=$seed") for target in ("nemesis", "ha-faults", "app-faults", "redis-long")),
+    long("limits", "make limits"),
     long("cluster-seeds-long", cluster_seeds(3000)),
     *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),
     system("embedded-faults", "Embedded", "faults", omit="test_operation.py", minutes=60),
     system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),
+    Program(name="limits-short", groups="faults", line="Tests/System/Limits/run --short", runs_alone=True),
 ]
 QUICK_UNIT = [suite for target in sorted(OTHER_TARGETS) for suite in unit(target)]
 SUITES: list[Suite] = [*EXTENDED, *UNIT, *SYSTEM, *TOOLS, *QUICK_UNIT, *SEEDS, *LONG]
