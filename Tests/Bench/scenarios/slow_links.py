@@ -77,7 +77,9 @@ def measure_one(folder, mbits, values):
         cluster.start()
         times.append(seconds_until(lambda: is_repaired(cluster), "all replicas are in sync", began))
         began = time.monotonic()
-        processes.output([cluster.executable, "snapshot", "save", f"{folder}/all.kvsnap", "--url", cluster.url(survivor)])
+        processes.output(
+            [cluster.executable, "snapshot", "save", f"{folder}/all.kvsnap", "--url", cluster.url(survivor)]
+        )
         return [*times, time.monotonic() - began]
 
 

@@ -251,6 +251,46 @@ private final class World {
         #expect(poisoned == 4, "the rename and the sync of two markers")
     }
 
+    @Test func `after a power cut at any moment, the marker names a complete store`() throws {
+        final class Moments: Sendable {
+            let stores = Mutex<Stores?>(nil)
+            let all = Mutex<[(DiskImage, [String: FakeBackend])]>([])
+
+            func add(_ image: DiskImage) {
+                guard let copies = stores.withLock({ $0?.stores.withLock { $0.mapValues { $0.reopened() } } }) else {
+                    return
+                }
+                all.withLock { $0.append((image, copies)) }
+            }
+        }
+        let moments = Moments()
+        let disk = SimulatedDisk(observe: moments.add)
+        disk.state.withLock { $0.room = DiskRoom(total: 1 << 40, bytes: 1 << 40, files: 1 << 20) }
+        let world = try World(disk: disk)
+        moments.stores.withLock { $0 = world.stores }
+        world.changer.finishNow()
+        moments.add(disk.state.withLock { $0.image })
+        #expect(world.changer.change?.state == .finished)
+
+        let wanted = world.model.state.withLock { $0.content }
+        var (randomness, places) = (Randomness(1), Set<String>())
+        for (moment, stores) in moments.all.withLock({ $0 }) {
+            for image in moment.crashes(drawn: 4, &randomness) {
+                let folders = ["old", "new"].compactMap {
+                    try? DataFolder(path: world.place.path, backendType: $0, disk: SimulatedDisk(image), newIdentity: 8)
+                }
+                try #require(folders.count == 1)
+                let path = folders[0].backendPath
+                let found = try #require(stores[path], "the store in \(path) was deleted").state.withLock { $0.content }
+                #expect(image.names[path] == .folder)
+                #expect(found.records.filter { !$1.isEmpty } == wanted.records.filter { !$1.isEmpty })
+                #expect(found.metadata == wanted.metadata)
+                places.insert("\(folders[0].currentMark.type) \(path)")
+            }
+        }
+        #expect(places.count == 3, "before, between and after the two copies")
+    }
+
     @Test func `a compaction runs once for each request, and keeps a level that was raised`() throws {
         let world = try World()
         world.changer.finishNow()
