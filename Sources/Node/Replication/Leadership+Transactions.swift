@@ -51,10 +51,8 @@ extension Leadership {
             if let record { records[key] = loader.load(record, of: key) }
         }
         guard !loader.isOverLimit else { return finish(waiting, .refused(.tooLarge), in: &turn) }
-        for (key, record) in records.sorted(by: { $0.key < $1.key })
-        where !record.isTombstone && !record.isLive(at: waiting.wall) {
-            return expire(key, record, waiting, of: &replica, in: &turn)
-        }
+        let expired = records.filter { !$1.isTombstone && !$1.isLive(at: waiting.wall) }.sorted { $0.key < $1.key }
+        guard expired.isEmpty else { return expire(expired, waiting, of: &replica, in: &turn) }
         decide(waiting, transaction, records, unchosen: unchosen, of: &replica, in: &turn)
     }
 
@@ -63,15 +61,17 @@ extension Leadership {
 
     /// What the transaction takes for absent must stay so, whatever another leader's clock shows.
     private mutating func expire(
-        _ key: Key, _ record: Record, _ waiting: Waiting, of replica: inout Replica,
+        _ expired: [(key: Key, value: Record)], _ waiting: Waiting, of replica: inout Replica,
         in turn: inout Turn<some ReplicaStore>
     ) {
         guard closing == nil, replica.quorumRefusal(isWrite: true) == nil else {
             return finish(waiting, .refused(.electing), in: &turn)
         }
-        waiters.park(waiting, on: key)
-        guard !isLocked(key), !proposals.isInFlight(key) else { return }
-        propose(key, value: nil, expiresAt: record.expiresAt, of: &replica, in: &turn)
+        // The deletes share a sync. They count as waiting operations, so they must leave room for other clients.
+        let room = max((replica.settings.maximumWaiting / 2 - waiters.count - proposals.unchosen) / 2, 1)
+        let idle = expired.filter { !isLocked($0.key) && !proposals.isInFlight($0.key) }.prefix(room)
+        waiters.park(waiting, on: (idle.last ?? expired[expired.count - 1]).key)
+        for (key, record) in idle { propose(key, value: nil, expiresAt: record.expiresAt, of: &replica, in: &turn) }
     }
 
     private mutating func decide(

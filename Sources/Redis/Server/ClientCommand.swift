@@ -41,7 +41,7 @@ enum ClientCommand {
         case ("reply", 3):
             guard let mode = Session.ReplyMode(rawValue: arguments[2].keyword) else { throw CommandError.syntax }
             if mode != .skip || session.replyMode != .off { session.replyMode = mode }
-        case ("unblock", 3...4): return try unblock(arguments, listener)
+        case ("unblock", 3...4): return try unblock(arguments, session, listener)
         // Nothing is evicted, so both settings hold.
         case ("no-evict", 3), ("no-touch", 3):
             guard ["on", "off"].contains(arguments[2].keyword) else { throw CommandError.syntax }
@@ -50,13 +50,17 @@ enum ClientCommand {
         return .ok
     }
 
-    private static func unblock(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
+    private static func unblock(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Reply {
         let reason = arguments.count == 4 ? arguments[3].keyword : "timeout"
         guard ["timeout", "error"].contains(reason) else {
             throw CommandError("CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
         }
         let error = reason == "error" ? CommandError(code: "UNBLOCKED", "client unblocked via CLIENT UNBLOCK") : nil
-        return .count(listener.connections[Int(try arguments[2].integer())]?.unblock(with: error) == true ? 1 : 0)
+        guard let target = listener.connections[Int(try arguments[2].integer())] else { return .count(0) }
+        if let token = session.readOnlyToken, token != target.session?.readOnlyToken {
+            throw CommandError(code: "NOPERM", "a read-only token can only unblock its own clients")
+        }
+        return .count(target.unblock(with: error) ? 1 : 0)
     }
 
     private static func list(_ ids: [Int], _ listener: Listener) -> Reply {

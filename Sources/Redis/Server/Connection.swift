@@ -10,6 +10,9 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     /// Output is written in pieces of this size, so that a slow reader's progress is visible.
     private static let writeBytes = 256 << 10
+    /// A client that only closes its sending side does so right after its commands. One that does so this many
+    /// milliseconds later has stopped waiting.
+    private static let departureDelay: UInt64 = 500
 
     private(set) var address = ""
     private(set) var session: Session?
@@ -26,6 +29,9 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var isReadWanted = false
     private var hasInputEnded = false
     private var isEnding = false
+    private var inputAt: UInt64 = 0
+    /// Set after a failure and during a shutdown, which must both apply to whole pipelines.
+    private var pipelineEnd: PipelineEnd?
 
     init(_ listener: Listener) { self.listener = listener }
 
@@ -56,8 +62,10 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard session != nil, !isEnding else { return }
-        unwrapInboundIn(data).withUnsafeReadableBytes { parser.append($0) }
-        isStarved = false
+        let input = unwrapInboundIn(data)
+        input.withUnsafeReadableBytes { parser.append($0) }
+        pipelineEnd?.noteInput(bytes: input.readableBytes)
+        (isStarved, inputAt) = (false, listener.now)
     }
 
     func channelReadComplete(context: ChannelHandlerContext) { advance() }
@@ -69,6 +77,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         guard case ChannelEvent.inputClosed = event else { return }
         hasInputEnded = true
+        if listener.now >= inputAt + Self.departureDelay, isStarved, pipeline?.isOnlyReading == true { return close() }
         advance()
     }
 
@@ -97,6 +106,9 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         }
     }
 
+    /// Closes the connection once the pipeline that it has begun is answered.
+    func beginShutdown() { awaitPipelineEnd() }
+
     func close() {
         let context = context
         release()
@@ -120,14 +132,15 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         guard let pipeline, let session else { return }
         // Nobody would receive the element.
         if hasInputEnded, pipeline.isBlocked { return close() }
+        if pipeline.takeNewRejection() { awaitPipelineEnd() }
         repeat {
             parse(into: pipeline, session)
-            pipeline.advance(maySubmit: hasOutputRoom && !listener.isStopping, isInputDrained: parser.isBetweenCommands)
-            write(pipeline.takeOutput())
+            pipeline.advance(maySubmit: hasOutputRoom, isInputDrained: parser.isBetweenCommands && pipelineEnd == nil)
+            let isHolding = !isEnding && !hasInputEnded && pipelineEnd?.holds(replyBytes: pipeline.outputBytes) == true
+            if !isHolding { write(pipeline.takeOutput()) }
         } while context != nil && mayParse(pipeline)
         guard let context else { return }
-        let isDone =
-            listener.isStopping ? !pipeline.isWaiting : pipeline.isEmpty && (isEnding || hasInputEnded && isStarved)
+        let isDone = pipeline.isEmpty && (isEnding || hasInputEnded && isStarved)
         if isDone && unsentBytes == 0 || hasInputEnded && pipeline.isBlocked { return close() }
         if isReadWanted, mayRead {
             isReadWanted = false
@@ -138,11 +151,31 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         if growth != 0 { listener.noteBuffers(grewBy: growth) }
     }
 
+    private func awaitPipelineEnd() {
+        guard pipelineEnd == nil else { return }
+        pipelineEnd = PipelineEnd()
+        scheduleTick()
+    }
+
+    private func scheduleTick() {
+        context?.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(PipelineEnd.tickMilliseconds)) { [self] in
+            let verdict = pipelineEnd?.tick(isBetweenCommands: parser.isBetweenCommands)
+            if verdict == .pending {
+                scheduleTick()
+            } else {
+                // Closing is the only way to keep the rest of an endless pipeline from running.
+                isEnding = isEnding || listener.isStopping || verdict == .overdue
+                pipelineEnd = nil
+            }
+            advance()
+        }
+    }
+
     private var mayRead: Bool { isStarved || parser.unparsedBytes < ListenerLimits.readAheadBytes }
     private var hasOutputRoom: Bool { unsentBytes < ListenerLimits.outputBytes }
 
     private func mayParse(_ pipeline: Pipeline) -> Bool {
-        !isStarved && !isEnding && !listener.isStopping && hasOutputRoom && pipeline.hasRoom
+        !isStarved && !isEnding && hasOutputRoom && pipeline.hasRoom
     }
 
     private func parse(into pipeline: Pipeline, _ session: Session) {

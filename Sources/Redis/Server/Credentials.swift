@@ -5,11 +5,16 @@ import KVSecurity
 struct Credentials {
     private let access: AccessControl?
     private let prefix: Bytes
+    private let readers: ReadOnlyConnections
+    private let maximumConnections: Int
     private var authorization: String?
+    /// The name of the last token if it was read-only. The connection counts for it even after RESET.
+    private(set) var readOnlyToken: String?
     private(set) var grant: Grant?
     private(set) var hasAuthenticated: Bool
 
-    init(access: AccessControl?, prefix: Bytes) {
+    init(access: AccessControl?, prefix: Bytes, readers: ReadOnlyConnections, maximumConnections: Int) {
+        (self.readers, self.maximumConnections) = (readers, maximumConnections)
         (self.access, self.prefix) = (access, prefix)
         (grant, hasAuthenticated) = access == nil ? (.everything, true) : (nil, false)
     }
@@ -45,8 +50,15 @@ struct Credentials {
         guard found.covers(prefix) else {
             throw CommandError(code: "NOPERM", "this token does not cover the prefix \(prefix.text)")
         }
+        if case let name = found.rights < .write ? found.name : nil, name != readOnlyToken {
+            if let name { try readers.admit(name, of: maximumConnections) }
+            end()
+            readOnlyToken = name
+        }
         (authorization, grant, hasAuthenticated) = (field, found, true)
     }
+
+    mutating func end() { readOnlyToken.take().map(readers.release) }
 
     mutating func logOut() {
         if access != nil { (authorization, grant) = (nil, nil) }

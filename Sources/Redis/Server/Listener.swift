@@ -12,8 +12,10 @@ import Synchronization
 /// The state that the connections of one port share. Confined to its event loop.
 final class Listener: ClientHost {
     private static let sweepMilliseconds: Int64 = 500
-    /// How many milliseconds a shutdown waits for the commands in progress.
-    private static let stopMilliseconds: UInt64 = 3_000
+    /// How many milliseconds a shutdown waits for the pipelines in progress.
+    private static let stopMilliseconds: UInt64 = 5_000
+    /// How long a new connection may take to authenticate before it can lose its slot to another.
+    private static let handshakeMilliseconds: UInt64 = 1_000
 
     let settings: ListenerSettings
     let layout: KeyLayout
@@ -33,6 +35,8 @@ final class Listener: ClientHost {
     private let loop: any EventLoop
     private let logger: Logger
     private var lastID = 0
+    /// The connections up to this ID have authenticated or closed.
+    private var checkedID = 0
     private var bufferBytes = 0
     private var isAdvanceQueued = false
     private var nextAdvance = UInt64.max
@@ -56,9 +60,10 @@ final class Listener: ClientHost {
         sweep()
     }
 
-    /// Starts no further command, and closes each connection once its commands are answered.
+    /// Starts no further pipeline, and closes each connection once its commands are answered.
     func stop() -> EventLoopFuture<Void> {
         isStopping = true
+        for connection in connections.values { connection.beginShutdown() }
         let done = loop.makePromise(of: Void.self)
         awaitConnections(until: now + Self.stopMilliseconds, done)
         return done.futureResult
@@ -66,8 +71,8 @@ final class Listener: ClientHost {
 
     private func awaitConnections(until deadline: UInt64, _ done: EventLoopPromise<Void>) {
         client.stop()
-        for connection in connections.values { if now >= deadline { connection.close() } else { connection.advance() } }
-        guard connections.isEmpty || now >= deadline else {
+        if now >= deadline { for connection in connections.values { connection.close() } }
+        guard connections.isEmpty else {
             loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
                 awaitConnections(until: deadline, done)
             }
@@ -81,14 +86,29 @@ final class Listener: ClientHost {
 
     /// Returns the connection's ID, or `nil` at the limit.
     func admit(_ connection: Connection) -> Int? {
-        guard metrics.connections.load(ordering: .relaxed) < settings.maximumConnections else {
+        if metrics.connections.load(ordering: .relaxed) >= settings.maximumConnections {
             metrics.dropped.count()
-            return nil
+            guard closeOldestUnauthenticated() else { return nil }
         }
         metrics.connections.count()
         lastID += 1
         connections[lastID] = connection
         return lastID
+    }
+
+    /// Connections that never authenticate must not lock out those that would. Returns whether there was one.
+    private func closeOldestUnauthenticated() -> Bool {
+        let time = now
+        while access != nil, checkedID < lastID {
+            let connection = connections[checkedID + 1]
+            let waitingSince = connection?.session.flatMap { $0.hasAuthenticated ? nil : $0.createdAt }
+            if let waitingSince, time < waitingSince + Self.handshakeMilliseconds { return false }
+            checkedID += 1
+            guard waitingSince != nil else { continue }
+            connection?.close()
+            return true
+        }
+        return false
     }
 
     func remove(_ id: Int) {
@@ -98,7 +118,7 @@ final class Listener: ClientHost {
     func noteBuffers(grewBy bytes: Int) {
         bufferBytes += bytes
         metrics.bufferBytes.count(bytes)
-        guard bytes > 0, bufferBytes > ListenerLimits.totalBufferBytes else { return }
+        guard bytes > 0, bufferBytes > settings.bufferBytes else { return }
         connections.values.max { $0.bufferBytes < $1.bufferBytes }.map { drop($0, "the listener's buffers are full") }
     }
 
@@ -153,7 +173,9 @@ final class Listener: ClientHost {
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
         // The client does not keep its host alive.
         let bound = NIOLoopBound((self, completion), eventLoop: loop)
-        node.call(at: layout.root, message, timeoutMilliseconds: timeout) { [loop] reply in
+        node.call(at: layout.root, message, timeoutMilliseconds: timeout) { [loop] in
+            loop.execute { bound.value.0.client.noteLostLeader() }
+        } completion: { [loop] reply in
             loop.execute { bound.value.1(reply) }
         }
     }

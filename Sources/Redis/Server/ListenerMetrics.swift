@@ -4,6 +4,7 @@ import Synchronization
 /// The totals of a node's listeners, for `/metrics`.
 package final class ListenerMetrics: Sendable {
     let connections = Atomic(0)
+    let readOnlyConnections = ReadOnlyConnections()
     let blocked = Atomic(0)
     let bufferBytes = Atomic(0)
     let commands = Atomic(0)

@@ -31,6 +31,8 @@ final class Pipeline {
     private var hasApplied = false
     /// After a failure, the requests that the client sent without waiting for it fail too.
     private var rejection: Bytes?
+    private var hasNewRejection = false
+    private var isSubmissionRead = false
 
     /// - Parameter onProgress: called when a result has arrived.
     init(listener: Listener, session: Session, onProgress: @escaping () -> Void) {
@@ -39,6 +41,13 @@ final class Pipeline {
 
     var isEmpty: Bool { actions.isEmpty }
     var bufferBytes: Int { actionBytes + output.count }
+
+    var outputBytes: Int { output.count }
+
+    /// Whether a read is in progress, and no write waits behind it.
+    var isOnlyReading: Bool {
+        isSubmissionRead && !actions.contains { if case .request(let request) = $0 { request.mayWrite } else { false } }
+    }
 
     var hasRoom: Bool {
         barrier == 0 && actions.count < ListenerLimits.pipelinedCommands && actionBytes < ListenerLimits.readAheadBytes
@@ -58,10 +67,13 @@ final class Pipeline {
 
     func takeOutput() -> Bytes { exchange(&output, with: []) }
 
+    /// Whether a request has failed since the last call.
+    func takeNewRejection() -> Bool { exchange(&hasNewRejection, with: false) }
+
     /// Writes that were submitted still run, as they do when a Redis client disconnects without reading.
     func abandon() {
         onProgress = nil
-        if isBlocked { handle?.cancel() }
+        if isBlocked || isSubmissionRead { handle?.cancel() }
         handle = nil
     }
 
@@ -73,7 +85,7 @@ final class Pipeline {
         return true
     }
 
-    /// - Parameter isInputDrained: whether all received commands have been added.
+    /// - Parameter isInputDrained: whether the client's pipeline has ended, and all its commands have been added.
     func advance(maySubmit: Bool, isInputDrained: Bool) {
         while !isWaiting, let first = actions.first {
             switch first {
@@ -115,10 +127,11 @@ final class Pipeline {
             }
         }
         (isWaiting, isBlocked) = (true, requests[0].isBlocking)
+        isSubmissionRead = !requests.contains(where: \.mayWrite)
         let startedAt = listener.now
-        handle = listener.client.submit(requests) { [self] completion in
+        handle = listener.client.submit(requests, from: session.identity) { [self] completion in
             listener.note(completion, requests: requests, startedAt: startedAt)
-            (isWaiting, isBlocked, handle) = (false, false, nil)
+            (isWaiting, isBlocked, isSubmissionRead, handle) = (false, false, false, nil)
             complete(requests, completion)
             onProgress?()
         }
@@ -143,7 +156,8 @@ final class Pipeline {
                 finishReplies()
                 fail(request, with: error)
             }
-            rejection = failure == .uncertain ? Self.aborted.reply.encoded(as: .resp2) : error
+            rejection = failure == .uncertain || failure == .suspected ? Self.aborted.reply.encoded(as: .resp2) : error
+            hasNewRejection = true
         }
     }
 
@@ -187,6 +201,11 @@ final class Pipeline {
         case .unavailable where hasApplied: aborted
         case .unavailable:
             CommandError(code: "LOADING", "the database is unavailable and the command was not applied; retry later")
+        case .suspected:
+            CommandError(
+                code: "BUSY",
+                "the command was not applied, because a leader failed while running it or its batch; check the nodes' logs before repeating it"
+            )
         case .diskFull: .diskFull
         case .unsupported:
             CommandError(

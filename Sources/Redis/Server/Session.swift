@@ -25,7 +25,9 @@ final class Session {
 
     init(id: Int, listener: Listener, connection: Connection) {
         (self.id, self.listener, createdAt) = (id, listener, listener.now)
-        credentials = Credentials(access: listener.access, prefix: listener.layout.prefix)
+        credentials = Credentials(
+            access: listener.access, prefix: listener.layout.prefix, readers: listener.metrics.readOnlyConnections,
+            maximumConnections: listener.settings.maximumConnections)
         topics = SubscriptionState(client: listener.client, subscriber: connection)
     }
 
@@ -33,9 +35,14 @@ final class Session {
     var hasAuthenticated: Bool { credentials.hasAuthenticated }
     var isRevoked: Bool { credentials.isRevoked }
     var user: String { credentials.user }
+    var readOnlyToken: String? { credentials.readOnlyToken }
+    var identity: ClientIdentity { ClientIdentity(token: user, connection: id) }
     var bufferBytes: Int { transaction.bytes + topics.bytes }
 
-    func end() { topics.removeAll() }
+    func end() {
+        topics.removeAll()
+        credentials.end()
+    }
 
     func handle(_ arguments: [Bytes]) -> Action {
         let isSkipped = replyMode == .skip
@@ -133,7 +140,8 @@ final class Session {
                     guard call.command.name.hasSuffix("unsubscribe") else {
                         return try answer(call).encoded(as: version)
                     }
-                    let (confirmations, changed) = try topics.change(call.arguments, version: version)
+                    let (confirmations, changed) = try topics.change(
+                        call.arguments, version: version, readOnlyToken: readOnlyToken)
                     listener.client.announce(changed)
                     return confirmations
                 } catch { return Self.reply(for: error).encoded(as: version) }
@@ -173,7 +181,7 @@ final class Session {
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
 
             // The confirmations wait for the executor, so that a later PUBLISH at any node sees the change.
-            let (confirmations, changed) = try topics.change(arguments, version: version)
+            let (confirmations, changed) = try topics.change(arguments, version: version, readOnlyToken: readOnlyToken)
             return .deferred { [client = listener.client] finish in client.announce(changed) { finish(confirmations) } }
         case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: version)
         default: return call.command.handler == nil ? reply(try answer(call)) : request(.call(call))

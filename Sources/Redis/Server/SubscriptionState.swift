@@ -5,8 +5,8 @@ import KVRedisExecutor
 struct SubscriptionState {
     private let client: DatabaseClient
     private unowned let subscriber: Connection
-    /// The values give the order of subscription.
-    private var topics: [Topic: Int] = [:]
+    /// A client can change its token while it is subscribed, so each topic remembers its quota.
+    private var topics: [Topic: (sequence: Int, quota: SubscriptionQuota)] = [:]
     private var sequence = 0
     private(set) var bytes = 0
 
@@ -16,20 +16,24 @@ struct SubscriptionState {
     var patternCount: Int { topics.keys.count(where: \.isPattern) }
 
     /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE. Returns the encoded confirmations, and the topics to announce.
-    mutating func change(_ arguments: [Bytes], version: ProtocolVersion) throws -> (Bytes, [Topic]) {
+    mutating func change(_ arguments: [Bytes], version: ProtocolVersion, readOnlyToken: String?) throws -> (
+        Bytes, [Topic]
+    ) {
         let name = arguments[0].keyword
         let (isPattern, isAdding) = (name.hasPrefix("p"), !name.hasSuffix("unsubscribe"))
         var named = arguments.dropFirst().map { Topic($0, isPattern: isPattern) }
-        if isAdding { try client.subscriptions.check(named) }
+        let quota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
+        if isAdding { try quota.check(named.filter { topics[$0] == nil }) }
         if named.isEmpty {
-            named = topics.filter { $0.key.isPattern == isPattern }.sorted { $0.value < $1.value }.map(\.key)
+            named = topics.filter { $0.key.isPattern == isPattern }.sorted { $0.value.sequence < $1.value.sequence }
+                .map(\.key)
         }
         guard !named.isEmpty else {
             return (Reply.push([.text(name), .null, .count(count)]).encoded(as: version), [])
         }
         var (confirmations, changed) = (Bytes(), [Topic]())
         for topic in named {
-            if isAdding ? add(topic) : remove(topic) { changed.append(topic) }
+            if isAdding ? add(topic, to: quota) : remove(topic) { changed.append(topic) }
             Reply.push([.text(name), .bulk(topic.name), .count(count)]).write(to: &confirmations, as: version)
         }
         return (confirmations, changed)
@@ -41,17 +45,19 @@ struct SubscriptionState {
         client.announce(all)
     }
 
-    private mutating func add(_ topic: Topic) -> Bool {
+    private mutating func add(_ topic: Topic, to quota: SubscriptionQuota) -> Bool {
         guard topics[topic] == nil else { return false }
         sequence += 1
-        topics[topic] = sequence
+        topics[topic] = (sequence, quota)
+        quota.add(topic)
         bytes += topic.name.count + 128
         client.subscriptions.add(subscriber, to: topic)
         return true
     }
 
     private mutating func remove(_ topic: Topic) -> Bool {
-        guard topics.removeValue(forKey: topic) != nil else { return false }
+        guard let removed = topics.removeValue(forKey: topic) else { return false }
+        removed.quota.remove(topic)
         bytes -= topic.name.count + 128
         client.subscriptions.remove(subscriber, from: topic)
         return true

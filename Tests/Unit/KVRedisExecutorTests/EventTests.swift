@@ -119,6 +119,20 @@ import Testing
         #expect(inbox.messages == ["a", "b"])
     }
 
+    @Test func onlyMatchingMessagesArriveWhenTheLeaderSkipsMatching() {
+        let inbox = Inbox()
+        let patterns = (0..<20).map {
+            Topic(Array("\($0)-\(String(repeating: "*", count: 240))".utf8), isPattern: true)
+        }
+        for pattern in patterns { first.client.subscriptions.add(inbox, to: pattern) }
+        first.client.announce(patterns)
+        partition.run()
+        let suffix = String(repeating: "x", count: 1_000)
+        #expect(second.run("PUBLISH no-\(suffix) a", "PUBLISH 7-\(suffix) b") == ":0 :1")
+        partition.run()
+        #expect(inbox.messages == ["b"])
+    }
+
     private func subscribe(_ inbox: Inbox) {
         first.client.subscriptions.add(inbox, to: Self.topic)
         first.client.announce([Self.topic])

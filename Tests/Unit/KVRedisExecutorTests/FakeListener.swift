@@ -11,6 +11,13 @@ final class FakeListener: ClientHost {
         /// The outcome is unknown, and the message waits in `delayed`.
         case delayed
         case answered(ApplicationReply)
+        /// The leader vanishes before it has run the batch, or after.
+        case leaderLost
+        case leaderLostAfterCommit
+        /// Nothing happens until `loseLeader`.
+        case stuck
+        /// The message is delivered, but the call times out.
+        case timedOut
     }
 
     final class Result {
@@ -27,12 +34,14 @@ final class FakeListener: ClientHost {
     var nextFates: [Fate] = []
     var fate = Fate.delivered
     var pollFate = Fate.delivered
+    var pingFate = Fate.delivered
     var delayed: [Bytes] = []
     private(set) var client: DatabaseClient!
     private(set) var batches: [Batch] = []
     private(set) var timeouts: [UInt64] = []
     private unowned let partition: FakePartition
     private var replies: [() -> Void] = []
+    private var stuckCalls: [(ApplicationReply) -> Void] = []
 
     init(_ partition: FakePartition, sender: UInt64, valueBytes: Int) {
         self.partition = partition
@@ -48,11 +57,13 @@ final class FakeListener: ClientHost {
 
     /// Submits a pipeline, without letting time pass.
     @discardableResult
-    func start(_ commands: String...) -> Result { start(commands) }
+    func start(_ commands: String..., from identity: ClientIdentity = ClientIdentity()) -> Result {
+        start(commands, from: identity)
+    }
 
-    func start(_ commands: [String]) -> Result {
+    func start(_ commands: [String], from identity: ClientIdentity = ClientIdentity()) -> Result {
         let result = Result()
-        result.handle = client.submit(commands.map { Request(.call(Request.Call(words: $0))) }) {
+        result.handle = client.submit(commands.map { Request(.call(Request.Call(words: $0))) }, from: identity) {
             switch $0 {
             case .failed(let failure): result.text = "\(failure)"
             case .responses(let responses):
@@ -71,6 +82,11 @@ final class FakeListener: ClientHost {
         return result.text
     }
 
+    func loseLeader() {
+        client.noteLostLeader()
+        for finish in exchange(&stuckCalls, with: []) { finish(.unknown) }
+    }
+
     func deliverDelayed() {
         for message in exchange(&delayed, with: []) {
             partition.application.receive(message, isLocal: false) { _ in }
@@ -86,8 +102,8 @@ final class FakeListener: ClientHost {
     func schedule(after milliseconds: UInt64) {}
 
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
-        var fate = pollFate
-        if case .batch(let batch) = try! ListenerMessage(decoding: message).body {
+        var fate = message.isEmpty ? pingFate : pollFate
+        if !message.isEmpty, case .batch(let batch) = try! ListenerMessage(decoding: message).body {
             batches.append(batch)
             timeouts.append(timeout)
             fate = nextFates.isEmpty ? self.fate : nextFates.removeFirst()
@@ -97,6 +113,16 @@ final class FakeListener: ClientHost {
         case .delivered: partition.application.receive(message, isLocal: false, reply: finish)
         case .responseLost: partition.application.receive(message, isLocal: false) { _ in finish(.unknown) }
         case .answered(let reply): finish(reply)
+        case .stuck: stuckCalls.append(finish)
+        case .leaderLost:
+            stuckCalls.append(finish)
+            loseLeader()
+        case .leaderLostAfterCommit:
+            stuckCalls.append(finish)
+            partition.application.receive(message, isLocal: false) { [weak self] _ in self?.loseLeader() }
+        case .timedOut:
+            partition.application.receive(message, isLocal: false) { _ in }
+            finish(.unknown)
         case .delayed:
             delayed.append(message)
             finish(.unknown)

@@ -5,7 +5,7 @@ import KVRedisCommands
 @testable import KVRedisExecutor
 
 /// A partition in memory, with its leader's application and its listeners. Time passes only in `run`.
-final class FakePartition: ApplicationHost, PartitionReader {
+final class FakePartition: LongWorkHost, PartitionReader {
     static let layout = KeyLayout(database: "test")!
 
     var records: [Key: Record] = [:]
@@ -16,6 +16,16 @@ final class FakePartition: ApplicationHost, PartitionReader {
     var losesNextOutcome = false
     /// Added to the leader's wall clock, in milliseconds.
     var clockOffset: UInt64 = 0
+    /// The milliseconds that each listing of the keys of database 0 takes.
+    var listingTime: UInt64 = 0
+    private(set) var listings = 0
+    /// Records that change just before each transaction that names them, as if by a write over HTTP.
+    var volatileKeys: Set<Key> = []
+    /// Offloaded work waits until this is cleared.
+    var isWorkerStalled = false
+    private(set) var heldWall: UInt64?
+    private var job: (() -> Void)?
+    private var isJobCancelled = false
     private(set) var now: UInt64 = 1_000
     private(set) var application: RedisApplication!
     private(set) var listeners: [FakeListener] = []
@@ -47,6 +57,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     func run(for milliseconds: UInt64 = 100, until isDone: () -> Bool = { false }) {
         for _ in 0..<milliseconds / 5 where !isDone() {
             now += 5
+            if !isWorkerStalled { job.take()?() }
             for (operation, completion) in exchange(&operations, with: []) { completion(perform(operation)) }
             application.advance()
             for listener in listeners { listener.step() }
@@ -57,6 +68,8 @@ final class FakePartition: ApplicationHost, PartitionReader {
     func stored(_ prefix: String) -> [Key] {
         records.keys.filter { $0.hasPrefix(Self.layout.prefix + prefix.utf8) }.sorted()
     }
+
+    static func key(_ name: String) -> Key { Key(unchecked: layout.prefix + "0/\(name)".utf8) }
 
     func store(_ value: Bytes, at key: Key, expiresAt: UInt64 = 0) {
         sequence += 1
@@ -69,6 +82,8 @@ final class FakePartition: ApplicationHost, PartitionReader {
             return isIncomplete ? .refused(.electing) : .passed
         }
         if isFull, !operation.freesSpace { return .refused(.full) }
+        for key in transaction.keys where volatileKeys.contains(key) { store([49], at: key) }
+        let wall = heldWall ?? wall
         for key in transaction.keys where (1...wall).contains(records[key]?.expiresAt ?? 0) { records[key] = nil }
         guard transaction.tests.allSatisfy({ $0.holds(for: records[$0.key]) }) else { return .transacted(false, []) }
         for case .put(let key, let value, let expiry, _) in transaction.then {
@@ -96,13 +111,33 @@ final class FakePartition: ApplicationHost, PartitionReader {
         completion()
     }
 
+    func holdExpiry(of prefix: [UInt8]) { heldWall = wall }
+    func releaseExpiry(of prefix: [UInt8]) { heldWall = nil }
+
+    func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
+        -> () -> Void
+    {
+        job = { [self] in
+            work(self)
+            isJobCancelled = false
+            completion()
+        }
+        if !isWorkerStalled { job.take()?() }
+        return { [self] in isJobCancelled = true }
+    }
+
     // MARK: PartitionReader
 
     var milliseconds: UInt64 { now }
 
-    func read(_ keys: [Key]) -> [Record?] { keys.map { records[$0] } }
+    func read(_ keys: [Key]) throws -> [Record?] {
+        if isJobCancelled { throw CancellationError() }
+        return keys.map { records[$0] }
+    }
 
-    func keys(prefix: [UInt8], after: Key?, limit: Int) -> (keys: [Key], reach: Key?)? {
+    func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {
+        if isJobCancelled { throw CancellationError() }
+        if prefix.starts(with: Self.key("").bytes) { (now, listings) = (now + listingTime, listings + 1) }
         if isIncomplete { return ([], nil) }
         let keys = records.keys.filter { key in key.hasPrefix(prefix) && after.map { $0 < key } ?? true }.sorted()
         return (Array(keys.prefix(limit)), keys.count > limit ? keys[limit - 1] : nil)

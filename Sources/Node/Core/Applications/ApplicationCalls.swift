@@ -11,6 +11,7 @@ final class ApplicationCalls {
         let isRelayed: Bool
         let deadline: UInt64
         let completion: (ApplicationReply) -> Void
+        var onLeaderLoss: () -> Void = {}
     }
 
     /// How many milliseconds a node that can reach the leader is used as a relay.
@@ -34,8 +35,10 @@ final class ApplicationCalls {
         (self.operations, self.applications) = (operations, applications)
     }
 
+    /// - Parameter onLeaderLoss: called before `completion` if the leader failed or was deposed without responding.
     func call(
-        _ partition: PartitionID, _ request: [UInt8], timeout: UInt64, completion: @escaping (ApplicationReply) -> Void
+        _ partition: PartitionID, _ request: [UInt8], timeout: UInt64, completion: @escaping (ApplicationReply) -> Void,
+        onLeaderLoss: @escaping () -> Void = {}
     ) {
         guard cluster.map != nil else { return completion(.refused(.electing)) }
         guard cluster.level >= ClusterLevel.applications else { return completion(.unsupported) }
@@ -51,7 +54,7 @@ final class ApplicationCalls {
             request,
             Call(
                 partition: partition, node: node, isRelayed: leader == nil, deadline: context.now + timeout,
-                completion: completion))
+                completion: completion, onLeaderLoss: onLeaderLoss))
     }
 
     /// - Parameter mayRelay: whether the sender has no link to the leader.
@@ -90,15 +93,15 @@ final class ApplicationCalls {
     /// A paused leader does not respond, so calls also end when another leader is known.
     func expireOverdue() {
         relays = relays.filter { context.now < $0.value.until }
-        abandon { call in
-            if context.now >= call.deadline { return true }
+        abandon(isLeaderLost: false) { context.now >= $0.deadline }
+        abandon(isLeaderLost: true) { call in
             guard !call.isRelayed, let leader = operations.leader(of: call.partition) else { return false }
             return leader != call.node
         }
     }
 
-    func lose(_ peer: NodeID) { abandon { $0.node == peer } }
-    func end() { abandon { _ in true } }
+    func lose(_ peer: NodeID) { abandon(isLeaderLost: true) { $0.node == peer } }
+    func end() { abandon(isLeaderLost: false) { _ in true } }
 
     private func send(_ request: [UInt8], _ call: Call) {
         guard calls.count < context.settings.maximumOperations else { return call.completion(.refused(.overloaded)) }
@@ -126,10 +129,12 @@ final class ApplicationCalls {
         return members.isEmpty ? nil : members[rotation % members.count]
     }
 
-    private func abandon(where isLost: (Call) -> Bool) {
+    private func abandon(isLeaderLost: Bool, where isLost: (Call) -> Bool) {
         guard !calls.isEmpty else { return }
         for id in calls.filter({ isLost($0.value) }).keys.sorted() {
-            calls.removeValue(forKey: id)?.completion(.unknown)
+            guard let call = calls.removeValue(forKey: id) else { continue }
+            if isLeaderLost, !peers.leavers.contains(call.node) { call.onLeaderLoss() }
+            call.completion(.unknown)
         }
     }
 }

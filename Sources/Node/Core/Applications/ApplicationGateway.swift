@@ -4,9 +4,9 @@ package import KVReplication
 /// Reaches the application of any partition. Safe from any thread.
 package protocol ApplicationGateway: Sendable {
     /// Makes one attempt at the leader of the key's partition. `completion` is called once, on any thread, perhaps
-    /// before this returns, and must not block.
+    /// before this returns, and must not block. `onLeaderLoss` precedes it if the leader failed without responding.
     func call(
-        at key: Key, _ request: [UInt8], timeoutMilliseconds: UInt64,
+        at key: Key, _ request: [UInt8], timeoutMilliseconds: UInt64, onLeaderLoss: @escaping @Sendable () -> Void,
         completion: @escaping @Sendable (ApplicationReply) -> Void)
 
     /// Adds a front end's requests to the traffic that the console shows.
@@ -18,13 +18,14 @@ package protocol ApplicationGateway: Sendable {
 
 extension Node: ApplicationGateway {
     package func call(
-        at key: Key, _ request: [UInt8], timeoutMilliseconds: UInt64,
+        at key: Key, _ request: [UInt8], timeoutMilliseconds: UInt64, onLeaderLoss: @escaping @Sendable () -> Void,
         completion: @escaping @Sendable (ApplicationReply) -> Void
     ) {
         let partition = key.partition(of: settings.partitions)
         core.run { core in
             guard let core else { return completion(.refused(.failed)) }
-            core.calls.call(partition, request, timeout: timeoutMilliseconds, completion: completion)
+            core.calls.call(
+                partition, request, timeout: timeoutMilliseconds, completion: completion, onLeaderLoss: onLeaderLoss)
         }
     }
 

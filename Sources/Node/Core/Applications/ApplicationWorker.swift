@@ -10,6 +10,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
 
     /// `@unchecked Sendable`: `ApplicationHost.offload` hands the closures' state to one thread at a time.
     private struct Job: @unchecked Sendable {
+        let id: UInt64
         let work: (any PartitionReader) -> Void
         let completion: () -> Void
     }
@@ -17,6 +18,10 @@ final class ApplicationWorker: PartitionReader, Sendable {
     private struct State {
         var jobs: [Job] = []
         var isStopped = false
+        var lastID: UInt64 = 0
+        var runningID: UInt64 = 0
+        /// The unfinished jobs, and whether each is cancelled.
+        var isCancelled: [UInt64: Bool] = [:]
     }
 
     private let partition: PartitionID
@@ -29,8 +34,15 @@ final class ApplicationWorker: PartitionReader, Sendable {
         try WorkerThread.detach("kv-application") { [self] in serve() }
     }
 
-    func run(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
-        state.update { $0.jobs.append(Job(work: work, completion: completion)) }
+    /// Returns a function that makes the job's further reads throw.
+    func run(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
+        let id = state.update { state in
+            state.lastID += 1
+            state.jobs.append(Job(id: state.lastID, work: work, completion: completion))
+            state.isCancelled[state.lastID] = false
+            return state.lastID
+        }
+        return { [state] in state.update { if $0.isCancelled[id] != nil { $0.isCancelled[id] = true } } }
     }
 
     /// The thread exits after the jobs that it has.
@@ -41,7 +53,9 @@ final class ApplicationWorker: PartitionReader, Sendable {
             let jobs = state.wait { $0.jobs.isEmpty && !$0.isStopped ? nil : exchange(&$0.jobs, with: []) }
             guard !jobs.isEmpty else { return }
             for job in jobs {
+                state.update { $0.runningID = job.id }
                 job.work(self)
+                state.update { $0.isCancelled[job.id] = nil }
                 mailbox { if $0 != nil { job.completion() } }
             }
         }
@@ -52,12 +66,19 @@ final class ApplicationWorker: PartitionReader, Sendable {
     var milliseconds: UInt64 { clock.monotonicMilliseconds() }
 
     func read(_ keys: [Key]) throws -> [Record?] {
-        try ask { [partition] reads, finish in reads.read(partition, keys, completion: finish) }
+        try checkCancellation()
+        guard !keys.isEmpty else { return [] }
+        return try ask { [partition] reads, finish in reads.read(partition, keys, completion: finish) }
     }
 
     func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {
+        try checkCancellation()
         let request = ListRequest(keysWith: prefix, after: after, limit: limit)
         return try ask { [partition] reads, finish in reads.list(partition, request, completion: finish) }
+    }
+
+    private func checkCancellation() throws {
+        if state.update({ $0.isCancelled[$0.runningID] == true }) { throw CancellationError() }
     }
 
     private func ask<Value: Sendable>(

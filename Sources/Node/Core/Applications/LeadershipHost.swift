@@ -4,7 +4,7 @@ import KVStorage
 import Logging
 
 /// Gives an application its partition, for as long as one ballot leads it.
-final class LeadershipHost: ApplicationHost, PartitionReader {
+final class LeadershipHost: LongWorkHost, PartitionReader {
     private static let operationTimeout: UInt64 = 10_000
 
     let partition: PartitionID
@@ -55,6 +55,17 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     }
 
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
+        _ = offloadCancellable(work, then: completion)
+    }
+
+    // MARK: LongWorkHost
+
+    func holdExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wall) }
+    func releaseExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }
+
+    func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
+        -> () -> Void
+    {
         if worker == nil, !hasEnded, let mailbox {
             do {
                 worker = try ApplicationWorker(partition, clock: context.clock, mailbox: mailbox)
@@ -66,9 +77,10 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         }
         guard let worker else {
             work(self)
-            return completion()
+            completion()
+            return {}
         }
-        worker.run(work, then: completion)
+        return worker.run(work, then: completion)
     }
 
     // MARK: PartitionReader

@@ -9,6 +9,8 @@ final class ExpiryQueue {
     private static let retryInterval: UInt64 = 1_000
     static let maximumRetries = 30
 
+    /// A key that is held survives its turn here, and is returned again a second later.
+    var holds = ExpiryHolds()
     private let capacity: Int
     private var entries: [Key: (slot: UInt64, retries: Int)] = [:]
     private(set) var slots: [UInt64: Set<Key>] = [:]

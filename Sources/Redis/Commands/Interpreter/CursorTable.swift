@@ -2,26 +2,68 @@ import KVProtocols
 
 /// Maps the numeric cursors of SCAN, HSCAN, SSCAN and ZSCAN to positions. It is bounded and in memory only. An unknown
 /// cursor restarts its iteration, which repeats elements but misses none.
+///
+/// Cursors are evicted only by others of their kind. In particular, the many steps of a fast iteration cannot evict the
+/// cursor at which a slow one waits.
 package final class CursorTable {
-    private static let maximumBytes = 4 << 20
+    /// Keeps at least the newest `capacity` bytes of positions, and at most twice that.
+    private struct Pool {
+        let capacity: Int
+        private var current: [UInt64: Bytes] = [:]
+        private var previous: [UInt64: Bytes] = [:]
+        private var bytes = 0
 
-    private var current: [UInt64: Bytes] = [:]
-    private var previous: [UInt64: Bytes] = [:]
-    private var bytes = 0
+        init(capacity: Int) { self.capacity = capacity }
+
+        subscript(cursor: UInt64) -> Bytes? { current[cursor] ?? previous[cursor] }
+
+        mutating func add(_ position: Bytes, as cursor: UInt64) {
+            if bytes > capacity { (previous, current, bytes) = (current, [:], 0) }
+            current[cursor] = position
+            bytes += position.count + 64
+        }
+
+        mutating func remove(_ cursor: UInt64) -> Bytes? {
+            guard let position = current.removeValue(forKey: cursor) else {
+                return previous.removeValue(forKey: cursor)
+            }
+            bytes -= position.count + 64
+            return position
+        }
+    }
+
+    private static let longPositionBytes = 1 << 10
+
+    /// Whether the running request comes from a token that may only read.
+    package var servesReadOnlyToken = false
+    /// Cursors that no client has continued from: short and long ones, and then the same for read-only tokens.
+    private var open: [Pool]
+    /// A used cursor is needed only if its command runs again.
+    private var used: [Pool]
     private var random: SplitMix64
 
-    package init(seed: UInt64) { random = SplitMix64(seed: seed) }
+    package init(seed: UInt64, capacity: Int = 4 << 20) {
+        open = [capacity, capacity / 2, capacity / 2, capacity / 4].map(Pool.init)
+        used = [capacity / 4, capacity / 4].map(Pool.init)
+        random = SplitMix64(seed: seed)
+    }
 
     /// The cursor for a position, or 0 for the end. It is below 2^46, so that Lua prints it exactly.
     package func cursor(for position: Bytes?) -> UInt64 {
         guard let position else { return 0 }
-        if bytes > Self.maximumBytes { (previous, current, bytes) = (current, [:], 0) }
         let cursor = random.next() >> 18 | 1
-        current[cursor] = position
-        bytes += position.count + 64
+        open[(servesReadOnlyToken ? 2 : 0) + (position.count > Self.longPositionBytes ? 1 : 0)].add(
+            position, as: cursor)
         return cursor
     }
 
     /// `nil` means the start.
-    package func position(of cursor: UInt64) -> Bytes? { current[cursor] ?? previous[cursor] }
+    package func position(of cursor: UInt64) -> Bytes? {
+        for index in open.indices {
+            guard let position = open[index].remove(cursor) else { continue }
+            used[index / 2].add(position, as: cursor)
+            return position
+        }
+        return used[0][cursor] ?? used[1][cursor]
+    }
 }

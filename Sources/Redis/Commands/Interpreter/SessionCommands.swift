@@ -56,9 +56,12 @@ enum SessionCommands {
         }
         try context.keyspace.checkLength(message.count)
         try context.publish(message, to: channel)
-        let patterns = context.environment.subscriptions(patterns: true).lazy.filter { Glob($0.key).matches(channel) }
-        let direct = context.environment.subscriptions(patterns: false)[channel] ?? 0
-        return .count(patterns.reduce(direct) { $0 + $1.value })
+        var receivers = context.environment.subscriptions(patterns: false)[channel] ?? 0
+        for (pattern, clients) in context.environment.subscriptions(patterns: true)
+        where try Glob(pattern).matches(channel, within: context.budget) {
+            receivers += clients
+        }
+        return .count(receivers)
     }
 
     private static func pubsubStatus(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
@@ -66,8 +69,9 @@ enum SessionCommands {
         switch (arguments[1].keyword, arguments.count) {
         case ("channels", 2...3):
             let pattern = Glob(arguments.count == 3 ? arguments[2] : Array("*".utf8))
+            let found = try channels.keys.filter { try pattern.matches($0, within: context.budget) }
             return .array(
-                channels.keys.filter(pattern.matches).sorted { $0.lexicographicallyPrecedes($1) }.map(Reply.bulk))
+                try context.budget.sorted(found, length: \.count) { $0.lexicographicallyPrecedes($1) }.map(Reply.bulk))
         case ("numsub", _): return .array(arguments[2...].flatMap { [.bulk($0), .count(channels[$0] ?? 0)] })
         case ("numpat", 2): return .count(context.environment.subscriptions(patterns: true).count)
         default: throw CommandError.unknownSubcommand(arguments)

@@ -5,6 +5,7 @@ final class BlockedCommands {
     private final class Blocked {
         var request: Request
         var waiter: Request.Waiter
+        var client = ClientIdentity()
         let completion: (Completion) -> Void
         let startedAt: UInt64
         /// Known once it has blocked.
@@ -35,9 +36,10 @@ final class BlockedCommands {
     var count: Int { all.values.count { $0.expiresAt != nil } }
 
     /// Returns an ID for `cancel`.
-    func add(_ request: Request, completion: @escaping (Completion) -> Void) -> UInt64 {
+    func add(_ request: Request, from client: ClientIdentity, completion: @escaping (Completion) -> Void) -> UInt64 {
         lastID += 1
         let blocked = Blocked(request, id: lastID, now: courier.host.now, completion: completion)
+        blocked.client = client
         all[lastID] = blocked
         attempt(blocked)
         return lastID
@@ -92,7 +94,9 @@ final class BlockedCommands {
         blocked.request.waiter = blocked.waiter
         blocked.isWoken = false
         let deadline = now + courier.settings.timeout
-        let submission = Submission([blocked.request], deadline: deadline, finalDeadline: deadline + Self.patience) {
+        let submission = Submission(
+            [blocked.request], from: blocked.client, deadline: deadline, finalDeadline: deadline + Self.patience
+        ) {
             [self] in receive($0, for: blocked)
         }
         blocked.attempt = submission

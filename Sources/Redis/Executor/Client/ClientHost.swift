@@ -20,6 +20,8 @@ package enum Failure: Hashable, Sendable {
     // In the other cases they have had no effect, and never will.
     case unavailable
     case diskFull
+    /// They were not sent to another leader, because they may have caused the failure of earlier ones.
+    case suspected
     /// The cluster level is too low.
     case unsupported
 }

@@ -65,20 +65,24 @@ package final class DatabaseClient {
     /// Runs requests in order, each at most once. To keep program order, a client must wait for the completion before
     /// it submits more. Writes are durable when their responses arrive.
     /// - Parameter requests: one that `travelsAlone`, or any number of others.
-    package func submit(_ requests: [Request], completion: @escaping (Completion) -> Void) -> Handle {
+    package func submit(
+        _ requests: [Request], from client: ClientIdentity = ClientIdentity(),
+        completion: @escaping (Completion) -> Void
+    ) -> Handle {
         if requests.count == 1, case .call(let call) = requests[0].body {
             if call.command.flags.contains(.blocking) {
-                let id = blocked.add(requests[0], completion: completion)
+                let id = blocked.add(requests[0], from: client, completion: completion)
                 return Handle(
                     cancel: { [blocked] in blocked.cancel(id) }, interrupt: { [blocked] in blocked.interrupt(id) })
             }
             if call.command.flags.contains(.incremental) {
-                let command = IncrementalCommand(requests[0], enqueue: enqueue, completion: completion)
+                let command = IncrementalCommand(
+                    requests[0], enqueue: { [self] in enqueue($0, from: client, $1) }, completion: completion)
                 command.start()
                 return Handle(cancel: command.cancel)
             }
         }
-        return Handle(cancel: enqueue(requests, completion).cancel)
+        return Handle(cancel: enqueue(requests, from: client, completion).cancel)
     }
 
     /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.
@@ -86,11 +90,17 @@ package final class DatabaseClient {
     package func announce(_ topics: [Topic], completion: @escaping () -> Void = {}) {
         guard !topics.isEmpty, !isStopped else { return completion() }
         let (first, rest) = (Array(topics.prefix(1_000)), Array(topics.dropFirst(1_000)))
-        _ = enqueue([subscriptions.request(for: first)]) { [self] result in
+        _ = enqueue([subscriptions.request(for: first)], from: ClientIdentity()) { [self] result in
             guard case .failed = result else { return announce(rest, completion: completion) }
             unannounced.formUnion(topics)
             completion()
         }
+    }
+
+    /// Reports that the leader has vanished. Call it before completing the calls that were waiting for that leader.
+    package func noteLostLeader() {
+        reads.noteLostLeader()
+        writes.noteLostLeader()
     }
 
     package func advance() {
@@ -108,10 +118,12 @@ package final class DatabaseClient {
         blocked.release()
     }
 
-    private func enqueue(_ requests: [Request], _ completion: @escaping (Completion) -> Void) -> Submission {
+    private func enqueue(
+        _ requests: [Request], from client: ClientIdentity, _ completion: @escaping (Completion) -> Void
+    ) -> Submission {
         let (deadline, isWrite) = (courier.host.now + courier.settings.timeout, requests.contains(where: \.mayWrite))
         let submission = Submission(
-            requests, deadline: deadline, finalDeadline: deadline + (isWrite ? 0 : Self.readPatience),
+            requests, from: client, deadline: deadline, finalDeadline: deadline + (isWrite ? 0 : Self.readPatience),
             completion: completion)
         (isWrite ? writes : reads).add(submission)
         return submission

@@ -1,25 +1,6 @@
 import KVOperations
 import KVRedisCommands
 
-/// Requests of one client that run in order.
-final class Submission {
-    let requests: [Request]
-    /// When it fails if it is known to have had no effect, and when it fails in any case.
-    let deadline: UInt64
-    let finalDeadline: UInt64
-    private var completion: ((Completion) -> Void)?
-
-    init(_ requests: [Request], deadline: UInt64, finalDeadline: UInt64, completion: @escaping (Completion) -> Void) {
-        (self.requests, self.deadline, self.finalDeadline) = (requests, deadline, finalDeadline)
-        self.completion = completion
-    }
-
-    var isOpen: Bool { completion != nil }
-
-    func finish(_ result: Completion) { completion.take()?(result) }
-    func cancel() { completion = nil }
-}
-
 /// Sends submissions to the executor in numbered batches, one at a time. A batch whose outcome is unknown is resent
 /// under the same number, and the executor's deduplication record makes it take effect once.
 final class Lane {
@@ -35,11 +16,26 @@ final class Lane {
         var mayBeApplied = false
     }
 
+    /// What is known about the outstanding attempt.
+    private struct Attempt {
+        var id: UInt64 = 0
+        var startedAt: UInt64 = 0
+        var hasPinged = false
+        /// The leader has answered a ping, but not the batch.
+        var isStuck = false
+        var hasLostLeader = false
+    }
+
     private static let batchRequests = 1_000
     private static let batchBytes = 1 << 20
     /// In milliseconds. Most failures are reported sooner, by a closed link or a new leader.
     private static let attemptTimeout: UInt64 = 5_000
     private static let retryPause: UInt64 = 10
+    private static let pingDelay: UInt64 = 500
+    /// A read that was sent this long ago is worth cancelling at the leader.
+    private static let cancelDelay: UInt64 = 100
+    /// The client that ended a batch which took this long has to let the others go first.
+    private static let slowBatch: UInt64 = 250
 
     /// Clients that were just answered usually send again, and the syncs of a small group commit cost more than its
     /// commands. So after a batch of this size, the next one waits briefly for them.
@@ -52,6 +48,11 @@ final class Lane {
     private let isForWrites: Bool
     private var queue: [Submission] = []
     private var flight: Flight?
+    private var attempt = Attempt()
+    /// Since when no attempt has been answered; `nil` if the last one was.
+    private var failingSince: UInt64?
+    /// The client that has used up the last batch.
+    private var heavyClient: (client: ClientIdentity, wasSlow: Bool)?
     private var lastNumber: UInt64 = 0
     /// An abandoned batch may still be on its way. It must not take effect after a later one.
     private var hasAbandonedBatch = false
@@ -69,6 +70,8 @@ final class Lane {
         if flight == nil { courier.host.schedule(after: 0) }
     }
 
+    func noteLostLeader() { attempt.hasLostLeader = true }
+
     func advance(now: UInt64) {
         guard !isIdle else { return }
         if now >= checkedAt + Self.retryPause { expire(now: now) }
@@ -79,26 +82,49 @@ final class Lane {
             if flight == nil { flight = makeFlight() }
             if flight?.isOutstanding == false { send() }
         }
+        if flight?.isOutstanding == true, !attempt.hasPinged, now >= attempt.startedAt + Self.pingDelay { ping() }
         courier.host.schedule(after: Self.retryPause)
     }
 
     private func expire(now: UInt64) {
         checkedAt = now
-        let overdue = queue.filter { now >= $0.deadline }
-        queue.removeAll { now >= $0.deadline || !$0.isOpen }
+        // Reads keep waiting for their turn at a leader that works.
+        let isPatient = !isForWrites && now < (failingSince ?? now) + courier.settings.timeout
+        let isOverdue: (Submission) -> Bool = { now >= (isPatient ? $0.finalDeadline : $0.deadline) }
+        let overdue = queue.filter(isOverdue)
+        queue.removeAll { isOverdue($0) || !$0.isOpen }
         for submission in overdue { submission.finish(.failed(.unavailable)) }
         guard let current = flight else { return }
         for submission in current.submissions where now >= submission.finalDeadline {
             submission.finish(.failed(isForWrites ? .uncertain : .unavailable))
         }
-        guard !current.isOutstanding, !current.submissions.contains(where: \.isOpen) else { return }
-        hasAbandonedBatch = isForWrites
-        flight = nil
+        guard !current.submissions.contains(where: \.isOpen) else { return }
+        if !current.isOutstanding {
+            hasAbandonedBatch = isForWrites
+            flight = nil
+        } else if !isForWrites, !current.submissions.isEmpty, now >= attempt.startedAt + Self.cancelDelay {
+            // The executor cancels a read when the next batch arrives, even an empty one.
+            attempt.id += 1
+            flight = makeFlight() ?? flight(of: [])
+        }
+    }
+
+    /// Moves the heavy client's token, or else its connection, behind the others.
+    /// Returns how many submissions the next batch may have.
+    private func takeTurns() -> Int {
+        guard let (heavy, wasSlow) = heavyClient.take() else { return queue.count }
+        let hasOtherToken = queue.contains { $0.client.token != heavy.token }
+        let isHeavy: (Submission) -> Bool = { hasOtherToken ? $0.client.token == heavy.token : $0.client == heavy }
+        let others = queue.filter { !isHeavy($0) }
+        queue = others + queue.filter(isHeavy)
+        // Replies leave together, so the others would still wait if the slow client were in their batch.
+        return wasSlow && !others.isEmpty ? others.count : queue.count
     }
 
     private func makeFlight() -> Flight? {
         var (count, requests, bytes) = (0, 0, 0)
-        for submission in queue {
+        let limit = queue.isEmpty ? 0 : takeTurns()
+        for submission in queue[..<limit] {
             requests += submission.requests.count
             bytes += submission.requests.reduce(0) { $0 + $1.bytes }
             guard count == 0 || requests <= Self.batchRequests && bytes <= Self.batchBytes else { break }
@@ -106,7 +132,10 @@ final class Lane {
         }
         let submissions = queue[..<count].filter(\.isOpen)
         queue.removeFirst(count)
-        guard !submissions.isEmpty else { return nil }
+        return submissions.isEmpty ? nil : flight(of: submissions)
+    }
+
+    private func flight(of submissions: [Submission]) -> Flight {
         lastNumber += 1
         batches += 1
         let mode: Batch.Mode = isForWrites ? hasAbandonedBatch ? .fencing : .writes : .reads
@@ -118,27 +147,41 @@ final class Lane {
         current.isOutstanding = true
         flight = current
         let requests = current.submissions.flatMap { submission in
-            submission.isOpen ? submission.requests : submission.requests.map { _ in Request(.answered([])) }
+            submission.isOpen && !submission.isSuspected
+                ? submission.requests : submission.requests.map { _ in Request(.answered([])) }
         }
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt, valueBytes: courier.settings.valueBytes,
             requests: requests)
         let (timeout, startedAt) = (Self.attemptTimeout * min(current.timeouts + 1, 6), courier.host.now)
-        courier.send(.batch(batch), timeout: timeout) { [self] in
+        attempt = Attempt(id: attempt.id + 1, startedAt: startedAt)
+        courier.send(.batch(batch), timeout: timeout) { [self, id = attempt.id] in
+            guard id == attempt.id else { return }
             if courier.host.now >= startedAt + timeout { flight?.timeouts += 1 }
             receive($0)
+        }
+    }
+
+    /// A leader of any release rejects an empty message as failed, even while its worker thread is busy.
+    private func ping() {
+        attempt.hasPinged = true
+        guard flight?.submissions.allSatisfy(\.isPlain) == false else { return }
+        courier.host.call([], timeout: Self.attemptTimeout) { [self, id = attempt.id] in
+            if id == attempt.id, $0 == .refused(.failed) { attempt.isStuck = true }
         }
     }
 
     private func receive(_ reply: ApplicationReply) {
         guard let current = flight.take() else { return }
         defer { courier.host.schedule(after: 0) }
+        if case .response = reply { failingSince = nil } else { failingSince = failingSince ?? courier.host.now }
         switch reply {
         case .response(let bytes):
             guard let responses = try? Response.list(from: bytes) else { return retryUnknown(current) }
             if current.mode.needsRecord { hasAbandonedBatch = false }
             deliver(responses[...], to: current.submissions)
         case .unknown:
+            if attempt.hasLostLeader { suspect(current.submissions) }
             retryUnknown(current)
         case .refused where current.mayBeApplied, .unsupported where current.mayBeApplied:
             retryUnknown(current)
@@ -152,6 +195,15 @@ final class Lane {
         case .refused:
             queue.insert(contentsOf: current.submissions, at: 0)
             pausedUntil = courier.host.now + Self.retryPause
+        }
+    }
+
+    /// A suspected write stays in its batch as a blank. The resent batch then returns its response if it was applied,
+    /// and otherwise ensures that it never will be.
+    private func suspect(_ submissions: [Submission]) {
+        for submission in submissions {
+            submission.noteLostLeader(wasStuck: attempt.isStuck)
+            if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspected)) }
         }
     }
 
@@ -177,10 +229,21 @@ final class Lane {
             rest = rest.dropFirst(submissions[reached].requests.count)
             reached += 1
         }
-        queue.insert(contentsOf: submissions[reached...], at: 0)
+        queue.insert(contentsOf: submissions[reached...].filter { !$0.isSuspected }, at: 0)
+        // The executor stops after the request that fills its group commit.
+        let wasSlow = courier.host.now >= attempt.startedAt + Self.slowBatch
+        if reached > 0, wasSlow || reached < submissions.count {
+            heavyClient = (submissions[reached - 1].client, wasSlow)
+        }
         if isForWrites, Self.gatheringLoad.contains(reached), responses.count <= Self.gatheringLoad.upperBound {
             gathering = ((queue.count + reached) * 7 / 8, courier.host.now + Self.gatheringMilliseconds)
         }
-        for (submission, result) in zip(submissions, results) { submission.finish(.responses(result)) }
+        for (submission, result) in zip(submissions, results) {
+            let isBlank = submission.isSuspected && result.first == .reply([])
+            submission.finish(isBlank ? .failed(.suspected) : .responses(result))
+        }
+        for submission in submissions[reached...] where submission.isSuspected {
+            submission.finish(.failed(.suspected))
+        }
     }
 }

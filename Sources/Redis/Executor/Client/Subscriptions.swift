@@ -8,26 +8,17 @@ package protocol Subscriber: AnyObject {
 
 /// The subscriptions of a listener's clients.
 package final class Subscriptions {
-    package static let maximumTopics = 100_000
-    /// Every published message is matched against every pattern.
-    package static let maximumPatterns = 1_024
-
+    private let sharedQuota = SubscriptionQuota(.standard)
+    private var readOnlyQuotas: [String: SubscriptionQuota] = [:]
     private var subscribers: [Topic: [ObjectIdentifier: any Subscriber]] = [:]
     private var patterns: [(name: Bytes, glob: Glob)] = []
 
-    /// Throws if the topic is new and over a limit.
-    package func check(_ topics: [Topic]) throws(CommandError) {
-        for topic in topics {
-            let limit = topic.isPattern ? CommandLimits.patternBytes : CommandLimits.channelBytes
-            guard topic.name.count <= limit else { throw CommandError("the name is longer than \(limit) bytes") }
-        }
-        let new = topics.filter { subscribers[$0] == nil }
-        guard subscribers.count + new.count <= Self.maximumTopics,
-            patterns.count + new.count(where: \.isPattern) <= Self.maximumPatterns
-        else {
-            throw CommandError(
-                "a listener supports at most \(Self.maximumTopics) channels and \(Self.maximumPatterns) patterns")
-        }
+    /// - Parameter token: the name of a read-only token, or `nil` for all other clients.
+    package func quota(ofReadOnly token: String?) -> SubscriptionQuota {
+        guard let token else { return sharedQuota }
+        let quota = readOnlyQuotas[token] ?? SubscriptionQuota(.readOnly)
+        readOnlyQuotas[token] = quota
+        return quota
     }
 
     package func add(_ subscriber: any Subscriber, to topic: Topic) {

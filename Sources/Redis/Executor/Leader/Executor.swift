@@ -12,20 +12,24 @@ final class Executor {
         case committing
     }
 
-    /// A batch is rejected after this many conflicts, which only writes over HTTP, expiry or a failover cause.
-    private static let maximumConflicts = 16
     /// In milliseconds: how long scans wait for a new leader to sync before they fail, and the interval of timers.
     private static let barrierPatience: UInt64 = 1_000
     private static let tickInterval: UInt64 = 20
+    /// A database that has had no write for this many milliseconds lets read-only tokens run without a time limit.
+    private static let writeMemory: UInt64 = 60_000
 
     private let host: any ApplicationHost
+    private let longWorkHost: (any LongWorkHost)?
     private let layout: KeyLayout
     private let limits: CommandLimits
     private let environment: Environment
     private var random: SplitMix64
     private var state = State.idle
-    private var queue: [PendingBatch] = []
-    private var running: GroupCommit?
+    private var queue = BatchQueue()
+    private var running: GroupCommit? {
+        didSet { if oldValue?.isRetry == true { longWorkHost?.releaseExpiry(of: layout.prefix) } }
+    }
+    private var cancelOffloaded: (() -> Void)?
     /// Messages that arrived while the worker thread was busy.
     private var deferred: [() -> Void] = []
     private var reclaiming = ReclaimSchedule()
@@ -34,6 +38,7 @@ final class Executor {
     private var isBarrierPending = false
     private var needsWorker = false
     private var pausedUntil: UInt64 = 0
+    private var writesExpectedUntil: UInt64
     private var nextTick: UInt64 = 0
     private var isStopped = false
 
@@ -41,23 +46,37 @@ final class Executor {
         (self.host, self.layout, limits, random) = (host, layout, settings.limits, SplitMix64(seed: seed))
         environment = Environment(seed: random.next(), makeEngine: settings.makeEngine)
         incompleteSince = host.now
+        writesExpectedUntil = host.now + Self.writeMemory
+        longWorkHost = host as? any LongWorkHost
     }
 
     func receive(_ message: ListenerMessage, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
         if isStopped { return reply(.refused(.notLeader(leader: nil))) }
-        if state == .offloaded { return deferred.append { [self] in receive(message, isLocal: isLocal, reply: reply) } }
-        cancel(message.cancelledWaiters.map { WaitList.ID(sender: message.sender, number: $0) })
+        if !message.cancelledWaiters.isEmpty {
+            let waiters = message.cancelledWaiters.map { WaitList.ID(sender: message.sender, number: $0) }
+            if state == .offloaded { deferred.append { [self] in cancel(waiters) } } else { cancel(waiters) }
+        }
         switch message.body {
         case .poll(let poll):
+            guard state != .offloaded else {
+                var bare = message
+                bare.cancelledWaiters = []
+                return deferred.append { [self] in receive(bare, isLocal: isLocal, reply: reply) }
+            }
             environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
         case .batch(let batch):
-            // A sender waits for one batch that reads and one that writes, which bounds the queue.
-            let isReplaced: (PendingBatch) -> Bool = {
-                $0.sender == message.sender && ($0.batch.mode == .reads) == (batch.mode == .reads)
-            }
-            if let index = queue.firstIndex(where: isReplaced) { queue.remove(at: index).reply(.refused(.timeout)) }
-            queue.append(PendingBatch(sender: message.sender, batch: batch, reply: reply))
+            add(PendingBatch(sender: message.sender, batch: batch, reply: PendingBatch.Reply(reply)))
         }
+    }
+
+    private func add(_ pending: PendingBatch) {
+        if pending.isRead, let running, let earlier = running.batches.first(where: pending.sharesLane) {
+            if earlier.absorbs(pending) { return }
+            // The listener has moved on because its clients have left. Other batches must not lose their work.
+            if running.batches.count == 1, earlier.batch.number < pending.batch.number { cancelOffloaded.take()?() }
+        }
+        if !pending.isRead { writesExpectedUntil = host.now + Self.writeMemory }
+        queue.add(pending)
     }
 
     func advance() {
@@ -67,10 +86,10 @@ final class Executor {
         while state == .idle, !isStopped, host.now >= pausedUntil {
             if incompleteSince == nil, reclaiming.isDue(now: host.now) {
                 reclaim()
-            } else if queue.isEmpty {
-                break
+            } else if case let batches = queue.take(now: host.now), !batches.isEmpty {
+                begin(batches)
             } else {
-                begin()
+                break
             }
         }
     }
@@ -78,10 +97,11 @@ final class Executor {
     func stop() {
         isStopped = true
         if state == .committing { for pending in running?.batches ?? [] { pending.reply(.unknown) } }
-        for pending in (state == .offloaded ? running?.batches ?? [] : []) + queue {
+        for pending in (state == .offloaded ? running?.batches ?? [] : []) + queue.removeAll() {
             pending.reply(.refused(.notLeader(leader: nil)))
         }
-        (running, queue) = (nil, [])
+        running = nil
+        cancelOffloaded.take()?()
         if state != .offloaded { environment.listeners.stop() }
         resumeDeferred()
     }
@@ -100,7 +120,7 @@ final class Executor {
     }
 
     private func cancel(_ waiters: [WaitList.ID]) {
-        guard !waiters.isEmpty else { return }
+        guard !waiters.isEmpty, !isStopped else { return }
         environment.listeners.wake(environment.waitList.cancel(waiters, now: host.now))
     }
 
@@ -112,37 +132,42 @@ final class Executor {
 
     // MARK: Group commits
 
-    private func makeKeyspace() -> (Keyspace, LeaderSource) {
+    private func makeKeyspace() -> (Keyspace, WatchedSource) {
         let scans: LeaderSource.Scans =
             incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed
-        let source = LeaderSource(host.reader, scans: scans)
+        let source = WatchedSource(LeaderSource(host.reader, scans: scans))
         let records = RecordSet(source: source, now: host.wall, limits: limits)
         return (Keyspace(records: records, layout: layout, seed: random.next()), source)
     }
 
     /// Runs `work` on the worker thread, and then `completion` here unless the executor has stopped.
     private func offload(
-        _ source: LeaderSource, _ work: @escaping () throws -> Transaction?,
+        _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
         completion: @escaping (Result<Transaction?, any Error>) -> Void
     ) {
         state = .offloaded
         var result = Result<Transaction?, any Error>.success(nil)
-        host.offload { reader in
+        let job: (any PartitionReader) -> Void = { reader in
             source.continueOnWorker(with: reader)
             result = Result(catching: work)
-        } then: { [self] in
-            state = .idle
+        }
+        let finish: () -> Void = { [self] in
+            (state, cancelOffloaded) = (.idle, nil)
             guard !isStopped else { return environment.listeners.stop() }
             resumeDeferred()
             completion(result)
         }
+        guard let longWorkHost else { return host.offload(job, then: finish) }
+        let cancel = longWorkHost.offloadCancellable(job, then: finish)
+        if state == .offloaded { cancelOffloaded = cancel }
     }
 
-    private func begin() {
-        let batches = takeBatches()
+    private func begin(_ batches: [PendingBatch]) {
         let (keyspace, source) = makeKeyspace()
         let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
+        group.limitsReadOnlyTokens = host.now < writesExpectedUntil
         running = group
+        if group.isRetry { longWorkHost?.holdExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
         let work = {
             // A record that cannot be prefetched fails the command that needs it.
@@ -158,19 +183,6 @@ final class Executor {
         offload(source, work) { [self] in submit(group, $0) }
     }
 
-    private func takeBatches() -> [PendingBatch] {
-        // Reads run first, so a steady supply of them would keep a postponed write waiting forever.
-        let hasPostponed = queue.contains(where: \.isPostponed)
-        // A transaction on a full disk succeeds only if all of its batches delete.
-        let deletes = queue.first { $0.batch.mode != .reads && $0.isPostponed == hasPostponed }?.batch.mode == .deletes
-        let isTaken: (PendingBatch) -> Bool = {
-            $0.isPostponed == hasPostponed && ($0.batch.mode == .reads || ($0.batch.mode == .deletes) == deletes)
-        }
-        let taken = queue.filter(isTaken)
-        queue.removeAll(where: isTaken)
-        return taken.filter { $0.batch.mode == .reads } + taken.filter { $0.batch.mode != .reads }
-    }
-
     private func submit(_ group: GroupCommit, _ result: Result<Transaction?, any Error>) {
         switch result {
         case .success(let transaction?):
@@ -183,7 +195,7 @@ final class Executor {
             return
         case .failure(let interruption as LeaderSource.Interruption):
             if interruption == .needsWorker { needsWorker = true } else { pausedUntil = host.now + 5 }
-            queue.insert(contentsOf: group.batches, at: 0)
+            queue.restore(group.batches)
         case .success(nil), .failure:
             for pending in group.batches { pending.reply(.refused(.failed)) }
         }
@@ -196,20 +208,24 @@ final class Executor {
         var again = Array(group.batches[group.replies.count...])
         for index in again.indices { again[index].isPostponed = true }
         let ran = group.batches[..<group.replies.count]
+        defer {
+            queue.restore(again)
+            if ran.allSatisfy(\.isRead) { queue.noteReads(took: group.milliseconds, now: host.now) }
+        }
         if case .transacted(true, _) = outcome {
             // Reads are answered after the writes of the same group commit are durable, and ordered before them.
             for (pending, reply) in zip(ran, group.replies) { pending.reply(reply) }
-            for (channel, message) in group.publications { environment.listeners.publish(message, to: channel) }
-            wake(group.readiness)
-            return queue.insert(contentsOf: again, at: 0)
+            environment.listeners.publish(group.publications)
+            return wake(group.readiness)
         }
         // The waiters that this attempt took out of line may not come back.
         wake(group.changedTargets.map { ($0, 1) })
-        for var pending in ran {
+        for (var pending, requests) in zip(ran, group.requestCounts) {
             switch outcome {
-            case .transacted where pending.conflicts < Self.maximumConflicts:
-                pending.conflicts += 1
-                again.append(pending)
+            case .transacted where !pending.conflicts.isHopeless:
+                pending.conflicts.note(requests: requests, milliseconds: group.milliseconds)
+                pending.isPostponed = false
+                queue.restore([pending], afterConflict: true)
             case .transacted: pending.reply(.refused(.overloaded))
             case .refused(let refusal) where !isWrite || pending.batch.mode != .reads: pending.reply(.refused(refusal))
             case .refused: again.append(pending)
@@ -221,7 +237,6 @@ final class Executor {
             // If it takes effect, its batches are answered from their deduplication records, which wakes no waiter.
             wake(group.readiness)
         }
-        queue.insert(contentsOf: again, at: 0)
     }
 
     private func wake(_ readiness: [(target: WaitList.Target, count: Int)]) {

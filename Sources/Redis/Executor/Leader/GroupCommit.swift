@@ -2,17 +2,6 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// A batch at the executor.
-struct PendingBatch {
-    let sender: UInt64
-    let batch: Batch
-    let reply: (ApplicationReply) -> Void
-    /// How often a record that it read has turned out to be stale.
-    var conflicts = 0
-    /// A group commit was full before it reached this batch.
-    var isPostponed = false
-}
-
 /// Runs batches one after another on the leader's replica, and turns them into one transaction. That compares every
 /// record that was read, so no result is valid until it has succeeded.
 final class GroupCommit {
@@ -23,9 +12,14 @@ final class GroupCommit {
 
     let batches: [PendingBatch]
     let keyspace: Keyspace
-    let source: LeaderSource
+    let source: WatchedSource
+    var limitsReadOnlyTokens = false
     /// The replies to the first batches. The others have not started.
     private(set) var replies: [ApplicationReply] = []
+    /// How many requests of each of these batches ran.
+    private(set) var requestCounts: [Int] = []
+    /// How long `run` took.
+    private(set) var milliseconds: UInt64 = 0
     /// How many waiters each key can serve.
     private(set) var readiness: [(target: WaitList.Target, count: Int)] = []
     private var runner: RequestRunner
@@ -33,12 +27,14 @@ final class GroupCommit {
     private var hasRunRequest = false
 
     /// - Parameter batches: those that only read come first, so that WATCH never sees an uncommitted write.
-    init(_ batches: [PendingBatch], keyspace: Keyspace, source: LeaderSource, environment: Environment, now: UInt64) {
+    init(_ batches: [PendingBatch], keyspace: Keyspace, source: WatchedSource, environment: Environment, now: UInt64) {
         (self.batches, self.keyspace, self.source) = (batches, keyspace, source)
         runner = RequestRunner(keyspace: keyspace, environment: environment, now: now)
         keyspace.reclaimsImmediately = batches.contains { $0.batch.mode == .deletes }
     }
 
+    /// Whether it repeats a batch after a conflict. Such a batch runs alone.
+    var isRetry: Bool { batches[0].conflicts.count > 0 }
     var publications: [(channel: Bytes, message: Bytes)] { runner.publications }
     var changedTargets: [WaitList.Target] { runner.targets }
 
@@ -67,14 +63,16 @@ final class GroupCommit {
         startedAt = source.milliseconds
         for pending in batches where !isFull {
             keyspace.records.limits.valueBytes = min(pending.batch.valueBytes, keyspace.records.limits.writtenBytes / 2)
+            requestCounts.append(0)
             do {
-                replies.append(try run(pending.batch, from: pending.sender))
+                replies.append(try run(pending.batch, from: pending.sender, after: pending.conflicts))
             } catch is MalformedBytes {
                 // Without its deduplication record, the outcome of an earlier attempt cannot be found out.
                 replies.append(.unknown)
             }
         }
         try findReadiness()
+        milliseconds = source.milliseconds - startedAt
     }
 
     private var isFull: Bool {
@@ -85,7 +83,7 @@ final class GroupCommit {
                 || source.milliseconds >= startedAt + source.budgetMilliseconds)
     }
 
-    private func run(_ batch: Batch, from sender: UInt64) throws -> ApplicationReply {
+    private func run(_ batch: Batch, from sender: UInt64, after conflicts: Conflicts) throws -> ApplicationReply {
         keyspace.records.beginUnit()
         let record = batch.mode == .reads ? nil : try DeduplicationRecord(of: sender, in: keyspace)
         if let record {
@@ -95,9 +93,16 @@ final class GroupCommit {
             if DeduplicationRecord.mayHaveExpired(batch, now: keyspace.records.now) { return .unknown }
         }
         var (output, needsRecord) = (Bytes(), batch.mode.needsRecord)
-        for (index, request) in batch.requests.enumerated() {
+        for (index, request) in batch.requests.prefix(conflicts.requestLimit).enumerated() {
             guard index == 0 || output.count < Self.targetBytes && !isFull else { break }
-            let (response, hasEffect) = try runner.run(request, from: sender, in: batch)
+            runner.environment.cursors.servesReadOnlyToken = !request.isWritePermitted
+            let (response, hasEffect) =
+                conflicts.rejectsFirst
+                ? (.reply(Conflicts.error.reply.encoded(as: request.version)), false)
+                : try source.run(isLimited: limitsReadOnlyTokens && !request.isWritePermitted) {
+                    try runner.run(request, from: sender, in: batch)
+                }
+            requestCounts[requestCounts.count - 1] += 1
             hasRunRequest = true
             // A long reply is not worth storing: the read runs again, at the start of the next batch.
             if needsRecord, !hasEffect, response.bytes > Self.targetBytes { break }

@@ -11,6 +11,7 @@ final class Listeners {
         var address: ListenerAddress?
         var topics: [Topic: Int] = [:]
         var patterns: [Bytes: Glob] = [:]
+        var patternBytes = 0
         /// The number of the last batch that changed the topics.
         var lastReport: UInt64 = 0
         /// Unacknowledged events, and the number of those before them.
@@ -28,6 +29,8 @@ final class Listeners {
     /// A listener that is further behind loses its session, and with it these events.
     private static let maximumEventBytes = 32 << 20
     private static let replyBytes = 4 << 20
+    /// The most byte comparisons with patterns that one group commit's messages may cause on the event loop.
+    private static let matchingSteps = 4 << 20
 
     /// There is one for each node, so a linear search is fast.
     private var sessions: [Session] = []
@@ -68,7 +71,9 @@ final class Listeners {
         session.topics[topic] = clients > 0 ? clients : nil
         let total = (topic.isPattern ? patterns[topic.name] : channels[topic.name]).map { $0 + change } ?? change
         if topic.isPattern {
+            let before = session.patterns.count
             session.patterns[topic.name] = clients > 0 ? Glob(topic.name) : nil
+            session.patternBytes += (session.patterns.count - before) * (topic.name.count + 16)
             patterns[topic.name] = total > 0 ? total : nil
         } else {
             channels[topic.name] = total > 0 ? total : nil
@@ -77,11 +82,20 @@ final class Listeners {
 
     // MARK: Events
 
-    func publish(_ message: Bytes, to channel: Bytes) {
-        let topic = Topic(channel, isPattern: false)
-        for session in sessions
-        where session.topics[topic] != nil || session.patterns.values.contains(where: { $0.matches(channel) }) {
-            add(.message(channel: channel, message), to: session)
+    /// Matching here only saves traffic, because each listener matches again. When it could take long, listeners with
+    /// patterns get every message.
+    func publish(_ publications: [(channel: Bytes, message: Bytes)]) {
+        var steps = 0
+        for (channel, message) in publications {
+            let topic = Topic(channel, isPattern: false)
+            for session in sessions {
+                if session.topics[topic] == nil {
+                    steps += session.patternBytes * (channel.count + 1)
+                    guard session.patterns.values.contains(where: { steps > Self.matchingSteps || $0.matches(channel) })
+                    else { continue }
+                }
+                add(.message(channel: channel, message), to: session)
+            }
         }
     }
 

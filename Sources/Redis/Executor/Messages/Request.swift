@@ -67,7 +67,8 @@ package struct Request: Sendable {
         (self.body, self.database, self.version, self.isWritePermitted) = (body, database, version, isWritePermitted)
     }
 
-    package var mayWrite: Bool { contains { $0.command.mayWrite } }
+    /// The scripts of a read-only token count as reads, so that they do not queue in front of writes.
+    package var mayWrite: Bool { isWritePermitted && contains { $0.command.mayWrite } }
 
     package var isBlocking: Bool {
         if case .call(let call) = body { call.command.flags.contains(.blocking) } else { false }

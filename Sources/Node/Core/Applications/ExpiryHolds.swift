@@ -1,0 +1,32 @@
+import KVProtocols
+import KVReplication
+
+/// The key prefixes whose expiry an application has delayed, so that keys which it has read do not expire before its
+/// transaction compares them. To the protocol this is a slow clock, which is safe: a key that was reported as expired
+/// has a tombstone. Times are in milliseconds since 1970.
+struct ExpiryHolds {
+    static let maximumMilliseconds: UInt64 = 5_000
+
+    private var holds: [(prefix: [UInt8], since: UInt64)] = []
+
+    var isEmpty: Bool { holds.isEmpty }
+
+    mutating func hold(_ prefix: [UInt8], at wall: UInt64) {
+        release(prefix)
+        holds.append((prefix, wall))
+    }
+
+    mutating func release(_ prefix: [UInt8]) { holds.removeAll { $0.prefix == prefix } }
+
+    /// The time by which an operation judges expiry. Clients always get the real time.
+    func wall(for pending: PendingOperation, at wall: UInt64) -> UInt64 {
+        switch pending.origin {
+        case .client, .peer, .detour: return wall
+        case .application, .listing:
+            guard let key = pending.operation.key, let hold = holds.first(where: { key.hasPrefix($0.prefix) }),
+                (hold.since..<hold.since + Self.maximumMilliseconds).contains(wall)
+            else { return wall }
+            return hold.since
+        }
+    }
+}

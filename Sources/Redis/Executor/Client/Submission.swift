@@ -1,0 +1,65 @@
+import KVRedisCommands
+
+/// Who has sent a submission. A lane lets different clients take turns.
+package struct ClientIdentity: Hashable, Sendable {
+    let token: String
+    let connection: Int
+
+    package init(token: String = "", connection: Int = 0) { (self.token, self.connection) = (token, connection) }
+}
+
+/// Requests of one client that run in order.
+final class Submission {
+    /// Everyday commands whose work is bounded by the size of their arguments and of one value for each.
+    private static let plainCommands: Set<String> = [
+        "append", "blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "decr", "decrby", "del", "exists",
+        "expire", "expireat", "get", "getdel", "getex", "getset", "hdel", "hexists", "hget", "hincrby", "hlen", "hmget",
+        "hmset", "hset", "hsetnx", "incr", "incrby", "lindex", "llen", "lmove", "lpush", "mget", "mset", "persist",
+        "pexpire", "pexpireat", "psetex", "pttl", "publish", "rpoplpush", "rpush", "sadd", "scard", "set", "setex",
+        "setnx", "sismember", "srem", "strlen", "ttl", "type", "unlink", "zadd", "zcard", "zincrby", "zrem", "zscore",
+    ]
+    private static let plainArguments = 64
+
+    let requests: [Request]
+    let client: ClientIdentity
+    /// When it fails if it is known to have had no effect, and when it fails in any case.
+    let deadline: UInt64
+    let finalDeadline: UInt64
+    /// It must not run again.
+    private(set) var isSuspected = false
+    private var lostLeaders = 0
+    private var completion: ((Completion) -> Void)?
+
+    init(
+        _ requests: [Request], from client: ClientIdentity = ClientIdentity(), deadline: UInt64, finalDeadline: UInt64,
+        completion: @escaping (Completion) -> Void
+    ) {
+        (self.requests, self.client, self.deadline, self.finalDeadline) = (requests, client, deadline, finalDeadline)
+        self.completion = completion
+    }
+
+    var isOpen: Bool { completion != nil }
+
+    /// Whether it is too simple to be the likely cause of a leader's failure.
+    var isPlain: Bool {
+        requests.allSatisfy { request in
+            let calls = request.calls
+            return calls.reduce(0) { $0 + $1.arguments.count } <= Self.plainArguments
+                && calls.allSatisfy { call in
+                    Self.plainCommands.contains(call.command.name)
+                        || call.arguments.count == 2 && ["lpop", "rpop"].contains(call.command.name)
+                }
+        }
+    }
+
+    func finish(_ result: Completion) { completion.take()?(result) }
+    func cancel() { completion = nil }
+
+    /// Notes that a leader vanished while it had this submission.
+    /// - Parameter wasStuck: whether the leader had been alive for a while without finishing the batch. An ordinary
+    ///   failure comes without this warning.
+    func noteLostLeader(wasStuck: Bool) {
+        lostLeaders += 1
+        isSuspected = isSuspected || lostLeaders >= (isPlain ? 3 : wasStuck ? 1 : 2)
+    }
+}

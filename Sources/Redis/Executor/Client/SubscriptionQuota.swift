@@ -1,0 +1,69 @@
+package import KVRedisCommands
+
+/// Limits the subscriptions that some of a listener's clients hold together. Each read-only token has its own quota, so
+/// it cannot use up that of others.
+package final class SubscriptionQuota {
+    package struct Limits: Sendable {
+        package var topics = 100_000
+        /// Every published message is matched against every pattern.
+        package var patterns = 1_024
+        /// The bytes after the first `*` of each pattern. A match may compare them once for each byte of the channel.
+        package var wildcardBytes = 16 << 10
+        /// Patterns, counted once for each subscriber. One message can be delivered this often.
+        package var patternSubscriptions = Int.max
+
+        package static let standard = Limits()
+        package static let readOnly = Limits(wildcardBytes: 4 << 10, patternSubscriptions: 32_768)
+    }
+
+    private let limits: Limits
+    private var subscribers: [Topic: Int] = [:]
+    private var used = Limits(topics: 0, patterns: 0, wildcardBytes: 0, patternSubscriptions: 0)
+
+    package init(_ limits: Limits) { self.limits = limits }
+
+    /// Throws if a client cannot subscribe to these topics, which it does not have yet.
+    package func check(_ topics: [Topic]) throws(CommandError) {
+        var wanted = used
+        for topic in Set(topics) {
+            let limit = topic.isPattern ? CommandLimits.patternBytes : CommandLimits.channelBytes
+            guard topic.name.count <= limit else { throw CommandError("the name is longer than \(limit) bytes") }
+            wanted.count(topic, 1, isDistinct: subscribers[topic] == nil)
+            guard wanted.topics <= limits.topics, wanted.patterns <= limits.patterns else {
+                throw CommandError(
+                    "a listener supports at most \(limits.topics) channels and \(limits.patterns) patterns")
+            }
+        }
+        guard wanted.wildcardBytes <= limits.wildcardBytes else {
+            throw CommandError(
+                "the patterns at this listener would have more than \(limits.wildcardBytes) bytes after their first *; use fewer or shorter patterns"
+            )
+        }
+        guard wanted.patternSubscriptions <= limits.patternSubscriptions else {
+            throw CommandError(
+                "a read-only token is limited to \(limits.patternSubscriptions) pattern subscriptions at a listener")
+        }
+    }
+
+    package func add(_ topic: Topic) {
+        used.count(topic, 1, isDistinct: subscribers[topic] == nil)
+        subscribers[topic, default: 0] += 1
+    }
+
+    package func remove(_ topic: Topic) {
+        guard let count = subscribers[topic] else { return }
+        used.count(topic, -1, isDistinct: count == 1)
+        subscribers[topic] = count == 1 ? nil : count - 1
+    }
+}
+
+extension SubscriptionQuota.Limits {
+    fileprivate mutating func count(_ topic: Topic, _ change: Int, isDistinct: Bool) {
+        if topic.isPattern { patternSubscriptions += change }
+        guard isDistinct else { return }
+        topics += change
+        guard topic.isPattern else { return }
+        patterns += change
+        wildcardBytes += change * topic.name.drop { $0 != UInt8(ascii: "*") }.dropFirst().count
+    }
+}

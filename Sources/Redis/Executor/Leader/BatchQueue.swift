@@ -1,0 +1,94 @@
+import KVOperations
+
+/// A batch at the executor.
+struct PendingBatch {
+    /// A class, so that a resent batch can take over the reply of an attempt that is running.
+    final class Reply {
+        fileprivate var send: (ApplicationReply) -> Void
+
+        init(_ send: @escaping (ApplicationReply) -> Void) { self.send = send }
+
+        func callAsFunction(_ reply: ApplicationReply) { send(reply) }
+    }
+
+    let sender: UInt64
+    let batch: Batch
+    let reply: Reply
+    var conflicts = Conflicts()
+    /// A group commit was full before it reached this batch.
+    var isPostponed = false
+
+    var isRead: Bool { batch.mode == .reads }
+
+    /// A sender waits for one batch that reads and one that writes.
+    func sharesLane(with other: PendingBatch) -> Bool { sender == other.sender && isRead == other.isRead }
+
+    /// Returns whether `resent` is another attempt of this read. If so, it gets the result of this one.
+    func absorbs(_ resent: PendingBatch) -> Bool {
+        guard isRead, sharesLane(with: resent), batch.number == resent.batch.number else { return false }
+        exchange(&reply.send, with: resent.reply.send)(.refused(.timeout))
+        return true
+    }
+}
+
+/// The batches that wait at an executor, and the order in which they run. Times are in milliseconds.
+struct BatchQueue {
+    /// Reads that take longer are followed by a period in which only writes run.
+    private static let slowReads: UInt64 = 200
+    private static let longestRest: UInt64 = 500
+
+    private var batches: [PendingBatch] = []
+    private var readsRestUntil: UInt64 = 0
+
+    /// Replaces the sender's previous batch of the same lane, which bounds the queue.
+    mutating func add(_ pending: PendingBatch) {
+        if let index = batches.firstIndex(where: pending.sharesLane) {
+            if batches[index].absorbs(pending) { return }
+            batches.remove(at: index).reply(.refused(.timeout))
+        }
+        batches.append(pending)
+    }
+
+    /// Returns batches that have to run again.
+    /// - Parameter afterConflict: puts them last, so that they delay the others less.
+    mutating func restore(_ again: [PendingBatch], afterConflict: Bool = false) {
+        let end = batches.count
+        for pending in again.reversed() {
+            let isStale =
+                pending.isRead
+                && batches.contains { pending.sharesLane(with: $0) && $0.batch.number > pending.batch.number }
+            if isStale {
+                pending.reply(.refused(.timeout))
+            } else {
+                batches.insert(pending, at: afterConflict ? end : 0)
+            }
+        }
+    }
+
+    mutating func removeAll() -> [PendingBatch] { exchange(&batches, with: []) }
+
+    /// A write that has waited for a slow read has others waiting behind it at its listener. They would time out behind
+    /// a second one.
+    mutating func noteReads(took duration: UInt64, now: UInt64) {
+        guard duration >= Self.slowReads, batches.contains(where: { !$0.isRead }) else { return }
+        readsRestUntil = now + min(duration / 2, Self.longestRest)
+    }
+
+    /// The batches of the next group commit, reads first. Empty if none may run now.
+    mutating func take(now: UInt64) -> [PendingBatch] {
+        let mayRead = now >= readsRestUntil
+        let isReady: (PendingBatch) -> Bool = { mayRead || !$0.isRead }
+        guard let first = batches.firstIndex(where: isReady) else { return [] }
+        // Reads run first, so a steady supply of them would keep a postponed write waiting forever.
+        let hasPostponed = batches.contains { $0.isPostponed && isReady($0) }
+        // A batch runs alone after a conflict, because it may be the cause.
+        if !hasPostponed, batches[first].conflicts.count > 0 { return [batches.remove(at: first)] }
+        let isDue: (PendingBatch) -> Bool = { isReady($0) && $0.isPostponed == hasPostponed && $0.conflicts.count == 0 }
+        // A transaction on a full disk succeeds only if all of its batches delete.
+        let deletes = batches.first { !$0.isRead && isDue($0) }?.batch.mode == .deletes
+        let isTaken: (PendingBatch) -> Bool = { isDue($0) && ($0.isRead || ($0.batch.mode == .deletes) == deletes) }
+        let taken = batches.filter(isTaken)
+        batches.removeAll(where: isTaken)
+        return taken.filter(\.isRead) + taken.filter { !$0.isRead }
+    }
+}

@@ -1,0 +1,43 @@
+import KVRedisCommands
+
+/// Narrows a batch's conflicts down to one request. Only writes over HTTP, expiry or a failover cause them.
+struct Conflicts {
+    static let error = CommandError(
+        code: "BUSY",
+        "the command was not applied, because its keys kept changing or expiring while it ran; use fewer keys at a time"
+    )
+
+    /// A single request is rejected after this many conflicts, or after fewer if they were slow.
+    private static let maximumAttempts = 16
+    private static let slowAttempts = 3
+    private static let slowMilliseconds: UInt64 = 500
+
+    private(set) var count = 0
+    /// How many of the batch's requests may run. The listener sends the others again.
+    private(set) var requestLimit = Int.max
+    private var singleAttempts = 0
+    private var singleMilliseconds: UInt64 = 0
+    private var conflictsWhileRejecting = 0
+
+    /// Whether the first request gets `error` instead of running.
+    var rejectsFirst: Bool {
+        singleAttempts >= (singleMilliseconds >= Self.slowMilliseconds ? Self.slowAttempts : Self.maximumAttempts)
+    }
+
+    /// The conflicts continue without any request, so the batch cannot be answered.
+    var isHopeless: Bool { conflictsWhileRejecting > 1 }
+
+    /// - Parameters: how many requests of the batch ran, and for how long.
+    mutating func note(requests: Int, milliseconds: UInt64) {
+        count += 1
+        // The first conflict may have been another batch's.
+        guard count > 1 else { return }
+        requestLimit = max(requests / 4, 1)
+        if rejectsFirst {
+            conflictsWhileRejecting += 1
+        } else if requests <= 1 {
+            singleAttempts += 1
+            singleMilliseconds += milliseconds
+        }
+    }
+}

@@ -1,0 +1,42 @@
+/// Finds the end of the pipeline that a client is sending. The protocol does not mark it, and an empty socket may only
+/// mean that the rest is still on its way. So the connection holds back its replies and waits for silence: whatever
+/// arrives until then was sent without knowledge of those replies.
+///
+/// It counts ticks instead of reading a clock, so that a busy event loop is not mistaken for a silent client.
+struct PipelineEnd {
+    enum Verdict {
+        case pending
+        case reached
+        /// The client keeps sending, and no end can be told.
+        case overdue
+    }
+
+    static let tickMilliseconds: Int64 = 10
+    private static let silentTicks = 5
+    /// A client that multiplexes may never be silent. Unlike a long pipeline, it sends a few whole commands at a time.
+    private static let sparseTicks = 25
+    private static let sparseBytes = 4 << 10
+    /// A client may need replies before it can send the rest.
+    private static let holdingTicks = 50
+    private static let holdingBytes = 4 << 20
+    private static let maximumTicks = 300
+
+    private var ticks = 0
+    private var silent = 0
+    private var sparse = 0
+    private var receivedBytes = 0
+
+    func holds(replyBytes: Int) -> Bool { ticks < Self.holdingTicks && replyBytes < Self.holdingBytes }
+
+    mutating func noteInput(bytes: Int) { receivedBytes += bytes }
+
+    /// - Parameter isBetweenCommands: whether all input has been parsed, and ends with a whole command.
+    mutating func tick(isBetweenCommands: Bool) -> Verdict {
+        ticks += 1
+        silent = isBetweenCommands && receivedBytes == 0 ? silent + 1 : 0
+        sparse = isBetweenCommands && receivedBytes < Self.sparseBytes ? sparse + 1 : 0
+        receivedBytes = 0
+        if silent >= Self.silentTicks || sparse >= Self.sparseTicks { return .reached }
+        return ticks < Self.maximumTicks ? .pending : .overdue
+    }
+}

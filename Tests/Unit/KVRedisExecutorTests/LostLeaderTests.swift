@@ -1,0 +1,64 @@
+import KVOperations
+import KVRedisCommands
+import Testing
+
+@testable import KVRedisExecutor
+
+/// A request cannot follow the leadership from node to node.
+@Suite struct LostLeaderTests {
+    private let partition = FakePartition()
+    private let listener: FakeListener
+
+    init() {
+        listener = partition.addListener()
+        listener.run("RPUSH list a b")
+    }
+
+    @Test(arguments: [("LRANGE list 0 0", "*1 $1 a"), ("LREM list 0 a", ":1")])
+    func oneFailoverAndManyTransfersAreInvisible(command: String, reply: String) {
+        listener.nextFates = [.answered(.unknown), .leaderLost, .answered(.unknown), .answered(.unknown)]
+        #expect(listener.run(command) == reply)
+    }
+
+    @Test func aReadIsNotSentToAThirdLeader() {
+        listener.nextFates = [.leaderLost, .leaderLost]
+        let results = [listener.start("LRANGE list 0 -1"), listener.start("LLEN list")]
+        partition.run()
+        #expect(results.map(\.text) == ["suspected", ":2"])
+        #expect(attempts(of: "lrange") == 2)
+    }
+
+    @Test func aSuspectedWriteThatWasNotAppliedNeverWillBe() {
+        listener.nextFates = [.delayed, .leaderLost, .leaderLost]
+        let results = [listener.start("LREM list 0 a"), listener.start("INCR count")]
+        partition.run()
+        listener.deliverDelayed()
+        #expect(results.map(\.text) == ["suspected", ":1"])
+        #expect(attempts(of: "lrem") == 3 && listener.run("LLEN list") == ":2")
+    }
+
+    @Test func aSuspectedWriteThatWasAppliedGetsItsReply() {
+        listener.nextFates = [.leaderLost, .leaderLostAfterCommit]
+        #expect(listener.run("LREM list 0 a") == ":1")
+        #expect(attempts(of: "lrem") == 2)
+    }
+
+    @Test func evenAPlainCommandIsGivenUp() {
+        listener.fate = .leaderLost
+        #expect(listener.run("GET a") == "suspected")
+        #expect(attempts(of: "get") == 3)
+    }
+
+    @Test(arguments: [true, false]) func oneLossIsEnoughIfTheLeaderWasStuckButAlive(wasAlive: Bool) {
+        (listener.nextFates, listener.pingFate) = ([.stuck], wasAlive ? .delivered : .stuck)
+        let result = listener.start("LRANGE list 0 0")
+        partition.run(for: 600)
+        listener.loseLeader()
+        partition.run()
+        #expect(result.text == (wasAlive ? "suspected" : "*1 $1 a"))
+    }
+
+    private func attempts(of name: String) -> Int {
+        listener.batches.flatMap(\.requests).flatMap(\.calls).count { $0.command.name == name }
+    }
+}

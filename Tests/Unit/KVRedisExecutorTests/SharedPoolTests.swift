@@ -1,0 +1,43 @@
+import KVRedisCommands
+import Testing
+
+@testable import KVRedisExecutor
+
+@Suite struct SharedPoolTests {
+    private static func pattern(_ text: String) -> Topic { Topic(Array(text.utf8), isPattern: true) }
+
+    @Test func aReadOnlyTokenHasItsOwnPatterns() throws {
+        let subscriptions = Subscriptions()
+        let (quota, extra) = (subscriptions.quota(ofReadOnly: "a"), Self.pattern("extra*"))
+        for number in 0..<1_024 { quota.add(Self.pattern("\(number)*")) }
+        #expect(throws: CommandError.self) { try subscriptions.quota(ofReadOnly: "a").check([extra]) }
+        try quota.check([Self.pattern("0*")])
+        try subscriptions.quota(ofReadOnly: "b").check([extra])
+        try subscriptions.quota(ofReadOnly: nil).check([extra])
+        quota.remove(Self.pattern("0*"))
+        try quota.check([extra])
+    }
+
+    @Test func theCostOfMatchingIsLimited() throws {
+        let patterns = (0..<17).map { Self.pattern("\($0)*" + String(repeating: "?", count: 250)) }
+        let quota = SubscriptionQuota(.readOnly)
+        try quota.check(Array(patterns.dropLast()))
+        #expect(throws: CommandError.self) { try quota.check(patterns) }
+    }
+
+    @Test func otherScansDoNotEvictACursor() {
+        let table = CursorTable(seed: 1, capacity: 4_096)
+        let (slow, long) = (table.cursor(for: [1]), Bytes(repeating: 0, count: 2_000))
+        var fast = table.cursor(for: [2])
+        for _ in 0..<500 {
+            table.servesReadOnlyToken = false
+            // A command may run twice.
+            #expect(table.position(of: fast) == [2] && table.position(of: fast) == [2])
+            fast = table.cursor(for: [2])
+            _ = table.cursor(for: long)
+            table.servesReadOnlyToken = true
+            _ = table.cursor(for: [3])
+        }
+        #expect(table.position(of: slow) == [1])
+    }
+}
