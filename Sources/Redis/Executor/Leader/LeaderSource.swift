@@ -18,7 +18,7 @@ final class LeaderSource: RecordSource {
 
     private static let inlineBytes = 2 << 20
     /// The work of a group commit on the event loop, in the units of `RequestBudget`.
-    private static let inlineWork = 20_000_000
+    private static let inlineWork = 12_000_000
 
     private var reader: any PartitionReader
     private var isInline = true

@@ -28,11 +28,15 @@ enum SetAlgebra {
     }
 
     private static func union(_ keys: ArraySlice<Bytes>, _ context: CommandContext) throws -> [Bytes] {
-        var members: Set<Bytes> = []
+        // The array consists of sorted runs, and so sorts several times faster than the hash table would.
+        var (seen, members): (Set<Bytes>, [Bytes]) = ([], [])
         for set in try open(keys, context) {
             try set.forEach { member in
                 try context.budget.spend(Work.lookup + member.count)
-                if members.insert(member).inserted { try context.budget.hold(element: member) }
+                guard seen.insert(member).inserted else { return true }
+                try context.budget.spend(Work.edit)
+                try context.budget.hold(element: member)
+                members.append(member)
                 return true
             }
         }

@@ -145,17 +145,22 @@ enum SortedSetAlgebra {
         }
 
         private mutating func union() throws -> [ScoredMember] {
-            var scores: [Bytes: Double] = [:]
+            var (indices, elements): ([Bytes: Int], [ScoredMember]) = ([:], [])
             for input in inputs {
                 try input.forEach { element in
                     try visit(element.member)
-                    let total = scores[element.member].map { aggregate.combine($0, element.score) }
-                    if total == nil { try budget.hold(element: element.member) }
-                    scores[element.member] = total ?? element.score
+                    if let index = indices[element.member] {
+                        elements[index].score = aggregate.combine(elements[index].score, element.score)
+                    } else {
+                        try budget.spend(2 * Work.edit)
+                        try budget.hold(element: element.member)
+                        indices[element.member] = elements.count
+                        elements.append(element)
+                    }
                     return true
                 }
             }
-            return scores.map(ScoredMember.init)
+            return elements
         }
 
         private mutating func difference() throws -> [ScoredMember] {
