@@ -6,6 +6,8 @@ import Logging
 /// Gives an application its partition, for as long as one ballot leads it.
 final class LeadershipHost: LongWorkHost, PartitionReader {
     private static let operationTimeout: UInt64 = 10_000
+    /// A large transaction gets longer, because it would be repeated although a slow link was still carrying it.
+    private static let bytesPerMillisecond: Int = 500
 
     let partition: PartitionID
     var hasNews = false
@@ -46,8 +48,12 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
 
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
         guard isCurrent else { return completion(.refused(.notLeader(leader: nil))) }
+        var bytes = 0
+        if case .transaction(let transaction) = operation {
+            for case .put(_, let value, _, _) in transaction.then { bytes += value.count }
+        }
         operations.begin(
-            partition, operation, deadline: now + Self.operationTimeout,
+            partition, operation, deadline: now + Self.operationTimeout + UInt64(bytes / Self.bytesPerMillisecond),
             from: .application(ballot) { [self] outcome in
                 hasNews = true
                 completion(outcome)

@@ -30,6 +30,8 @@ final class Lane {
     private static let batchBytes = 1 << 20
     /// In milliseconds. Most failures are reported sooner, by a closed link or a new leader.
     private static let attemptTimeout: UInt64 = 5_000
+    /// A large batch gets longer: it crosses two links, which may be as slow as 10 Mbit/s.
+    private static let bytesPerMillisecond: Int = 500
     private static let retryPause: UInt64 = 10
     private static let pingDelay: UInt64 = 500
     /// A read that was sent this long ago is worth cancelling at the leader.
@@ -153,7 +155,8 @@ final class Lane {
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt, valueBytes: courier.settings.valueBytes,
             requests: requests)
-        let (timeout, startedAt) = (Self.attemptTimeout * min(current.timeouts + 1, 6), courier.host.now)
+        let transfer = UInt64(requests.reduce(0) { $0 + $1.bytes } / Self.bytesPerMillisecond)
+        let (timeout, startedAt) = (Self.attemptTimeout * min(current.timeouts + 1, 6) + transfer, courier.host.now)
         attempt = Attempt(id: attempt.id + 1, startedAt: startedAt)
         courier.send(.batch(batch), timeout: timeout) { [self, id = attempt.id] in
             guard id == attempt.id else { return }
