@@ -53,7 +53,7 @@ import Testing
     @Test(arguments: [
         "SET k LONG", "HSET h f LONG", "RPUSH l LONG", "SADD s LONG", "ZADD z 1 LONG", "XADD x * f LONG",
         "APPEND k LONG", "SETRANGE k 5000 x", "SETBIT k 50000 1", "PUBLISH c LONG", "GET KEY", "LCS text text",
-        "SRANDMEMBER set -100000000",
+        "SRANDMEMBER set -100000000", "PUBLISH LONG message",
     ])
     func aCommandOverALimitUndoesItsTransaction(command: String) throws {
         let words = command.split(separator: " ").map {

@@ -52,7 +52,7 @@ enum SessionCommands {
     private static func publish(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let (channel, message) = (arguments[1], arguments[2])
         guard channel.count <= CommandLimits.channelBytes else {
-            throw CommandError("the name is longer than \(CommandLimits.channelBytes) bytes")
+            throw CommandAbort.tooLarge("the name is longer than \(CommandLimits.channelBytes) bytes")
         }
         try context.keyspace.checkLength(message.count)
         try context.publish(message, to: channel)
