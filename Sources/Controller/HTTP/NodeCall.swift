@@ -1,5 +1,4 @@
 internal import AsyncHTTPClient
-internal import Foundation
 internal import HTTPTypes
 internal import KVController
 internal import KVHTTP
@@ -32,8 +31,8 @@ struct NodeCall: Sendable {
         workTime = policy.isScan ? target.timeout / 5 : .zero
         method = request.method
         let operations = policy.listsOperations ? NodeCall.operations(in: body) : nil
-        isRead = method == .get || method == .head || operations?.allSatisfy { $0 == "get" } == true
-        hasGets = operations?.contains("get") == true
+        isRead = method == .get || method == .head || operations?.hasOthers == false
+        hasGets = operations?.hasGets == true
         uri = target.uri
         self.body = body
         client = request.streamClient
@@ -53,24 +52,30 @@ struct NodeCall: Sendable {
         return request
     }
 
-    /// A batch has `operations`, a transaction `then` and `else`.
-    private struct Lists: Decodable {
-        struct Operation: Decodable { var op: String }
-        var operations: [Operation]?
-        var then: [Operation]?
-        var otherwise: [Operation]?
-
-        private enum CodingKeys: String, CodingKey {
-            case operations, then
-            case otherwise = "else"
+    /// The kinds of operations in a body; `nil` for an unreadable one, which is left for the node to reject. It builds
+    /// no document, which would cost many times the size of the body.
+    private static func operations(in body: ByteBuffer) -> (hasGets: Bool, hasOthers: Bool)? {
+        var (hasGets, hasOthers) = (false, false)
+        func operation(_ json: inout JSONScanner) throws(JSONError) {
+            var isGet = false
+            try json.object { (name, json) throws(JSONError) in
+                if name == "op" {
+                    isGet = try json.string().elementsEqual("get".utf8)
+                } else {
+                    _ = try json.skipValue()
+                }
+            }
+            if isGet { hasGets = true } else { hasOthers = true }
         }
-    }
-
-    /// The names of the operations; `nil` for an unreadable body, which is left for the node to refuse.
-    private static func operations(in body: ByteBuffer) -> [String]? {
         do {
-            let lists = try JSONDecoder().decode(Lists.self, from: Data(body.readableBytesView))
-            return [lists.operations, lists.then, lists.otherwise].flatMap { $0 ?? [] }.map(\.op)
+            try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
+                try json.object { (name, json) throws(JSONError) in
+                    // A batch has `operations`, a transaction `then` and `else`.
+                    guard ["operations", "then", "else"].contains(name) else { return _ = try json.skipValue() }
+                    if !json.acceptNull() { try json.array(operation) }
+                }
+            }
+            return (hasGets, hasOthers)
         } catch {
             return nil
         }

@@ -42,7 +42,7 @@ final class PassThrough: Sendable {
         let body = try await request.body.collect(upTo: maximumBodyLength)
         let call = NodeCall(request, target, body, policy)
         // A write can only be rejected before it is forwarded.
-        if !call.isRead, call.hasGets, request.lease.budget.isExhausted { throw Problem.responsesFull }
+        if !call.isRead, call.hasGets, !request.lease.hasRoom() { throw Problem.responsesFull }
         let response = try await ask(call, nodes)
         if call.isRead { try request.lease.require(response.body.contentLength ?? 0) }
         return response

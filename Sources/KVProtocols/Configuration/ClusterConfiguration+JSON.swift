@@ -103,7 +103,7 @@ extension BackendConfiguration {
 
 extension LimitsConfiguration {
     fileprivate var value: JSONNode.Value {
-        .members([
+        var members: [(String, JSONNode.Value)] = [
             ("max_value_bytes", .whole(maxValueBytes)),
             ("max_body_bytes", .whole(maxBodyBytes)),
             ("overlay_bytes", .whole(overlayBytes)),
@@ -114,7 +114,9 @@ extension LimitsConfiguration {
             ("disk_reserve_bytes", .whole(diskReserveBytes)),
             ("max_streams", .whole(maxStreams)),
             ("keep_alive_ms", .milliseconds(keepAlive)),
-        ])
+        ]
+        if let memoryBytes { members.append(("memory_bytes", .whole(memoryBytes))) }
+        return .members(members)
     }
 }
 

@@ -166,6 +166,9 @@ public struct LimitsConfiguration: Hashable, Sendable {
     public let maxStreams: Int
     /// The idle timeout of connections, which must exceed that of proxies and clients. 120 s unless configured.
     public let keepAlive: Duration
+    /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. `nil` unless configured: the
+    /// node then derives it from its machine.
+    public let memoryBytes: Int?
 }
 
 /// What a process logs, and how.

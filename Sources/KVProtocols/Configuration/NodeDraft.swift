@@ -26,7 +26,7 @@ struct NodeDraft {
         redis = RedisDraft.all(in: fields, &problems)
         zone = NodeDraft.zone(fields, &problems)
         weight = fields.integer("weight", in: 1...10_000, default: 100, &problems)
-        limits = NodeDraft.limits(fields, servesRedis: !redis.isEmpty, &problems)
+        limits = NodeDraft.limits(fields, hasControlPort: control.value != nil, redis: redis, &problems)
     }
 
     var value: NodeConfiguration? {
@@ -61,14 +61,15 @@ extension NodeDraft {
     static let limitKeys = [
         "max_value_bytes", "max_body_bytes", "overlay_bytes", "journal_segment_bytes", "max_inflight",
         "scrub_bytes_per_second", "scrub_interval_ms", "disk_reserve_bytes", "max_streams", "keep_alive_ms",
+        "memory_bytes",
     ]
 
     private static let mebibyte = 1 << 20
 
     /// Sizes that are not given follow from `max_value_bytes`, so that raising that one alone is enough.
-    private static func limits(_ fields: Fields, servesRedis: Bool, _ problems: inout ProblemLog)
-        -> LimitsConfiguration?
-    {
+    private static func limits(
+        _ fields: Fields, hasControlPort: Bool, redis: [RedisDraft], _ problems: inout ProblemLog
+    ) -> LimitsConfiguration? {
         guard let fields = fields.object("limits", known: limitKeys, &problems) else { return nil }
         let value = fields.integer("max_value_bytes", in: 1...64 * mebibyte, default: mebibyte, &problems)
         let longest = value?.value ?? mebibyte
@@ -87,24 +88,36 @@ extension NodeDraft {
             "disk_reserve_bytes", in: 0...1 << 50, default: 128 * mebibyte, &problems)
         let streams = fields.integer("max_streams", in: 1...4096, default: 128, &problems)
         let keepAlive = fields.integer("keep_alive_ms", in: 1_000...3_600_000, default: 120_000, &problems)
+        let memory = fields.integer("memory_bytes", in: mebibyte...1 << 50, default: 0, &problems)
         guard let value, let body, let overlay, let segment, let inflight, let scrub, let scrubInterval, let reserve,
             let streams,
-            let keepAlive
+            let keepAlive, let memory
         else { return nil }
+        let demand = MemoryPlan.Demand(
+            overlayBytes: overlay.value, hasControlPort: hasControlPort, redis: redis.compactMap(\.value))
 
         let isBigEnough = [
             // Base64 makes four bytes of three; the rest of the JSON takes some more.
             atLeast(longest + longest / 3 + 1024, body, "a value of max_value_bytes \(longest) in base64", &problems),
             atLeast(2 * longest, overlay, "two values of max_value_bytes \(longest)", &problems),
             atLeast(longest + 65536, segment, "one value of max_value_bytes \(longest) and its frame", &problems),
-            !servesRedis || atLeast(RedisDraft.minimumValueBytes, value, "a Redis listener", &problems),
+            redis.isEmpty || atLeast(RedisDraft.minimumValueBytes, value, "a Redis listener", &problems),
+            memory.value == 0 || atLeast(demand.minimumBytes, memory, content(of: demand), &problems),
         ]
         guard isBigEnough.allSatisfy({ $0 }) else { return nil }
         return LimitsConfiguration(
             maxValueBytes: value.value, maxBodyBytes: body.value, overlayBytes: overlay.value,
             journalSegmentBytes: segment.value, maxInflight: inflight.value,
             scrubBytesPerSecond: scrub.value, scrubInterval: .milliseconds(scrubInterval.value),
-            diskReserveBytes: reserve.value, maxStreams: streams.value, keepAlive: .milliseconds(keepAlive.value))
+            diskReserveBytes: reserve.value, maxStreams: streams.value, keepAlive: .milliseconds(keepAlive.value),
+            memoryBytes: memory.value == 0 ? nil : memory.value)
+    }
+
+    private static func content(of demand: MemoryPlan.Demand) -> String {
+        let redis = demand.redisDatabases > 0 ? ", \(demand.redisWorkBytes) for Redis commands" : ""
+        let buffers = demand.minimumBytes - demand.writeBufferBytes - demand.redisWorkBytes
+        return "this node, which needs \(demand.writeBufferBytes) bytes for twice overlay_bytes\(redis) and \(buffers) "
+            + "for clients' buffers"
     }
 
     private static func atLeast(

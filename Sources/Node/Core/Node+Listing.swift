@@ -15,10 +15,12 @@ extension Node {
         let deadline = Clocks.monotonicMilliseconds() + Self.questionMilliseconds
         var todo = (0..<settings.partitions).map { PartitionID(UInt16($0)) }
         var before: [PartitionID] = []
+        var isFull = false
         var merged = Merge(limit: request.limit, partitions: settings.partitions)
         while true {
             let groups = await groupByLeader(todo)
             todo = groups.leaderless
+            merged.uncommitted = []
             var refused: [(NodeID, PartitionID)] = []
             for (node, partitions, reply) in await ask(groups.led, request, deadline: deadline) {
                 guard case .list(let entries, let reach, let unable)? = reply else {
@@ -32,8 +34,11 @@ extension Node {
             }
             todo.sort()
             let now = Clocks.monotonicMilliseconds()
-            if todo.isEmpty || now >= deadline || Task.isCancelled { break }
+            if todo.isEmpty { return merged.reply(incomplete: []) }
+            isFull = await core.perform { $0.disk.isAnyFull } ?? false
+            if now >= deadline || Task.isCancelled { break }
             await distrustFollowers(refused, deadline: min(deadline, now + Self.slowRetryMilliseconds))
+            if isFull, request.acceptsUncommitted { break }
             // During an election, or when a barrier was overtaken, the leader can answer a moment later. A partition
             // that stays missing is asked less often: it has a damaged record, which more requests for pages don't
             // replace.
@@ -41,7 +46,10 @@ extension Node {
             before = todo
             do { try await Task.sleep(for: .milliseconds(min(pause, deadline - now))) } catch { break }
         }
-        return merged.reply(incomplete: todo)
+        if isFull, request.acceptsUncommitted { merged.add(merged.uncommitted, reach: nil, except: []) }
+        var reply = merged.reply(incomplete: todo)
+        reply.isBlockedBySpace = isFull
+        return reply
     }
 
     /// A partition is missing from a page because the node asked does not lead it, or because one of its records is
@@ -105,6 +113,8 @@ extension Node {
 private struct Merge {
     let limit: Int
     let partitions: Int
+    /// The entries that `add` has left out.
+    var uncommitted: [KeyRecord] = []
     private var entries: [KeyRecord] = []
     /// The key up to which every page that ended early is complete.
     private var reach: Key?
@@ -116,7 +126,14 @@ private struct Merge {
 
     mutating func add(_ page: [KeyRecord], reach end: Key?, except unable: Set<PartitionID>) {
         if let end { reach = min(reach ?? end, end) }
-        entries += unable.isEmpty ? page : page.filter { !unable.contains($0.key.partition(of: partitions)) }
+        guard !unable.isEmpty else { return entries += page }
+        for entry in page {
+            if unable.contains(entry.key.partition(of: partitions)) {
+                uncommitted.append(entry)
+            } else {
+                entries.append(entry)
+            }
+        }
     }
 
     func reply(incomplete: [PartitionID]) -> ListReply {

@@ -85,6 +85,8 @@ public struct ListRequest: Hashable, Sendable {
     public var values: Bool
     /// Only what this node itself holds, without asking other nodes.
     public var localOnly: Bool
+    /// Whether, on full disks, the page may include uncommitted keys of its incomplete partitions.
+    package var acceptsUncommitted = false
 
     public init(prefix: [UInt8], after: Key?, limit: Int, values: Bool, localOnly: Bool) {
         self.prefix = prefix
@@ -161,6 +163,9 @@ public struct ListReply: Hashable, Sendable {
     public var reach: Key?
     /// Partitions that could not be asked: their keys are missing from this page.
     public var incomplete: [PartitionID]
+    /// Whether the page is incomplete while a disk in the cluster is full. A value that no write quorum has space for
+    /// stays uncommitted, and until it is deleted or stored, its partition cannot be listed.
+    package var isBlockedBySpace = false
 
     public init(entries: [Entry], reach: Key?, incomplete: [PartitionID]) {
         self.entries = entries

@@ -29,6 +29,8 @@ public struct NodeSettings: Sendable {
     public var machine: MachineSettings
     /// Whether a second replica confirms the versions on which this node decides operations as a leader.
     public var verifiesReads = true
+    /// The memory for the queues of all backup scans, in bytes.
+    package var backupBytes = 512 << 20
     /// Creates the application of a partition that this node leads.
     package var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)?
 

@@ -3,6 +3,7 @@ internal import KVLimits
 internal import KVNode
 internal import KVOperations
 internal import KVProtocols
+internal import KVSecurity
 internal import KVService
 internal import NIOCore
 
@@ -28,7 +29,8 @@ struct KeyFastPath: FastPath {
             }
             let (operation, keepsExpiry) = try request.call(body)
             let responder = Responder(
-                service: service, request: request, operation: operation, requestID: requestID, completion: completion)
+                service: service, request: request, operation: operation, reader: head.grant.reader,
+                requestID: requestID, completion: completion)
             do throws(ServiceError) {
                 try service.submit(
                     operation, keepsExpiry: keepsExpiry, timeout: request.timeout, as: head.grant, to: responder)
@@ -47,18 +49,19 @@ private struct Responder: AnswerReceiver {
     let service: KeyService
     let request: KeyRequest
     let operation: Operation
+    let reader: String?
     let requestID: String
     let completion: @Sendable (Document) -> Void
 
-    func receive(_ answer: Answer, lease: ResponseLease?) {
+    func receive(_ answer: Answer, lease: MemoryLease?) {
         var document: Document
         do throws(Problem) {
             document = try request.document(of: answer, to: operation)
             lease?.settle(at: document.body.count)
             document.lease = lease
             // Escapes can make a small value a large response.
-            if lease == nil, document.body.count > ResponseBudget.exemptBytes {
-                let lease = ResponseLease(service.responses)
+            if lease == nil, document.body.count > MemoryBudget.exemptBytes {
+                let lease = MemoryLease(service.responses, reader: reader)
                 try lease.require(document.body.count)
                 document.lease = lease
             }

@@ -40,9 +40,10 @@ struct PrefixEndpoint {
         _ action: KeyService.PrefixAction, _ query: QueryParameters, _ request: RequestContext
     ) async throws -> Response {
         try query.checkNode(service)
-        let after = query.bytes("cursor") == Self.start ? nil : try KeysEndpoint.cursor(query)
+        let (after, pass) = try Self.position(query)
         let (progress, failure) = try await service.scan(
-            query.bytes("prefix") ?? [], after: after, action, timeout: try query.timeout(), as: request.grant)
+            query.bytes("prefix") ?? [], after: after, pass: pass, action, timeout: try query.timeout(),
+            as: request.grant)
         if case .refused(let refusal)? = failure { throw StatusMapping.refused(refusal, isWrite: true) }
         guard failure == nil else {
             throw Problem(
@@ -58,9 +59,26 @@ struct PrefixEndpoint {
         if progress.isComplete {
             json.null()
         } else {
-            json.string(utf8: progress.after.map { Base64.encodeURLSafe($0.bytes) } ?? Self.start)
+            json.string(utf8: Self.cursor(progress))
         }
         json.endObject()
         return Document(.ok, contentType: .json, body: json.finishBytes()).response
+    }
+
+    /// A key, which follows a NUL and the number of the pass if there are several.
+    private static func cursor(_ progress: PrefixProgress) -> [UInt8] {
+        let bytes = (progress.pass == .only ? [] : [0, progress.pass.rawValue]) + (progress.after?.bytes ?? [])
+        return bytes.isEmpty ? start : Base64.encodeURLSafe(bytes)
+    }
+
+    private static func position(_ query: QueryParameters) throws -> (after: Key?, pass: PrefixPass) {
+        guard query.bytes("cursor") != start else { return (nil, .only) }
+        if let bytes = query.bytes("cursor").flatMap({ Base64.decodeURLSafe($0) }), bytes.count >= 2, bytes[0] == 0,
+            let pass = PrefixPass(rawValue: bytes[1]), pass != .only
+        {
+            if bytes.count == 2 { return (nil, pass) }
+            if let key = try? Key(validating: Array(bytes[2...])) { return (key, pass) }
+        }
+        return (try KeysEndpoint.cursor(query), .only)
     }
 }

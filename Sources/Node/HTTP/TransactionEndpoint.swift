@@ -31,7 +31,7 @@ struct TransactionEndpoint: FastPath {
     func answer(
         _ head: RequestHead, body: ByteBuffer, requestID: String, completion: @escaping @Sendable (Document) -> Void
     ) {
-        run(head.query, body, head.grant, ResponseLease(service.responses)) { result in
+        run(head.query, body, head.grant, MemoryLease(service.responses, reader: head.grant.reader)) { result in
             var document: Document
             do throws(Problem) { document = try result.get() } catch { document = error.document(requestID: requestID) }
             document.server = service.name
@@ -40,7 +40,7 @@ struct TransactionEndpoint: FastPath {
     }
 
     private func run(
-        _ query: Substring?, _ body: ByteBuffer, _ grant: Grant, _ lease: ResponseLease,
+        _ query: Substring?, _ body: ByteBuffer, _ grant: Grant, _ lease: MemoryLease,
         completion: @escaping @Sendable (Result<Document, Problem>) -> Void
     ) {
         do throws(Problem) {

@@ -8,6 +8,10 @@ public struct BackupCursor: Hashable, Sendable {
     public var offset: UInt64
 
     public init(scan: Version, offset: UInt64) { (self.scan, self.offset) = (scan, offset) }
+
+    /// Starts a scan for a client with write permission. No scan has this name, so a leader of an older release
+    /// replies `.lost`.
+    package static let writerStart = BackupCursor(scan: .zero, offset: 0)
 }
 
 /// Requests the next records of a partition's point-in-time scan. Repeating a request is harmless.

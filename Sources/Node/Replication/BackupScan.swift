@@ -19,7 +19,6 @@ struct BackupCut: Sendable {
 /// The first write to a key ahead of the scan queues the old record for the client, and the scan skips records that are
 /// newer than the cut. Each key is therefore returned once, and no list of changed keys is needed.
 struct BackupScan: Sendable {
-    private static let maximumUnsentBytes = 64 << 20
     /// The limits of one step, which delays the node's other work.
     private static let stepBytes = 256 << 10
     private static let stepKeys = 4_096
@@ -40,11 +39,16 @@ struct BackupScan: Sendable {
     private var stalls = 0
     /// The number of ranges when the scan last had to wait for a page of keys.
     private var awaitedRanges = 0
-    var usedAt: UInt64 = 0
+    private let maximumUnsentBytes: Int
+    var rank: BackupRank
     /// A corrupt record at which the scan waits.
     var damaged: Key?
 
-    init(_ request: BackupRequest, name: Version, cut: BackupCut, after position: Key?) {
+    init(
+        _ request: BackupRequest, name: Version, cut: BackupCut, after position: Key?, rank: BackupRank,
+        maximumUnsentBytes: Int
+    ) {
+        (self.rank, self.maximumUnsentBytes) = (rank, maximumUnsentBytes)
         (id, prefix) = (request.id, request.prefix)
         (self.name, self.cut, self.position) = (name, cut, position)
     }
@@ -61,7 +65,7 @@ struct BackupScan: Sendable {
         writesSinceStep += 1
         guard held.isTold else { return fail(.lost) }
         guard let old = held.value, cut.includes(old) else { return }
-        guard queue.unsentBytes < Self.maximumUnsentBytes else { return fail(.overflowed) }
+        guard queue.unsentBytes < maximumUnsentBytes else { return fail(.overflowed) }
         guard let record = store.record(of: key).value, record.version == old else { return fail(.lost) }
         enqueue(key, record)
     }

@@ -15,14 +15,29 @@ struct BackupScans: Sendable {
     func contains(_ request: BackupRequest) -> Bool { index(of: request) != nil }
 
     /// Returns `false` at the limit.
-    mutating func begin(_ request: BackupRequest, ballot: Ballot, cut: BackupCut, after position: Key?) -> Bool {
+    mutating func begin(
+        _ request: BackupRequest, ballot: Ballot, cut: BackupCut, after position: Key?, rank: BackupRank, bytes: Int
+    ) -> Bool {
         if scans.count >= Self.maximumCount {
-            guard let finished = scans.firstIndex(where: { !$0.isActive }) else { return false }
+            guard let finished = lowest(isActive: false) else { return false }
             scans.remove(at: finished)
         }
         serial += 1
-        scans.append(BackupScan(request, name: Version(ballot: ballot, sequence: serial), cut: cut, after: position))
+        scans.append(
+            BackupScan(
+                request, name: Version(ballot: ballot, sequence: serial), cut: cut, after: position, rank: rank,
+                maximumUnsentBytes: bytes))
         return true
+    }
+
+    var lowestRank: BackupRank? { lowest(isActive: true).map { scans[$0].rank } }
+
+    mutating func dropLowest() {
+        if let index = lowest(isActive: true) { scans.remove(at: index) }
+    }
+
+    private func lowest(isActive: Bool) -> Int? {
+        scans.indices.filter { scans[$0].isActive == isActive }.min { scans[$0].rank < scans[$1].rank }
     }
 
     mutating func step(
@@ -30,7 +45,7 @@ struct BackupScans: Sendable {
         store: some ReplicaStore
     ) -> (reply: BackupReply, damaged: Key?) {
         guard let index = index(of: request) else { return (BackupReply(.lost), nil) }
-        scans[index].usedAt = now
+        scans[index].rank.usedAt = now
         let reply = scans[index].step(request, keys: keys, held: held, integrity: &integrity, store: store)
         return (reply, scans[index].damaged.take())
     }
@@ -40,7 +55,7 @@ struct BackupScans: Sendable {
     }
 
     mutating func dropIdle(now: UInt64) {
-        if !scans.isEmpty { scans.removeAll { now >= $0.usedAt + Self.idleMilliseconds } }
+        if !scans.isEmpty { scans.removeAll { now >= $0.rank.usedAt + Self.idleMilliseconds } }
     }
 
     /// The prefix must match, because permissions were checked against it.

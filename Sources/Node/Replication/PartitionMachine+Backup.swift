@@ -5,6 +5,14 @@ extension PartitionMachine {
     /// The number of point-in-time scans that use memory.
     public var activeBackups: Int { replica.backups.activeCount }
 
+    /// The most that a scan queues for its client before it fails with `.overflowed`.
+    package static let backupScanBytes = 64 << 20
+
+    /// The rank of the active scan that `dropLowestBackup` would end.
+    package var lowestBackup: BackupRank? { replica.backups.lowestRank }
+
+    package mutating func dropLowestBackup() { replica.backups.dropLowest() }
+
     /// Starts or continues a point-in-time scan, reading a bounded number of keys.
     ///
     /// The records may not be committed yet. After `.complete`, the caller must pass a barrier under the same ballot.
@@ -13,13 +21,26 @@ extension PartitionMachine {
     public mutating func backUp(
         _ request: BackupRequest, mayBegin: Bool, now: UInt64, wall: UInt64, store: some ReplicaStore
     ) -> (reply: BackupReply, damaged: Key?) {
+        backUp(request, newScanBytes: mayBegin ? Self.backupScanBytes : nil, now: now, wall: wall, store: store)
+    }
+
+    /// - Parameter newScanBytes: the memory for a new scan; `nil` if none may begin.
+    package mutating func backUp(
+        _ request: BackupRequest, newScanBytes: Int?, now: UInt64, wall: UInt64, store: some ReplicaStore
+    ) -> (reply: BackupReply, damaged: Key?) {
+        let rank = BackupRank(request, now: now)
+        var request = request
+        if request.cursor == .writerStart { request.cursor = nil }
         guard let leadership else { return (BackupReply(.notLeader), nil) }
         guard isSynced, !isQuarantined else { return (BackupReply(.waiting), nil) }
         if request.cursor == nil, !replica.backups.contains(request) {
             let start =
                 request.prefix.isEmpty ? nil : replica.integrity.start(ofRangeWith: Key(unchecked: request.prefix))
             let cut = BackupCut(leadership, wall: wall)
-            guard mayBegin, replica.backups.begin(request, ballot: leadership.ballot, cut: cut, after: start) else {
+            guard let newScanBytes,
+                replica.backups.begin(
+                    request, ballot: leadership.ballot, cut: cut, after: start, rank: rank, bytes: newScanBytes)
+            else {
                 return (BackupReply(.busy), nil)
             }
         }

@@ -5,5 +5,5 @@ public import KVNode
 public protocol AnswerReceiver: Sendable {
     /// Called once, on any thread, possibly before `submit` returns. Must not block.
     /// - Parameter lease: the memory reserved for a large value. Keep it until the response has been sent.
-    func receive(_ answer: Answer, lease: ResponseLease?)
+    func receive(_ answer: Answer, lease: MemoryLease?)
 }

@@ -27,13 +27,13 @@ package final class BackupService: Sendable {
 
     /// The next page of a point-in-time scan. Conditions that the client can wait out are thrown.
     package func page(
-        of partition: Int, _ request: BackupRequest, as grant: Grant, lease: ResponseLease
+        of partition: Int, _ request: BackupRequest, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> BackupReply {
         try rules.authorize(request.prefix, grant)
         let id = try await checked(partition)
-        try await pages.enter()
-        defer { pages.leave() }
-        let reply = await node.backUp(id, request)
+        try await pages.enter(as: grant)
+        defer { pages.leave(as: grant) }
+        let reply = await read(id, request, isWriter: grant.rights >= .write)
         switch reply.state {
         case .waiting, .notLeader:
             throw ServiceError(.noPartition, "partition \(partition) is unavailable or is being repaired; retry later")
@@ -44,6 +44,18 @@ package final class BackupService: Sendable {
             guard lease.add(reply.records.reduce(0) { $0 + BackupReply.cost(of: $1) }) else { throw .responsesFull }
             return reply
         }
+    }
+
+    private func read(_ partition: PartitionID, _ request: BackupRequest, isWriter: Bool) async -> BackupReply {
+        // A client must not claim the priority for itself.
+        guard request.cursor != .writerStart else { return BackupReply(.lost) }
+        if isWriter, request.cursor == nil {
+            var start = request
+            start.cursor = .writerStart
+            let reply = await node.backUp(partition, start)
+            if reply.state != .lost { return reply }
+        }
+        return await node.backUp(partition, request)
     }
 
     /// Makes the first component of the partition's future versions at least `counter`. Idempotent.

@@ -14,7 +14,7 @@ struct BatchRun {
     let service: any NodeService
     /// For each operation, in milliseconds.
     let timeout: Int
-    let lease: ResponseLease
+    let lease: MemoryLease
 
     func run(_ items: [Operation]) async -> [Answer?] {
         var order: [[Int]] = []

@@ -12,7 +12,7 @@ struct ExpiryChange {
     let condition: Condition
 
     /// - Parameter timeout: in milliseconds, for all attempts together.
-    func run(timeout: Int, lease: ResponseLease) async -> Answer {
+    func run(timeout: Int, lease: MemoryLease) async -> Answer {
         let deadline = ContinuousClock.now + .milliseconds(timeout)
         func remaining() -> Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
         repeat {

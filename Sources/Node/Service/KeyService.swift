@@ -17,7 +17,7 @@ public final class KeyService: Sendable {
 
     /// The node's name in the configuration.
     package let name: String
-    package let responses: ResponseBudget
+    package let responses: MemoryBudget
     package let backups: BackupService
 
     private let node: any NodeService
@@ -34,17 +34,19 @@ public final class KeyService: Sendable {
     private let keyListings = ReadQueue(concurrency: 128)
     /// Each prefix delete has hundreds of operations in flight.
     private let prefixScans = ReadQueue(concurrency: 16)
+    /// A batch has up to 64 operations in flight, so a few connections could otherwise use up the node's limit.
+    private let readerBatches = ReadQueue(concurrency: 16)
 
     /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
-        node: any NodeService, maximumWatches: Int, maximumResponseBytes: Int = ResponseBudget.defaultLimit,
+        node: any NodeService, maximumWatches: Int, maximumResponseBytes: Int = MemoryBudget.defaultLimit,
         frontEndMetrics: @escaping FrontEndMetrics = { ([], []) }, now: @escaping @Sendable () -> UInt64
     ) {
         self.frontEndMetrics = frontEndMetrics
         (self.node, self.now, name) = (node, now, node.name)
         rules = RequestRules(node: node, now: now)
         backups = BackupService(node: node, rules: rules)
-        responses = ResponseBudget(limit: maximumResponseBytes)
+        responses = MemoryBudget(limit: maximumResponseBytes)
         watches = StreamLimit(maximumWatches)
     }
 
@@ -74,7 +76,7 @@ public final class KeyService: Sendable {
         to receiver: some AnswerReceiver
     ) throws(ServiceError) {
         try start(operation, keepsExpiry, timeout, grant) { answer in
-            guard let large = self.admitIfLarge(answer) else { return receiver.receive(answer, lease: nil) }
+            guard let large = self.admitIfLarge(answer, grant) else { return receiver.receive(answer, lease: nil) }
             receiver.receive(large.answer, lease: large.lease)
         }
     }
@@ -91,9 +93,9 @@ public final class KeyService: Sendable {
     }
 
     @usableFromInline
-    func admitIfLarge(_ answer: Answer) -> (answer: Answer, lease: ResponseLease)? {
-        guard answer.outcome.valueBytes > ResponseBudget.exemptBytes else { return nil }
-        let lease = ResponseLease(responses)
+    func admitIfLarge(_ answer: Answer, _ grant: Grant) -> (answer: Answer, lease: MemoryLease)? {
+        guard answer.outcome.valueBytes > MemoryBudget.exemptBytes else { return nil }
+        let lease = MemoryLease(responses, reader: grant.reader)
         return (lease.admit(answer), lease)
     }
 
@@ -101,7 +103,7 @@ public final class KeyService: Sendable {
     /// - Parameter isTraced: whether to report when each replica stored a write, which only the leader can do.
     package func execute(
         _ operation: Operation, keepsExpiry: Bool = false, isTraced: Bool = false, timeout: Int, as grant: Grant,
-        lease: ResponseLease
+        lease: MemoryLease
     ) async throws(ServiceError) -> (answer: Answer, path: WritePath?) {
         try rules.check(operation, timeout: timeout, grant)
         if case .get(let key) = operation { return (await node.read(key, timeout: timeout) { lease.admit($0) }, nil) }
@@ -113,7 +115,7 @@ public final class KeyService: Sendable {
     /// Changes the expiry of an existing key, which gives it a new version.
     /// - Parameter expiresAt: in milliseconds since 1970; 0 means never.
     package func setExpiry(
-        of key: Key, to expiresAt: UInt64, _ condition: Condition, timeout: Int, as grant: Grant, lease: ResponseLease
+        of key: Key, to expiresAt: UInt64, _ condition: Condition, timeout: Int, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> Answer {
         try rules.check(.put(key, value: [], expiresAt: expiresAt, condition), timeout: timeout, grant)
         return await ExpiryChange(node: node, key: key, expiresAt: expiresAt, condition: condition)
@@ -121,10 +123,10 @@ public final class KeyService: Sendable {
     }
 
     /// Reads this node's own replica, which may be stale. Returns `nil` if the key is absent, deleted or expired.
-    package func local(_ key: Key, as grant: Grant, lease: ResponseLease) async throws(ServiceError) -> Record? {
+    package func local(_ key: Key, as grant: Grant, lease: MemoryLease) async throws(ServiceError) -> Record? {
         try rules.authorize(key.bytes, grant)
-        try await localReads.enter()
-        defer { localReads.leave() }
+        try await localReads.enter(as: grant)
+        defer { localReads.leave(as: grant) }
         let record: Record?
         do { record = try await node.local(key) } catch { throw ServiceError(error, node: name) }
         guard let record, let value = record.value, record.expiresAt == 0 || record.expiresAt > now() else {
@@ -137,8 +139,8 @@ public final class KeyService: Sendable {
     /// Each replica's record of the key.
     package func replicas(of key: Key, as grant: Grant) async throws(ServiceError) -> ReplicasReply {
         try rules.authorize(key.bytes, grant)
-        try await replicaReads.enter()
-        defer { replicaReads.leave() }
+        try await replicaReads.enter(as: grant)
+        defer { replicaReads.leave(as: grant) }
         let reply = await node.replicas(of: key)
         guard reply.replicas.isEmpty else { return reply }
         throw ServiceError(.noMap, "\(name) does not know the replicas of the key's partition yet; retry later")
@@ -149,18 +151,21 @@ public final class KeyService: Sendable {
     /// Runs independent operations: in order for each key, and concurrently for different keys. It is not atomic.
     /// - Returns: a result for each operation; `nil` for gets beyond `ServiceLimits.responseValueBytes`.
     package func batch(
-        _ operations: [Operation], timeout: Int, as grant: Grant, lease: ResponseLease
+        _ operations: [Operation], timeout: Int, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> [Answer?] {
         try rules.check(batch: operations, timeout: timeout, grant)
         // The results of writes cannot be rejected afterwards.
         guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else { throw .responsesFull }
+        let queue = grant.reader == nil ? nil : readerBatches
+        try await queue?.enter(as: grant)
+        defer { queue?.leave(as: grant) }
         return await BatchRun(service: node, timeout: timeout, lease: lease).run(operations)
     }
 
     /// Runs a transaction atomically. Unless this throws, `completion` is called once, on any thread.
     /// - Parameter expansion: the worst ratio of a value's encoded length to its own.
     package func transact(
-        _ transaction: Transaction, timeout: Int, as grant: Grant, lease: ResponseLease, expansion: Int,
+        _ transaction: Transaction, timeout: Int, as grant: Grant, lease: MemoryLease, expansion: Int,
         completion: @escaping @Sendable (Outcome) -> Void
     ) throws(ServiceError) {
         try rules.check(transaction: transaction, timeout: timeout, grant)
@@ -183,23 +188,23 @@ public final class KeyService: Sendable {
     /// Counts or deletes the next keys with a prefix. It is not atomic.
     /// - Returns: also a failure: a refusal if nothing was deleted, or the unknown outcome of a delete.
     package func scan(
-        _ prefix: [UInt8], after: Key?, _ action: PrefixAction, timeout: Int, as grant: Grant
+        _ prefix: [UInt8], after: Key?, pass: PrefixPass = .only, _ action: PrefixAction, timeout: Int, as grant: Grant
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
         let scan = PrefixScan(node: node, prefix: prefix, timeout: timeout)
-        try await prefixScans.enter()
-        defer { prefixScans.leave() }
-        return try await scan.run(after: after, deletes: action == .delete)
+        try await prefixScans.enter(as: grant)
+        defer { prefixScans.leave(as: grant) }
+        return try await scan.run(from: PrefixProgress(after: after, pass: pass), deletes: action == .delete)
     }
 
     /// One page of keys in byte order. It can be short or empty although more keys follow.
     package func list(
-        _ query: ListingQuery, as grant: Grant, lease: ResponseLease
+        _ query: ListingQuery, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> Listing {
         try rules.check(listing: query, grant)
         let queue = query.values ? valueListings : keyListings
-        try await queue.enter()
-        defer { queue.leave() }
+        try await queue.enter(as: grant)
+        defer { queue.leave(as: grant) }
         let listing = await Listing(query, from: node)
         guard !listing.isEmpty || listing.incomplete.isEmpty else {
             let count = listing.incomplete.count

@@ -13,7 +13,7 @@ extension NodeService {
     }
 }
 
-extension ResponseLease {
+extension MemoryLease {
     /// Reserves memory for the value of a get, or replaces the result with a refusal.
     func admit(_ answer: Answer) -> Answer {
         guard case .value = answer.outcome else { return answer }

@@ -2,11 +2,22 @@ internal import KVNode
 internal import KVOperations
 package import KVProtocols
 
+/// On full disks, a partition may be impossible to list until keys are deleted. A prefix delete then makes two passes.
+package enum PrefixPass: UInt8, Sendable {
+    /// No page has been incomplete.
+    case only = 0
+    /// Deletes the keys that can be found, to free space.
+    case freeing = 1
+    /// Starts again at the first key, and requires complete pages.
+    case final = 2
+}
+
 /// The result of one request that counts or deletes the keys with a prefix.
 package struct PrefixProgress: Hashable, Sendable {
     package var count = 0
     /// All keys up to this one are done; `nil` if none are.
     package var after: Key?
+    package var pass = PrefixPass.only
     package var isComplete = false
 }
 
@@ -34,29 +45,47 @@ struct PrefixScan: Sendable {
 
     /// - Returns: also the failure, if a delete has an unknown outcome or a refusal prevented all progress. A refusal
     ///   after some progress is left for the next request, so that an error never hides completed deletes.
-    func run(after start: Key?, deletes: Bool) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
-        var progress = PrefixProgress(after: start)
+    func run(from start: PrefixProgress, deletes: Bool) async throws(ServiceError) -> (
+        PrefixProgress, failure: Outcome?
+    ) {
+        var progress = start
+        var hasAdvanced: Bool { progress.count > 0 || progress.after != start.after }
         repeat {
-            let page = await node.list(
-                ListRequest(
-                    prefix: prefix, after: progress.after, limit: ServiceLimits.pageSizes.upperBound, values: false,
-                    localOnly: false))
-            guard page.incomplete.isEmpty else {
-                if progress.after != start { break }
-                throw ServiceError(
-                    .noPartition,
-                    "cannot find all keys with the prefix (unavailable partitions: \(page.incomplete.count)); "
-                        + "`kv status` shows the cause")
+            var request = ListRequest(
+                prefix: prefix, after: progress.after, limit: ServiceLimits.pageSizes.upperBound, values: false,
+                localOnly: false)
+            request.acceptsUncommitted = deletes && progress.pass != .final
+            let page = await node.list(request)
+            if !page.incomplete.isEmpty {
+                guard request.acceptsUncommitted, page.isBlockedBySpace else {
+                    if hasAdvanced { break }
+                    throw Self.unavailable(page)
+                }
+                progress.pass = .freeing
             }
+            let before = progress.count
             if !deletes {
                 progress.count += page.entries.count
             } else if let failure = await delete(page.entries, &progress) {
-                if case .refused = failure, progress != PrefixProgress(after: start) { break }
-                return (progress, failure)
+                guard case .refused = failure, hasAdvanced else { return (progress, failure) }
+                // Keys that wait for space themselves must not hold up the deletes that make it.
+                guard progress.pass == .freeing, progress.count > before else { break }
             }
-            (progress.after, progress.isComplete) = (page.reach, page.reach == nil)
+            progress.after = page.reach
+            guard page.reach == nil else { continue }
+            if progress.pass == .freeing { progress.pass = .final } else { progress.isComplete = true }
         } while !progress.isComplete && ContinuousClock.now < lastPage && !Task.isCancelled
         return (progress, nil)
+    }
+
+    private static func unavailable(_ page: ListReply) -> ServiceError {
+        let advice =
+            page.isBlockedBySpace
+            ? "earlier writes may be waiting for space on full disks. Delete more keys or free disk space, then retry"
+            : "`kv status` shows the cause"
+        return ServiceError(
+            .noPartition,
+            "cannot find all keys with the prefix (unavailable partitions: \(page.incomplete.count)); \(advice)")
     }
 
     /// Advances the position up to the first key that may remain, and returns the most serious failure.

@@ -1,12 +1,34 @@
+internal import KVLimits
+internal import KVSecurity
 internal import KVSystem
 internal import Synchronization
 
-/// Limits the concurrency of reads whose size is unknown until they have been loaded. Others wait in arrival order;
-/// the server's connection limit bounds their number.
+/// Limits the concurrency of reads whose size is unknown until they have been loaded. Others wait in arrival order,
+/// unless their token has used its share; the server's connection limit bounds their number.
 final class ReadQueue: Sendable {
+    private struct Waiter {
+        let ticket: UInt64
+        let continuation: CheckedContinuation<Void, Never>
+    }
+
     private struct State {
-        var free: Int
-        var waiting: [CheckedContinuation<Void, Never>] = []
+        var shares: Shares
+        /// By `Grant.reader`. No list is empty.
+        var waiting: [String?: [Waiter]] = [:]
+        var tickets: UInt64 = 0
+
+        /// Gives slots to the waiters that can have one now.
+        mutating func admit() -> [Waiter] {
+            var admitted: [Waiter] = []
+            while let (reader, waiters) = waiting.filter({ shares.admits($0.key) })
+                .min(by: { $0.value[0].ticket < $1.value[0].ticket })
+            {
+                admitted.append(waiters[0])
+                waiting[reader] = waiters.count > 1 ? Array(waiters.dropFirst()) : nil
+                shares.add(1, for: reader)
+            }
+            return admitted
+        }
     }
 
     private let maximumWait: Duration
@@ -14,32 +36,32 @@ final class ReadQueue: Sendable {
 
     init(concurrency: Int, maximumWait: Duration = .seconds(2)) {
         self.maximumWait = maximumWait
-        state = Mutex(State(free: concurrency))
+        state = Mutex(State(shares: Shares(limit: concurrency)))
     }
 
     /// Waits for a slot, which the caller must release with `leave`.
     /// - Throws: `.overloaded` if the slot became free only after `maximumWait`.
-    func enter() async throws(ServiceError) {
+    func enter(as grant: Grant) async throws(ServiceError) {
         let deadline = ContinuousClock.now + maximumWait
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-            let isFree = state.locked { state in
-                let isFree = state.free > 0
-                if isFree { state.free -= 1 } else { state.waiting.append(continuation) }
-                return isFree
+            update { state in
+                state.tickets += 1
+                state.waiting[grant.reader, default: []].append(
+                    Waiter(ticket: state.tickets, continuation: continuation))
             }
-            if isFree { continuation.resume() }
         }
         guard ContinuousClock.now >= deadline else { return }
-        leave()
+        leave(as: grant)
         throw ServiceError(.overloaded, "too many reads of this kind are waiting on this node; retry later")
     }
 
-    func leave() {
-        let next = state.locked { state -> CheckedContinuation<Void, Never>? in
-            guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
-            state.free += 1
-            return nil
+    func leave(as grant: Grant) { update { $0.shares.add(-1, for: grant.reader) } }
+
+    private func update(_ change: (inout State) -> Void) {
+        let admitted = state.locked { state in
+            change(&state)
+            return state.admit()
         }
-        next?.resume()
+        for waiter in admitted { waiter.continuation.resume() }
     }
 }

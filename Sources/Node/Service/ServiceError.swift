@@ -40,5 +40,5 @@ public struct ServiceError: Error, Hashable, Sendable {
         }
     }
 
-    static let responsesFull = ServiceError(.overloaded, ResponseBudget.exhaustedMessage)
+    static let responsesFull = ServiceError(.overloaded, MemoryBudget.exhaustedMessage)
 }

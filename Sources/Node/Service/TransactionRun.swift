@@ -13,7 +13,7 @@ struct TransactionRun: Sendable {
 
     let service: any NodeService
     let transaction: Transaction
-    let lease: ResponseLease
+    let lease: MemoryLease
     /// The worst ratio of a value's encoded length to its own.
     let expansion: Int
     let completion: @Sendable (Outcome) -> Void
@@ -27,7 +27,7 @@ struct TransactionRun: Sendable {
                 return attempt(Self.readLimits[...], timeout: timeout)
             }
             // Older nodes cannot parse a limit, so the response is only counted once it has arrived.
-            if lease.budget.isExhausted { return completion(.refused(.overloaded)) }
+            if !lease.hasRoom() { return completion(.refused(.overloaded)) }
         }
         service.submit(operation, timeoutMilliseconds: timeout) { answer in
             completion(isWrite || lease.add(answer.outcome.valueBytes) ? answer.outcome : .refused(.overloaded))

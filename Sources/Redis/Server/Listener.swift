@@ -119,7 +119,11 @@ final class Listener: ClientHost {
         bufferBytes += bytes
         metrics.bufferBytes.count(bytes)
         guard bytes > 0, bufferBytes > settings.bufferBytes else { return }
-        connections.values.max { $0.bufferBytes < $1.bufferBytes }.map { drop($0, "the listener's buffers are full") }
+        // Many small buffers of read-only tokens must not get a writer's connection closed.
+        let readers = connections.values.filter { $0.session?.readOnlyToken != nil }
+        let readersGoFirst = readers.reduce(0) { $0 + $1.bufferBytes } > settings.bufferBytes / 4
+        let largest = (readersGoFirst ? readers : Array(connections.values)).max { $0.bufferBytes < $1.bufferBytes }
+        if let largest { drop(largest, "the listener's buffers are full") }
     }
 
     func drop(_ connection: Connection, _ reason: String) {

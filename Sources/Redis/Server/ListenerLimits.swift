@@ -18,8 +18,6 @@ package enum ListenerLimits {
     /// A connection that reads none of its output for this long is closed.
     package static let stalledOutput: UInt64 = 60_000
     package static let authenticationTimeout: UInt64 = 30_000
-    /// When the buffers of all connections exceed this, the connection with the largest is closed.
-    package static let totalBufferBytes = 256 << 20
 
     /// How far a connection reads and parses ahead of the commands that are running.
     static let readAheadBytes = 1 << 20
@@ -37,13 +35,15 @@ package struct ListenerSettings: Sendable {
     package let valueBytes: Int
     /// For all listeners that share their metrics.
     package let maximumConnections: Int
+    /// When the buffers of this listener's connections exceed this, the connection with the largest is closed.
+    package let bufferBytes: Int
 
     package init(
         host: String, port: Int, address: String, database: String, timeoutMilliseconds: UInt64, valueBytes: Int,
-        maximumConnections: Int
+        maximumConnections: Int, bufferBytes: Int = 256 << 20
     ) {
         (self.host, self.port, self.address, self.database) = (host, port, address, database)
         (self.timeoutMilliseconds, self.valueBytes) = (timeoutMilliseconds, valueBytes)
-        self.maximumConnections = maximumConnections
+        (self.maximumConnections, self.bufferBytes) = (maximumConnections, bufferBytes)
     }
 }

@@ -1,9 +1,15 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import KVLimits
 package import NIOCore
 
 /// Reads the body of one request within limits of size and time. Confined to the task that serves the request.
 package final class BodyReader {
+    /// The memory that one byte of a body costs: it is held as received, as a JSON string and as a decoded value.
+    static let costPerByte = 3
+
+    /// Set once the sender is known, before anything is read.
+    var lease: MemoryLease?
     private let request: Request
     private let limits: HTTPServerLimits
     private let started: ContinuousClock.Instant
@@ -28,7 +34,7 @@ package final class BodyReader {
 
     /// Reads the whole body. Later calls return it again, so that a request can be retried at another controller.
     /// - Throws: 413 as soon as the body has, or announces, more than `limit` bytes; 408 when it arrives too slowly;
-    ///   400 when the connection ends before the body does.
+    ///   400 when the connection ends before the body does; 503 when the server has no memory for it.
     package func collect(upTo limit: Int) async throws -> ByteBuffer {
         if let announcedLength, announcedLength > limit {
             // Some clients read the answer only after they have sent the whole body, so a moderately long one is read
@@ -36,10 +42,26 @@ package final class BodyReader {
             if announcedLength <= limits.maximumDiscardedLength { _ = try await discardRest() }
             throw Problem.bodyTooLarge(limit: limit)
         }
+        guard let body = try await gather(upTo: limit) else {
+            lease?.settle(at: 0)
+            _ = try await discardRest()
+            throw Problem.bodiesFull
+        }
+        return body
+    }
+
+    /// Charges each part before it is kept and the next is read. Charging the announced length would let a sender hold
+    /// the budget without sending anything, and waiting for memory would leave uncounted parts in the connection.
+    /// - Returns: `nil` if the budget is exhausted.
+    private func gather(upTo limit: Int) async throws -> ByteBuffer? {
+        func charge(_ bytes: Int) throws -> Bool {
+            guard bytes <= limit else { throw Problem.bodyTooLarge(limit: limit) }
+            return lease?.reserve(bytes * Self.costPerByte) ?? true
+        }
         guard var body = try await next() ?? collected else { return ByteBuffer() }
-        guard body.readableBytes <= limit else { throw Problem.bodyTooLarge(limit: limit) }
+        guard try charge(body.readableBytes) else { return nil }
         while var part = try await next() {
-            guard body.readableBytes + part.readableBytes <= limit else { throw Problem.bodyTooLarge(limit: limit) }
+            guard try charge(body.readableBytes + part.readableBytes) else { return nil }
             body.writeBuffer(&part)
             let allowed = limits.bodyTimeout + .seconds(body.readableBytes >> 16)
             guard ContinuousClock.now - started < allowed else { throw Problem.bodyTooSlow }

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import KVLimits
+internal import KVSecurity
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -46,6 +47,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// The written bytes that the operating system had not taken at the last check.
     private var unsent = 0
     private var idleCheck: Scheduled<Void>?
+    /// Set while the latest request came from a read-only token.
+    private var readerPlace: ConnectionLimit.Place?
 
     init(_ common: ServerCommons, encoder: ChannelHandlerContext) {
         self.common = common
@@ -61,6 +64,17 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         idleCheck?.cancel()
         self.context = nil
         encoder = nil
+        readerPlace = nil
+    }
+
+    /// Counts the connection and its unread output against the sender's shares. Returns `false` if it has too many.
+    func assign(to grant: Grant) -> Bool {
+        let reader = grant.reader
+        guard reader != readerPlace?.reader else { return true }
+        readerPlace = nil
+        guard let reader else { return true }
+        readerPlace = common.readerConnections.takePlace(for: reader)
+        return readerPlace != nil
     }
 
     // MARK: - Time
@@ -271,8 +285,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private func charging(
         _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
     ) -> EventLoopPromise<Void>? {
-        guard bytes > ResponseBudget.exemptBytes else { return promise }
-        let lease = ResponseLease(common.responses)
+        guard bytes > MemoryBudget.exemptBytes else { return promise }
+        let lease = MemoryLease(common.responses, reader: readerPlace?.reader)
         lease.settle(at: bytes)
         let written = promise ?? context.eventLoop.makePromise(of: Void.self)
         written.futureResult.whenComplete { _ in lease.settle(at: 0) }

@@ -29,7 +29,7 @@ package struct Document: Sendable {
     package var fields: [HTTPField]
     package var body: [UInt8]
     /// Accounts for a large body until the connection takes it over.
-    package var lease: ResponseLease?
+    package var lease: MemoryLease?
 
     package init(
         _ status: HTTPResponse.Status, version: Version? = nil, leader: String? = nil, contentType: ContentType? = nil,

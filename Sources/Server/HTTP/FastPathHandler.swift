@@ -1,4 +1,6 @@
 internal import HTTPTypes
+internal import KVLimits
+internal import KVSecurity
 internal import NIOCore
 
 /// Offers each request of a connection to a `FastPath` first, working on the raw bytes in front of the general path's
@@ -36,6 +38,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var state = State.open
     /// Bytes that are not processed yet: the beginning of a request, or requests that wait for an earlier answer.
     private var received = ByteBuffer()
+    /// Pays for a large body until its request is answered.
+    private var bodyLease: MemoryLease?
     private var started = NIODeadline.now()
     private var isAdvancing = false
     private var hasPassedOn = false
@@ -172,7 +176,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Whether the sender's token permits the request. If not, the general path answers.
     private func isAdmitted(_ head: inout RequestHead, _ route: Route) -> Bool {
-        guard let grant = common.security.admit(head, route.access) else { return false }
+        guard let grant = common.security.admit(head, route.access), connection.assign(to: grant) else { return false }
         head.grant = grant
         return true
     }
@@ -182,6 +186,12 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         connection.requestCame()
         if head.ends { endsWhenAnswered = true }
         let id = head.requestID ?? common.requestIDs.make()
+        if case let cost = body.readableBytes * BodyReader.costPerByte, cost > MemoryBudget.exemptBytes {
+            bodyLease = MemoryLease(common.bodies, reader: head.grant.reader)
+            guard bodyLease?.reserve(cost) == true else {
+                return finish(Problem.bodiesFull.document(requestID: id), id)
+            }
+        }
         let loop = context.eventLoop
         let handler = NIOLoopBound(self, eventLoop: loop)
         current?.path.answer(head, body: body, requestID: id) { document in
@@ -214,6 +224,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: - Going out
 
     private func finish(_ document: Document, _ id: String) {
+        bodyLease = nil
         guard case .answering(let isHead) = state, let context, context.channel.isActive else { return }
         // No other request begins while the answer is being written, during which the channel may close.
         connection.send(

@@ -26,18 +26,20 @@ package struct HTTPServer: Service {
     ///   - onBound: receives the port before the first request is answered.
     package init(
         host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts = AcceptedHosts(),
-        security: ServerSecurity, routes: Routes, responses: ResponseBudget? = nil, eventLoopGroup: any EventLoopGroup,
+        security: ServerSecurity, routes: Routes, responses: MemoryBudget? = nil, eventLoopGroup: any EventLoopGroup,
         logger: Logger, clusterID: @escaping @Sendable () async -> String? = { nil },
         onBound: @escaping @Sendable (Int) async -> Void
     ) {
         self.host = host
         self.port = port
         self.routes = routes
-        let responses = responses ?? ResponseBudget(limit: limits.maximumResponseBytes)
+        let responses = responses ?? MemoryBudget(limit: limits.maximumResponseBytes)
+        let bodies = MemoryBudget(limit: limits.maximumRequestBytes)
         common = ServerCommons(
             limits: limits, hosts: hosts,
-            metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses),
-            security: security, responses: responses, cluster: ClusterGuard(clusterID))
+            metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses, bodies: bodies),
+            security: security, responses: responses, bodies: bodies,
+            readerConnections: ConnectionLimit(limits.maximumConnections), cluster: ClusterGuard(clusterID))
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
         self.onBound = onBound
@@ -93,7 +95,7 @@ package struct HTTPServer: Service {
         common.complete(&response.headers, requestID: id)
         // The rest of a body that is too long or too slow is not read.
         let ends = request.body.hasMore && (response.status == .contentTooLarge || response.status == .requestTimeout)
-        if ends { response.headers.append(.connectionClose) }
+        if ends || request.endsConnection { response.headers.append(.connectionClose) }
         let isBare = request.method == .head || response.status == .notModified || response.status == .noContent
         do {
             try await writer.write(response: response.head, body: isBare ? ResponseBody() : response.body)
@@ -111,6 +113,7 @@ package struct HTTPServer: Service {
             let isReusable = try await request.body.discardRest()
             if ends || !isReusable { throw ConnectionEnd() }
         }
+        if request.endsConnection { throw ConnectionEnd() }
     }
 
     private func respond(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async -> Response {
@@ -119,7 +122,11 @@ package struct HTTPServer: Service {
             try await common.cluster.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, common.hosts)
             try request.requirePlainBody()
-            request.grant = try await common.security.admit(request, route.access, over: channel)
+            request.admit(try await common.security.admit(request, route.access, over: channel), to: route, common)
+            if common.security.access != nil, route.access != .nothing, try await !assign(channel, to: request.grant) {
+                request.endsConnection = true
+                throw Problem.tooManyConnections
+            }
             if let access = common.security.access, let field = request.headers[.authorization] {
                 request.isStillGranted = { [grant = request.grant] in
                     access.isStillRight(authorization: field, grant)
@@ -142,6 +149,14 @@ package struct HTTPServer: Service {
             )
             .response(requestID: request.id)
         }
+    }
+
+    private func assign(_ channel: any Channel, to grant: Grant) async throws -> Bool {
+        let assign: @Sendable () -> Bool = {
+            // A closed connection has no handlers, and needs no place.
+            (try? channel.pipeline.syncOperations.handler(type: ConnectionGuard.self))?.assign(to: grant) ?? true
+        }
+        return channel.eventLoop.inEventLoop ? assign() : try await channel.eventLoop.submit(assign).get()
     }
 }
 

@@ -20,7 +20,9 @@ public struct HTTPServerLimits: Hashable, Sendable {
     /// the answer.
     public var maximumDiscardedLength: Int
     /// The memory for large responses in flight, in bytes; further ones are rejected with 503.
-    public var maximumResponseBytes = ResponseBudget.defaultLimit
+    public var maximumResponseBytes = MemoryBudget.defaultLimit
+    /// The same for large request bodies.
+    package var maximumRequestBytes = MemoryBudget.defaultLimit
 
     public init(
         idleTimeout: Duration = .seconds(15), keepAlive: Duration = .seconds(120), bodyTimeout: Duration = .seconds(10),

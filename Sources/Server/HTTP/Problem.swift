@@ -147,14 +147,20 @@ extension Problem {
         "the connection timed out before a request arrived; retry on a new connection",
         outcome: .notApplied)
 
-    package static let responsesFull = serviceUnavailable("overloaded", ResponseBudget.exhaustedMessage)
+    package static let responsesFull = serviceUnavailable("overloaded", MemoryBudget.exhaustedMessage)
+
+    static let bodiesFull = serviceUnavailable(
+        "overloaded", "the server has reached its memory limit for request bodies; retry later")
+
+    static let tooManyConnections = serviceUnavailable(
+        "overloaded", "read-only tokens have reached their share of the server's connections; close some and retry")
 
     package static func forbidden(_ detail: String) -> Problem {
         Problem(.forbidden, "forbidden", detail, outcome: .notApplied)
     }
 }
 
-extension ResponseLease {
+extension MemoryLease {
     /// Reserves at least this many bytes in total.
     /// - Throws: 503 `not_applied` if the budget is exhausted, so it must not fail a write that has been submitted.
     package func require(_ bytes: Int) throws(Problem) {

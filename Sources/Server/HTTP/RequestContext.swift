@@ -17,21 +17,24 @@ package struct RequestContext {
     package let id: String
     package let body: BodyReader
     /// The memory reserved for the response.
-    package let lease: ResponseLease
+    package private(set) var lease: MemoryLease
     /// The metrics of this server's answers.
     package let metrics: RequestMetrics
     /// The sender's rights, set before an endpoint sees the request.
-    package internal(set) var grant = Grant.nothing
+    package private(set) var grant = Grant.nothing
     /// Whether the grant is still valid: tokens may be revoked while an answer is being sent.
     package internal(set) var isStillGranted: @Sendable () -> Bool = { true }
     package var streamClient: EventStreams.Client { .init(grant: grant, isStillGranted: isStillGranted) }
+
+    /// Whether the connection closes after the response.
+    var endsConnection = false
 
     init(_ request: Request, id: String, common: ServerCommons) {
         method = request.head.method
         headers = request.head.headerFields
         host = request.head.authority
         metrics = common.metrics
-        lease = ResponseLease(common.responses)
+        lease = MemoryLease(common.responses)
         self.id = id
         let target = RequestContext.originForm(request.head.path ?? "")
         if let mark = target.utf8.firstIndex(of: UInt8(ascii: "?")) {
@@ -42,6 +45,14 @@ package struct RequestContext {
             query = nil
         }
         body = BodyReader(request, limits: common.limits)
+    }
+
+    /// Records the sender, whose shares of the budgets then pay for the body and the response.
+    mutating func admit(_ grant: Grant, to route: Route, _ common: ServerCommons) {
+        self.grant = grant
+        if let reader = grant.reader { lease = MemoryLease(common.responses, reader: reader) }
+        guard body.hasMore else { return }
+        body.lease = MemoryLease(route.access == .process ? common.processBodies : common.bodies, reader: grant.reader)
     }
 
     /// The media type of the body in lower case without its parameters; `nil` when the request names none.

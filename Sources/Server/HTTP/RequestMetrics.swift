@@ -21,11 +21,16 @@ package final class RequestMetrics: Sendable {
 
     private let labels: [String]
     private let security: ServerSecurity
-    private let responses: ResponseBudget
+    private let responses: MemoryBudget
+    private let bodies: MemoryBudget
     private let rows: Mutex<[Row]>
 
     /// - Parameter labels: the labels of the routes; `count` takes an index into them.
-    init(labels: [String], security: ServerSecurity, responses: ResponseBudget = ResponseBudget()) {
+    init(
+        labels: [String], security: ServerSecurity, responses: MemoryBudget = MemoryBudget(),
+        bodies: MemoryBudget = MemoryBudget()
+    ) {
+        self.bodies = bodies
         self.responses = responses
         self.labels = labels
         self.security = security
@@ -41,7 +46,7 @@ package final class RequestMetrics: Sendable {
 
     package func write(to text: inout PrometheusText) {
         writeSecurity(to: &text)
-        text.gauge("kv_http_response_bytes", "Memory reserved for large responses in flight.", responses.usedBytes)
+        writeMemory(to: &text)
         let rows = rows.locked { $0 }
         text.family("kv_http_requests_total", "Completed requests, by route and status class.", "counter")
         for (route, row) in zip(labels, rows) {
@@ -52,6 +57,16 @@ package final class RequestMetrics: Sendable {
         let name = "kv_http_request_duration_seconds"
         text.family(name, "Time from receiving the request headers to writing the response.", "histogram")
         for (route, row) in zip(labels, rows) { text.histogram(name, "route=\"\(route)\"", row.durations) }
+    }
+
+    private func writeMemory(to text: inout PrometheusText) {
+        text.gauge("kv_http_request_bytes", "Memory reserved for large request bodies.", bodies.usedBytes)
+        text.gauge("kv_http_response_bytes", "Memory reserved for large responses in flight.", responses.usedBytes)
+        let pools = [("pool=\"request\"", bodies), ("pool=\"response\"", responses)]
+        text.family("kv_http_memory_limit_bytes", "The part of memory_bytes for each pool of this port.", "gauge")
+        for (label, pool) in pools { text.sample("kv_http_memory_limit_bytes", label, pool.limit) }
+        text.family("kv_http_memory_rejections_total", "Reservations that failed because a pool was full.", "counter")
+        for (label, pool) in pools { text.sample("kv_http_memory_rejections_total", label, pool.rejections) }
     }
 
     private func writeSecurity(to text: inout PrometheusText) {

@@ -9,7 +9,11 @@ struct ServerCommons: Sendable {
     let hosts: AcceptedHosts
     let metrics: RequestMetrics
     let security: ServerSecurity
-    var responses = ResponseBudget()
+    var responses = MemoryBudget()
+    var bodies = MemoryBudget()
+    /// Separate from `bodies`, so that clients cannot keep heartbeats from arriving.
+    let processBodies = MemoryBudget(limit: 16 << 20)
+    var readerConnections = ConnectionLimit(.max)
     var cluster = ClusterGuard()
     let requestIDs = RequestIDs()
     let dates = DateField()

@@ -45,7 +45,7 @@ final class ControlPlane: Sendable {
 
     /// Call once, before the node runs.
     /// - Returns: the control port, if there is one. It must keep running until the node has transferred leadership.
-    func attach(_ host: Node, security: ServerSecurity, logger: Logger) -> [any Service] {
+    func attach(_ host: Node, security: ServerSecurity, memory: MemoryPlan, logger: Logger) -> [any Service] {
         directory.attach(host.system)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
@@ -58,7 +58,7 @@ final class ControlPlane: Sendable {
             applyRevocations: { ledger in security.access?.applyRevocations(of: ledger) })
         return [
             ControlPort(controller: controller) { [cluster] loops in
-                cluster.controlServer(service, on: port.listen, security, loops, logger) {
+                cluster.controlServer(service, on: port.listen, security, memory, loops, logger) {
                     logger.notice(
                         "control port opened", metadata: ["address": "\(port.listen)", "url": "\(port.publicURL)"])
                 }

@@ -25,13 +25,11 @@ extension ControllerSettings {
 extension ClusterConfiguration {
     func controlServer(
         _ service: any ControllerService, on address: NetworkAddress, _ security: ServerSecurity,
-        _ loops: any EventLoopGroup, _ logger: Logger, onBound: @escaping @Sendable () -> Void
+        _ memory: MemoryPlan, _ loops: any EventLoopGroup, _ logger: Logger, onBound: @escaping @Sendable () -> Void
     ) -> ControllerHTTPServer {
         ControllerHTTPServer(
             service: service, host: address.host, port: address.port,
-            limits: HTTPServerLimits(
-                keepAlive: nodes.map(\.limits.keepAlive).max() ?? .seconds(120),
-                maximumConnections: ProcessLimits.connections(logger: logger)),
+            limits: memory.httpLimits(keepAlive: nodes.map(\.limits.keepAlive).max() ?? .seconds(120), logger: logger),
             hosts: AcceptedHosts(acceptedHosts), security: security,
             maximumBodyLength: nodes.map(\.limits.maxBodyBytes).max() ?? 0,
             maximumStreams: nodes.map(\.limits.maxStreams).reduce(0, +), eventLoopGroup: loops, logger: logger,

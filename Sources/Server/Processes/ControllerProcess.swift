@@ -97,7 +97,8 @@ package struct ControllerProcess {
     private func makeServer(
         _ controller: Controller, _ security: ServerSecurity, _ loops: any EventLoopGroup
     ) -> ControllerHTTPServer {
-        cluster.controlServer(controller, on: configuration.listen, security, loops, logger) {
+        let memory = MemoryPlan(.controller, configured: nil, logger: logger)
+        return cluster.controlServer(controller, on: configuration.listen, security, memory, loops, logger) {
             [logger, configuration] in
             logger.notice(
                 "controller started",

@@ -27,6 +27,7 @@ package struct NodeProcess {
     let configuration: NodeConfiguration
     let logger: Logger
     let engines: [BackendFactory]
+    private let memory: MemoryPlan
 
     /// - Parameter engines: those that the configuration may name.
     package init(
@@ -34,6 +35,8 @@ package struct NodeProcess {
         engines: [BackendFactory] = BackendRegistry.standard
     ) {
         (self.cluster, self.configuration, self.logger, self.engines) = (cluster, configuration, logger, engines)
+        memory = MemoryPlan(
+            MemoryPlan.Demand(configuration), configured: configuration.limits.memoryBytes, logger: logger)
     }
 
     /// Serves until the process is told to stop.
@@ -113,14 +116,15 @@ package struct NodeProcess {
                     metadata: ["folder": "\(folder.path)"])
             }
             let redis = try RedisAssembly(
-                configuration, node: node, security: security, loops: httpLoops, logger: logger)
+                configuration, memory: memory, node: node, security: security, loops: httpLoops, logger: logger)
             let service = KeyService(
-                node: node, maximumWatches: configuration.limits.maxStreams, frontEndMetrics: redis.metrics,
+                node: node, maximumWatches: configuration.limits.maxStreams, maximumResponseBytes: memory.responseBytes,
+                frontEndMetrics: metrics(adding: redis.metrics),
                 now: wallMilliseconds)
             let http = makeServer(service, security, httpLoops)
             // The control port stops first, because it forwards key operations to the other port.
             let listeners: [any Service] =
-                [http] + redis.listeners + control.attach(node, security: security, logger: logger)
+                [http] + redis.listeners + control.attach(node, security: security, memory: memory, logger: logger)
             let recovery = CorruptionRecovery(replacement(security))
             let leave: @Sendable () async -> Void = {
                 http.windDown()
@@ -131,6 +135,16 @@ package struct NodeProcess {
                 core: { try await recovery.supervise(backend, node: { try await node.run() }, leave: leave) },
                 listeners: listeners, security: security, logger: logger, stopOnEndOfInput: stopOnEndOfInput,
                 leave: leave)
+        }
+    }
+
+    private func metrics(adding others: @escaping KeyService.FrontEndMetrics) -> KeyService.FrontEndMetrics {
+        let budget = NodeStatus.Counter(
+            name: "memory_budget_bytes", help: "The memory budget: limits.memory_bytes or its default.",
+            value: UInt64(memory.totalBytes))
+        return {
+            let (counters, gauges) = others()
+            return (counters, gauges + [budget])
         }
     }
 
@@ -171,9 +185,7 @@ package struct NodeProcess {
     ) -> NodeHTTPServer {
         NodeHTTPServer(
             sharing: service, host: configuration.listen.host, port: configuration.listen.port,
-            limits: HTTPServerLimits(
-                keepAlive: configuration.limits.keepAlive,
-                maximumConnections: ProcessLimits.connections(logger: logger)),
+            limits: memory.httpLimits(keepAlive: configuration.limits.keepAlive, logger: logger),
             hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
             maximumBodyLength: configuration.limits.maxBodyBytes,
             controllerURL: configuration.control?.publicURL ?? cluster.consoleURLs[0],
@@ -200,6 +212,7 @@ package struct NodeProcess {
         settings.verifiesReads = cluster.verifyReads
         settings.controlAddress = configuration.control?.advertise.description
         settings.settingsChecksum = ControllerSettings(cluster).checksum
+        settings.backupBytes = memory.backupBytes
         settings.makeApplication = RedisAssembly.makeApplication
         return settings
     }

@@ -32,7 +32,8 @@ struct RedisAssembly {
     }
 
     init(
-        _ configuration: NodeConfiguration, node: Node, security: ServerSecurity, loops: any EventLoopGroup,
+        _ configuration: NodeConfiguration, memory: MemoryPlan, node: Node, security: ServerSecurity,
+        loops: any EventLoopGroup,
         logger: Logger
     ) throws {
         guard !configuration.redis.isEmpty else { return }
@@ -42,7 +43,8 @@ struct RedisAssembly {
             let settings = ListenerSettings(
                 host: redis.listen.host, port: redis.listen.port, address: redis.advertise.description,
                 database: redis.database, timeoutMilliseconds: UInt64(redis.timeout.milliseconds),
-                valueBytes: configuration.limits.maxValueBytes, maximumConnections: ProcessLimits.redisConnections)
+                valueBytes: configuration.limits.maxValueBytes, maximumConnections: ProcessLimits.redisConnections,
+                bufferBytes: memory.redisBufferBytes)
             return RedisServer(
                 settings, node: node, certificates: security.certificates, access: security.access, metrics: shared,
                 loop: loops.next(), logger: logger
@@ -53,7 +55,8 @@ struct RedisAssembly {
     static var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)? { nil }
 
     init(
-        _ configuration: NodeConfiguration, node: Node, security: ServerSecurity, loops: any EventLoopGroup,
+        _ configuration: NodeConfiguration, memory: MemoryPlan, node: Node, security: ServerSecurity,
+        loops: any EventLoopGroup,
         logger: Logger
     ) throws {
         guard !configuration.redis.isEmpty else { return }

@@ -10,6 +10,7 @@ import Testing
 @Suite struct AccessTests {
     /// A server that wants tokens, and one of each sort.
     private static func withGuardedServer(
+        limits: HTTPServerLimits = HTTPServerLimits(),
         _ body: @escaping @Sendable (RawHTTP, ScriptedNode, [String: [String: String]]) async throws -> Void
     ) async throws {
         let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-http-access-\(UUID())")
@@ -27,10 +28,30 @@ import Testing
         }
         try file.write(to: folder.tokens)
         let access = try AccessControl(path: folder.tokens)
-        try await withServer(security: ServerSecurity(access: access)) {
+        try await withServer(limits: limits, security: ServerSecurity(access: access)) {
             (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.outcome = .written(.one, acks: 2, required: 2, value: nil) }
             try await body(http, node, headers)
+        }
+    }
+
+    @Test func `a reader gets half of the connections`() async throws {
+        try await Self.withGuardedServer(limits: HTTPServerLimits(maximumConnections: 6)) {
+            (http: RawHTTP, node: ScriptedNode, headers: [String: [String: String]]) async throws in
+            node.answer(.absent)
+            let tokens = ["reader", "reader", "reader", "reader", "writer"].compactMap { headers[$0]?["Authorization"] }
+            let statuses = try await http.connected { first -> [String] in
+                let connections = [first] + (1..<tokens.count).compactMap { _ in RawConnection(port: http.port) }
+                defer { withExtendedLifetime(connections) {} }
+                return zip(connections, tokens).map { connection, token in
+                    connection.send("GET /kv/k HTTP/1.1\r\nHost: x\r\nAuthorization: \(token)\r\n\r\n")
+                    let status = String(decoding: connection.receive(upTo: 12).suffix(3), as: UTF8.self)
+                    // This returns only once the server has closed the connection.
+                    if status == "503" { _ = connection.receive(upTo: .max) }
+                    return status
+                }
+            }
+            #expect(statuses == ["404", "404", "404", "503", "404"])
         }
     }
 

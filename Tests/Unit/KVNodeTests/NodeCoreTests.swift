@@ -212,6 +212,39 @@ import Testing
         }
     }
 
+    /// The peers never store the value, as on full disks. The page must not wait for it until the deadline.
+    @Test func aValueWithoutSpaceIsListedAsUncommitted() throws {
+        let (links, partition) = (Yielding(), PartitionID(0))
+        try withCore(links: links) { core, _, events in
+            func turn(while goesOn: () -> Bool) {
+                while goesOn(), core.context.storage.failure == nil {
+                    core.turn(links.take() + events.take().map { .storage($0) })
+                }
+            }
+            let members = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
+            #expect(core.cluster.adopt(.of(Array(repeating: members, count: Self.partitions))))
+            core.replicas.step(partition, .membership(members))
+            for peer in [NodeID(2), NodeID(3)] { _ = core.peers.connect(peer, now: core.context.now) }
+            turn { core.replicas[partition]?.machine.isSynced != true }
+            let (key, deadline) = (key(0, of: partition), core.context.now + 60_000)
+            let put = Operation.put(key, value: [1], expiresAt: 0, .none)
+            core.operations.begin(partition, put, deadline: deadline, from: .listing { _ in })
+            for peer in [NodeID(2), NodeID(3)] { core.disk.noteFull(peer) }
+            #expect(core.disk.refusal(of: .delete(key, .none), in: members) == nil)
+            let replies = Mutex<[PeerReply?]>([])
+            let request = ListRequest(prefix: [], after: nil, limit: 10, values: false, localOnly: false)
+            core.reads.listAsLeader([partition], request, deadline: deadline) { reply in
+                replies.withLock { $0.append(reply) }
+            }
+            turn { replies.withLock { $0.isEmpty } }
+            guard case .list(let entries, _, let unable)?? = replies.withLock({ $0.first }) else {
+                Issue.record("no page")
+                return
+            }
+            #expect(entries.map(\.key) == [key] && unable == [partition] && core.context.now < deadline)
+        }
+    }
+
     /// Every later message would be compared with it.
     @Test func aFollowedWriteIsForgottenOnceItIsAnswered() throws {
         try withCore { core, _, events in

@@ -60,6 +60,24 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         script.run(milliseconds: 500)
     }
 
+    @Test func `the scan with the lowest rank gives way`() throws {
+        let (reader, narrow, writer) = (
+            Download(script), Download(script, id: 2, prefix: "k1"), Download(script, id: 3)
+        )
+        writer.request.cursor = .writerStart
+        let ranks = [narrow, reader, writer].map { BackupRank($0.request, now: script.now) }
+        #expect(ranks.map { rank in ranks.count(where: rank.displaces) } == [0, 1, 2])
+        let later = BackupRank(reader.request, now: script.now + 10_000)
+        #expect(ranks.map(later.displaces) == [true, true, false])
+        for download in [writer, narrow, reader] { #expect(download.step() == .scanning) }
+        for (download, rank) in zip([narrow, reader], ranks) {
+            #expect(script.machines[NodeID(1)]?.lowestBackup == rank)
+            script.machines[NodeID(1)]?.dropLowestBackup()
+            #expect(download.step() == .lost)
+        }
+        #expect(writer.finish() == original)
+    }
+
     @Test(arguments: 1...8, ["", "k103"])
     func `concurrent writes do not change the result`(seed: Int, prefix: String) {
         var turn = seed

@@ -14,6 +14,8 @@ final class RecordingNode: NodeService {
         var outcomes: [Outcome] = [.absent]
         var records: [Key: Record] = [:]
         var incomplete: [PartitionID] = []
+        /// While these keys exist, their partition cannot be listed, as on full disks.
+        var uncommitted: Set<Key> = []
         var conditions: [NodeCondition] = []
         var operations: [Operation] = []
         var accesses = 0
@@ -38,6 +40,10 @@ final class RecordingNode: NodeService {
         let outcome = state.withLock {
             $0.accesses += 1
             $0.operations.append(operation)
+            if !$0.uncommitted.isEmpty, case .delete(let key, _) = operation {
+                $0.records[key] = nil
+                $0.uncommitted.remove(key)
+            }
             return $0.outcomes.count > 1 ? $0.outcomes.removeFirst() : $0.outcomes[0]
         }
         completion(Answer(outcome: outcome, leader: name))
@@ -50,7 +56,13 @@ final class RecordingNode: NodeService {
         let keys = state.records.keys.sorted().filter { key in request.after.map { $0 < key } ?? true }
         let page = keys.prefix(request.limit).map { ListReply.Entry(key: $0, record: state.records[$0]!) }
         let reach = keys.count > page.count ? page.last?.key : nil
-        return ListReply(entries: page, reach: reach, incomplete: state.incomplete)
+        guard !state.uncommitted.isEmpty else {
+            return ListReply(entries: page, reach: reach, incomplete: state.incomplete)
+        }
+        var reply = ListReply(
+            entries: request.acceptsUncommitted ? page : [], reach: reach, incomplete: [PartitionID(0)])
+        reply.isBlockedBySpace = true
+        return reply
     }
 
     func watch(_ request: WatchRequest, tell: (WatchNews) async throws -> Void) async throws {
@@ -84,7 +96,7 @@ struct Fixture {
     private struct Receiver: AnswerReceiver {
         let continuation: CheckedContinuation<Outcome, any Error>
 
-        func receive(_ answer: Answer, lease: ResponseLease?) { continuation.resume(returning: answer.outcome) }
+        func receive(_ answer: Answer, lease: MemoryLease?) { continuation.resume(returning: answer.outcome) }
     }
 
     let node: RecordingNode
@@ -95,7 +107,7 @@ struct Fixture {
         service = KeyService(node: node, maximumWatches: 1, maximumResponseBytes: responseBytes) { Fixture.now }
     }
 
-    var lease: ResponseLease { ResponseLease(service.responses) }
+    var lease: MemoryLease { MemoryLease(service.responses) }
     var operations: [Operation] { node.state.withLock { $0.operations } }
     var accesses: Int { node.state.withLock { $0.accesses } }
 

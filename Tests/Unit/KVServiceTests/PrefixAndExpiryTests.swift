@@ -48,6 +48,23 @@ import Testing
         #expect(error?.code == .noPartition && fixture.operations.isEmpty)
     }
 
+    @Test func `uncommitted values on full disks do not prevent a prefix delete`() async throws {
+        let records = [key("a"): record(), key("b"): record()]
+        let fixture = Fixture(.init(outcomes: [written], records: records, uncommitted: [key("b")]))
+        let (progress, failure) = try await delete(fixture)
+        #expect(progress.count == 2 && progress.isComplete && failure == nil)
+    }
+
+    @Test func `a prefix delete on full disks is complete only after a complete listing`() async throws {
+        let fixture = Fixture(.init(outcomes: [written], records: [key("a"): record()], uncommitted: [key("other")]))
+        let (progress, _) = try await delete(fixture)
+        #expect(progress.count == 1 && !progress.isComplete && progress.pass == .final && progress.after == nil)
+        let error = await #expect(throws: ServiceError.self) {
+            _ = try await fixture.service.scan([], after: nil, pass: .final, .delete, timeout: 60_000, as: .everything)
+        }
+        #expect(error?.code == .noPartition && error?.message.contains("full disks") == true)
+    }
+
     @Test func `a renewal keeps a concurrently written value`() async throws {
         let newer = record(bytes: 2, sequence: 2)
         let fixture = Fixture(

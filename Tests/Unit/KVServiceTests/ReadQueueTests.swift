@@ -1,3 +1,4 @@
+import KVSecurity
 import Synchronization
 import Testing
 
@@ -10,8 +11,8 @@ import Testing
         try await withThrowingTaskGroup(of: Int.self) { tasks in
             for _ in 0..<50 {
                 tasks.addTask { @Sendable in
-                    try await queue.enter()
-                    defer { queue.leave() }
+                    try await queue.enter(as: .everything)
+                    defer { queue.leave(as: .everything) }
                     running.withLock { $0 += 1 }
                     defer { running.withLock { $0 -= 1 } }
                     try await Task.sleep(for: .milliseconds(1))
@@ -21,6 +22,6 @@ import Testing
             for try await count in tasks { #expect(count <= 2) }
         }
         let late = ReadQueue(concurrency: 1, maximumWait: .zero)
-        for _ in 0..<2 { await #expect(throws: ServiceError.self) { try await late.enter() } }
+        for _ in 0..<2 { await #expect(throws: ServiceError.self) { try await late.enter(as: .everything) } }
     }
 }

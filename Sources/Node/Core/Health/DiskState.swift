@@ -41,6 +41,8 @@ final class DiskState {
 
     func noteFull(_ peer: NodeID) { fullPeers[peer] = context.now }
 
+    var isAnyFull: Bool { refusesWrites || fullPeers.values.contains { context.now < $0 + Self.noticeLifetime } }
+
     /// Notifies the peers while the disk is full. Returns whether other nodes should lead.
     func announce() -> Bool {
         guard refusesWrites else {
@@ -59,7 +61,9 @@ final class DiskState {
         if storage.isDamaged { return .failed }
         if refusesWrites, !(storage.isDiskLow && operation.freesSpace) { return .full }
         if !fullPeers.isEmpty, lacksSpace(in: membership()), !fullPeersAccept(operation) { return .full }
-        return storage.isOverLimit ? .overloaded : nil
+        guard storage.isOverLimit else { return nil }
+        // On a full disk, only deletes can make the space that the write buffer needs for its flush.
+        return refusesWrites && !storage.isFarOverLimit ? nil : .overloaded
     }
 
     /// Whether there is no space for the message, which its sender then resends. All records are dropped while the
@@ -87,7 +91,7 @@ final class DiskState {
     }
 
     /// Whether the full disks of peers keep a value from reaching a write quorum.
-    private func lacksSpace(in membership: Membership) -> Bool {
+    func lacksSpace(in membership: Membership) -> Bool {
         fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime }
         guard let policy = cluster.map?.unsizedPolicy else { return false }
         let reachable = membership.everyone.filter { $0 == cluster.me || peers.connected.contains($0) }

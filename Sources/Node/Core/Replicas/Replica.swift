@@ -26,12 +26,13 @@ final class Replica {
         machine.changes(after: version, limit: limit, now: now, store: turn.store)
     }
 
-    func backUp(_ request: BackupRequest, mayBegin: Bool, now: UInt64, wall: UInt64) -> (
+    func backUp(_ request: BackupRequest, newScanBytes: Int?, now: UInt64, wall: UInt64) -> (
         reply: BackupReply, damaged: Key?
     ) {
-        machine.backUp(request, mayBegin: mayBegin, now: now, wall: wall, store: turn.store)
+        machine.backUp(request, newScanBytes: newScanBytes, now: now, wall: wall, store: turn.store)
     }
 
+    func dropLowestBackup() { machine.dropLowestBackup() }
     func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
     func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
 

@@ -5,8 +5,8 @@ import KVTransport
 
 /// Serves backup and restore requests for the partitions that this node leads.
 final class BackupRequests {
-    private static let maximumScans = 8
-
+    private let maximumScans: Int
+    private let scanBytes: Int
     private let context: CoreContext
     private let replicas: Replicas
     private let operations: OperationRunner
@@ -16,6 +16,9 @@ final class BackupRequests {
 
     init(context: CoreContext, replicas: Replicas, operations: OperationRunner, auditor: Auditor) {
         (self.context, self.replicas, self.operations, self.auditor) = (context, replicas, operations, auditor)
+        // With little memory, a few scans that can finish are better than many that overflow.
+        maximumScans = min(max(context.settings.backupBytes / PartitionMachine.backupScanBytes, 2), 8)
+        scanBytes = min(context.settings.backupBytes / maximumScans, PartitionMachine.backupScanBytes)
     }
 
     func scan(
@@ -26,9 +29,13 @@ final class BackupRequests {
             return completion(.backup(BackupReply(.notLeader)))
         }
         scanned = scanned.filter { activeScans(in: $0) > 0 }
-        let mayBegin = scanned.reduce(0) { $0 + activeScans(in: $1) } < Self.maximumScans
+        let mayBegin = scanned.reduce(0) { $0 + activeScans(in: $1) } < maximumScans
         scanned.insert(partition)
-        let (reply, damaged) = replica.backUp(request, mayBegin: mayBegin, now: context.now, wall: context.wall)
+        var (reply, damaged) = replica.backUp(
+            request, newScanBytes: mayBegin ? scanBytes : nil, now: context.now, wall: context.wall)
+        if reply.state == .busy, dropScan(for: BackupRank(request, now: context.now)) {
+            (reply, damaged) = replica.backUp(request, newScanBytes: scanBytes, now: context.now, wall: context.wall)
+        }
         // The sender polls, so nothing has to wait for the reads that the step has started.
         _ = context.prefetcher.takeMisses()
         if let damaged {
@@ -39,7 +46,7 @@ final class BackupRequests {
         // The barrier of a listing is never retried or forwarded, so it passes under the scan's ballot or not at all.
         operations.begin(
             partition, .barrier, deadline: deadline,
-            from: .listing { completion(.backup($0 == .passed ? reply : BackupReply(.waiting))) })
+            from: .listing { [reply] in completion(.backup($0 == .passed ? reply : BackupReply(.waiting))) })
     }
 
     /// Returns `.passed` if the ballot counter is at least `counter`. Otherwise it starts to raise it.
@@ -48,6 +55,16 @@ final class BackupRequests {
         guard ballot.counter < counter else { return .passed }
         replicas.step(partition, .versionFloor(counter))
         return .refused(.electing)
+    }
+
+    /// Ends the lowest scan if the new one outranks it. Its client is told `.lost`, and starts the partition again.
+    private func dropScan(for rank: BackupRank) -> Bool {
+        let candidates = scanned.sorted().compactMap { partition in
+            replicas[partition]?.machine.lowestBackup.map { (partition: partition, rank: $0) }
+        }
+        guard let lowest = candidates.min(by: { $0.rank < $1.rank }), rank.displaces(lowest.rank) else { return false }
+        replicas[lowest.partition]?.dropLowestBackup()
+        return true
     }
 
     private func activeScans(in partition: PartitionID) -> Int { replicas[partition]?.machine.activeBackups ?? 0 }

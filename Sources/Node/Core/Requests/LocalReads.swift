@@ -22,6 +22,8 @@ final class LocalReads {
     /// Beyond these limits a read blocks the event loop instead of waiting.
     private static let maximumWaiting = 1_024
     private static let maximumAttempts = 64
+    /// A barrier behind a value that no quorum has space for never passes, and a prefix delete needs the page anyway.
+    private static let fullBarrierMilliseconds: UInt64 = 500
 
     private let context: CoreContext
     private let replicas: Replicas
@@ -143,8 +145,10 @@ final class LocalReads {
             let barrier = Barrier(
                 page, count: led.count, unable: Set(partitions).subtracting(led), completion: completion)
             for partition in led {
+                let limit = operations.lacksSpace(in: partition) ? context.now + Self.fullBarrierMilliseconds : .max
                 operations.begin(
-                    partition, .barrier, deadline: deadline, from: .listing { barrier.end(partition, $0 == .passed) })
+                    partition, .barrier, deadline: min(deadline, limit),
+                    from: .listing { barrier.end(partition, $0 == .passed) })
             }
             return
         }

@@ -45,6 +45,10 @@ final class OperationRunner {
     func noteClientTraffic() { servedAt = now }
     func close(with refusal: Refusal) { closure = refusal }
 
+    func lacksSpace(in partition: PartitionID) -> Bool {
+        disk.isAnyFull && replicas[partition].map { disk.lacksSpace(in: $0.machine.state.membership) } == true
+    }
+
     // MARK: Starting
 
     func begin(
@@ -82,7 +86,7 @@ final class OperationRunner {
                 continue
             }
             router.note(id, isPrefetching: false)
-            replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: context.wall))
+            replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: wall(for: id)))
         }
     }
 
@@ -120,7 +124,12 @@ final class OperationRunner {
                 return router.note(id, isPrefetching: true)
             }
         }
-        replicas.step(partition, .operation(id: id, operation, wallMilliseconds: context.wall))
+        replicas.step(partition, .operation(id: id, operation, wallMilliseconds: wall(for: id)))
+    }
+
+    private func wall(for id: UInt64) -> UInt64 {
+        guard !replicas.expiries.holds.isEmpty, let pending = router[id] else { return context.wall }
+        return replicas.expiries.holds.wall(for: pending, at: context.wall)
     }
 
     // MARK: Ending

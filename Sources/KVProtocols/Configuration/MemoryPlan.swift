@@ -1,0 +1,73 @@
+/// Divides `limits.memory_bytes` among the pools of a process. All sizes are in bytes.
+///
+/// Each pool has its own limit, so that one kind of client cannot starve the others, and so that a request that the
+/// control port forwards to its own node does not compete with itself.
+package struct MemoryPlan: Hashable, Sendable {
+    /// The parts of a process that use memory.
+    package struct Demand: Hashable, Sendable {
+        /// 0 for a separate controller.
+        let overlayBytes: Int
+        let httpPorts: Int
+        let redisListeners: Int
+        let redisDatabases: Int
+
+        package static let controller = Demand(overlayBytes: 0, httpPorts: 1, redisListeners: 0, redisDatabases: 0)
+
+        /// The write buffer accepts peers' records up to twice its limit.
+        var writeBufferBytes: Int { 2 * overlayBytes }
+        var redisWorkBytes: Int { redisDatabases * MemoryPlan.redisWorkBytes }
+        package var minimumBytes: Int { total(\.minimum) }
+        var standardBytes: Int { total(\.standard) }
+
+        private func total(_ size: (Pool) -> Int) -> Int {
+            writeBufferBytes + redisWorkBytes + httpPorts * (size(.requests) + size(.responses))
+                + redisListeners * size(.redisBuffers) + (overlayBytes > 0 ? size(.backups) : 0)
+        }
+    }
+
+    private struct Pool {
+        let minimum: Int
+        let standard: Int
+
+        static let requests = Pool(minimum: 16 << 20, standard: 512 << 20)
+        static let responses = Pool(minimum: 16 << 20, standard: 256 << 20)
+        static let backups = Pool(minimum: 16 << 20, standard: 512 << 20)
+        /// The minimum holds the largest transaction and the largest reply of one connection.
+        static let redisBuffers = Pool(minimum: 160 << 20, standard: 256 << 20)
+    }
+
+    /// The working memory of one database's leader, which runs one request at a time, and the heap of its script.
+    private static let redisWorkBytes = (256 + 64) << 20
+
+    package let totalBytes: Int
+    /// For each HTTP port.
+    package let requestBytes: Int
+    package let responseBytes: Int
+    /// For each Redis listener.
+    package let redisBufferBytes: Int
+    package let backupBytes: Int
+
+    /// - Parameters:
+    ///   - configured: `memory_bytes`. The default leaves half of the machine to unbudgeted memory and the page cache.
+    ///   - machineBytes: the container's limit or the physical memory; `nil` if unknown.
+    package init(_ demand: Demand, configured: Int?, machineBytes: Int?) {
+        let (minimum, standard) = (demand.minimumBytes, demand.standardBytes)
+        totalBytes = max(minimum, configured ?? min(standard, (machineBytes ?? .max) / 2))
+        let scale = Double(totalBytes - minimum) / Double(standard - minimum)
+        func size(_ pool: Pool) -> Int { pool.minimum + Int(scale * Double(pool.standard - pool.minimum)) }
+        (requestBytes, responseBytes) = (size(.requests), size(.responses))
+        (redisBufferBytes, backupBytes) = (size(.redisBuffers), size(.backups))
+    }
+}
+
+extension MemoryPlan.Demand {
+    init(overlayBytes: Int, hasControlPort: Bool, redis: [RedisConfiguration]) {
+        self.init(
+            overlayBytes: overlayBytes, httpPorts: hasControlPort ? 2 : 1, redisListeners: redis.count,
+            redisDatabases: Set(redis.map(\.database)).count)
+    }
+
+    package init(_ node: NodeConfiguration) {
+        self.init(overlayBytes: node.limits.overlayBytes, hasControlPort: node.control != nil, redis: node.redis)
+    }
+}

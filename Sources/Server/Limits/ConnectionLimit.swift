@@ -1,0 +1,29 @@
+internal import KVSystem
+internal import Synchronization
+
+/// Limits the connections of read-only tokens to their `Shares` of a server's connections.
+package final class ConnectionLimit: Sendable {
+    private let shares: Mutex<Shares>
+
+    package init(_ limit: Int) { shares = Mutex(Shares(limit: limit)) }
+
+    /// Returns `nil` at the limit.
+    package func takePlace(for reader: String) -> Place? {
+        let isAdmitted = shares.locked { shares in
+            guard shares.admits(reader) else { return false }
+            shares.add(1, for: reader)
+            return true
+        }
+        return isAdmitted ? Place(self, reader) : nil
+    }
+
+    /// One connection. It counts until the last reference is released.
+    package final class Place: Sendable {
+        package let reader: String
+        private let limit: ConnectionLimit
+
+        fileprivate init(_ limit: ConnectionLimit, _ reader: String) { (self.limit, self.reader) = (limit, reader) }
+
+        deinit { limit.shares.locked { $0.add(-1, for: reader) } }
+    }
+}

@@ -1,0 +1,71 @@
+internal import KVSystem
+internal import Synchronization
+
+/// Limits the memory of one server's request bodies, or of the responses that it is building or sending.
+///
+/// Reservations succeed until the limit is reached; see `Shares`.
+package final class MemoryBudget: Sendable {
+    package static let defaultLimit = 256 << 20
+    /// This part of each lease is not counted, so small requests work while large ones are rejected. The connection
+    /// limit bounds its total.
+    package static let exemptBytes = 64 << 10
+    package static let exhaustedMessage = "the server has reached its memory limit for responses in flight; retry later"
+
+    package let limit: Int
+    private let shares: Mutex<Shares>
+    private let rejected = Atomic(0)
+
+    package init(limit: Int = MemoryBudget.defaultLimit) {
+        self.limit = limit
+        shares = Mutex(Shares(limit: limit))
+    }
+
+    package var usedBytes: Int { shares.locked { $0.total } }
+    package var rejections: Int { rejected.load(ordering: .relaxed) }
+
+    fileprivate func add(_ bytes: Int, to own: Int, for reader: String?, isForced: Bool) -> Bool {
+        let isAdmitted = shares.locked { shares in
+            guard isForced || shares.admits(reader, holding: own) else { return false }
+            shares.add(bytes, for: reader)
+            return true
+        }
+        if !isAdmitted { rejected.add(1, ordering: .relaxed) }
+        return isAdmitted
+    }
+}
+
+/// One request's share of a `MemoryBudget`, released with the last reference to it.
+public final class MemoryLease: Sendable {
+    private let budget: MemoryBudget
+    private let reader: String?
+    private let size = Mutex(0)
+
+    /// - Parameter reader: see `Shares`.
+    package init(_ budget: MemoryBudget, reader: String? = nil) { (self.budget, self.reader) = (budget, reader) }
+
+    deinit { settle(at: 0) }
+
+    /// Whether a large reservation would succeed now. If not, the caller must reject its request.
+    package func hasRoom() -> Bool { budget.add(0, to: 0, for: reader, isForced: false) }
+
+    /// Reserves additional bytes; `false` if the budget is exhausted.
+    package func add(_ bytes: Int) -> Bool { resize(isForced: false) { $0 + bytes } }
+
+    /// Reserves at least this many bytes in total; `false` if the budget is exhausted.
+    package func reserve(_ bytes: Int) -> Bool { resize(isForced: false) { max($0, bytes) } }
+
+    /// Records the size of a response that can no longer be rejected.
+    package func settle(at bytes: Int) { _ = resize(isForced: true) { _ in bytes } }
+
+    private func resize(isForced: Bool, _ newSize: (Int) -> Int) -> Bool {
+        size.locked { size in
+            let (bytes, exempt) = (newSize(size), MemoryBudget.exemptBytes)
+            let (before, after) = (max(0, size - exempt), max(0, bytes - exempt))
+            guard before == after || budget.add(after - before, to: before, for: reader, isForced: isForced) else {
+                return false
+            }
+            size = bytes
+            return true
+        }
+    }
+}

@@ -1,0 +1,37 @@
+package import KVSecurity
+
+/// Tracks the use of a pool, and keeps read-only tokens from using it up: one of them gets half of the pool, and all
+/// of them together three quarters.
+///
+/// A `reader` is the name of a read-only token, or `nil` for any other client.
+package struct Shares: Sendable {
+    package let limit: Int
+    package private(set) var total = 0
+    private var readersTotal = 0
+    private var readers: [String: Int] = [:]
+
+    package init(limit: Int) { self.limit = limit }
+
+    /// Whether the client may take more. The last amount may exceed a share, so a request of any size fits.
+    /// - Parameter own: what the same request already holds.
+    package func admits(_ reader: String?, holding own: Int = 0) -> Bool {
+        let readersLimit = limit - limit / 4
+        guard let reader else { return total - max(0, readersTotal - readersLimit) - own < limit }
+        return total - own < limit && readersTotal - own < readersLimit
+            && readers[reader, default: 0] - own < limit - limit / 2
+    }
+
+    /// - Parameter amount: negative to release.
+    package mutating func add(_ amount: Int, for reader: String?) {
+        total += amount
+        guard let reader else { return }
+        readersTotal += amount
+        let used = readers[reader, default: 0] + amount
+        readers[reader] = used > 0 ? used : nil
+    }
+}
+
+extension Grant {
+    /// The name under which `Shares` counts this client.
+    package var reader: String? { rights == .read && !isProcess ? name : nil }
+}

@@ -1,0 +1,70 @@
+internal import Glibc
+
+/// Finds how much memory this process may use.
+package enum MachineMemory {
+    /// The lowest of the physical memory and the limits of the process's control groups, in bytes.
+    package static var bytes: Int? {
+        let (pages, size) = (sysconf(Int32(_SC_PHYS_PAGES)), sysconf(Int32(_SC_PAGESIZE)))
+        let physical: Int? = pages > 0 && size > 0 ? pages * size : nil
+        return [physical, groupLimit(reading: contents)].compactMap { $0 }.min()
+    }
+
+    /// The lowest limit of the process's cgroup and its visible ancestors, in version 1 or 2.
+    /// - Parameter read: returns a file's text, or `nil` if it cannot be read.
+    package static func groupLimit(reading read: (String) -> String?) -> Int? {
+        let mounts = (read("/proc/self/mountinfo") ?? "").split(separator: "\n").compactMap(Mount.init)
+        var limits: [Int] = []
+        for line in (read("/proc/self/cgroup") ?? "").split(separator: "\n") {
+            let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
+            guard fields.count == 3, fields[1].isEmpty || fields[1].split(separator: ",").contains("memory") else {
+                continue
+            }
+            for mount in mounts where mount.isUnified == fields[1].isEmpty {
+                // "max" and the other spellings of no limit are not integers, or are huge.
+                limits += mount.limitFiles(of: fields[2]).compactMap { file in
+                    read(file)?.split(separator: "\n").first.flatMap { Int($0) }
+                }
+            }
+        }
+        return limits.filter { $0 > 0 }.min()
+    }
+
+    /// A cgroup file system that can have memory limits.
+    private struct Mount {
+        let isUnified: Bool
+        /// The group at the mount point. In a container, it is often the container's own.
+        private let root: [Substring]
+        private let point: Substring
+
+        init?(_ line: Substring) {
+            let fields = line.split(separator: " ")
+            guard let dash = fields.firstIndex(of: "-"), dash > 4, dash + 3 < fields.count else { return nil }
+            isUnified = fields[dash + 1] == "cgroup2"
+            let hasMemory = fields[dash + 1] == "cgroup" && fields[dash + 3].split(separator: ",").contains("memory")
+            guard isUnified || hasMemory else { return nil }
+            (root, point) = (fields[3].split(separator: "/"), fields[4])
+        }
+
+        func limitFiles(of group: Substring) -> [String] {
+            let path = group.split(separator: "/")
+            let below = path.starts(with: root) ? Array(path.dropFirst(root.count)) : []
+            // Above `memory.high`, the kernel throttles the process until it is as good as dead.
+            let names: [Substring] = isUnified ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"]
+            return (0...below.count).flatMap { depth in
+                names.map { ([point] + below[..<depth] + [$0]).joined(separator: "/") }
+            }
+        }
+    }
+
+    private static func contents(of path: String) -> String? {
+        let descriptor = Int32(Posix.retrying { Int(open(path, O_RDONLY | O_CLOEXEC)) })
+        guard descriptor >= 0 else { return nil }
+        defer { _ = Posix.close(descriptor) }
+        var (text, buffer): ([UInt8], [UInt8]) = ([], Array(repeating: 0, count: 4_096))
+        while true {
+            let count = Posix.retrying { read(descriptor, &buffer, 4_096) }
+            guard count > 0 else { return count == 0 ? String(decoding: text, as: UTF8.self) : nil }
+            text += buffer[..<count]
+        }
+    }
+}
