@@ -7,6 +7,9 @@ extension Node: BackupSource {
     private static let backupPageBytes = 3 << 20
     /// Well below the time after which the controller repeats a read at another node.
     private static let backupPageMilliseconds: UInt64 = 100
+    /// A step's records may take long on a slow link, and a repeated request would queue them again. A failed leader
+    /// ends the wait sooner, through its closed link.
+    private static let backupStepMilliseconds: UInt64 = 30_000
 
     public func clusterMap() async -> ClusterMap? { await core.perform { $0.cluster.map } ?? nil }
 
@@ -18,7 +21,7 @@ extension Node: BackupSource {
         while true {
             var step = BackupReply(.notLeader)
             if case .backup(let reply)? = await askLeader(
-                of: partition, .backup(partition, request), deadline: deadline)
+                of: partition, .backup(partition, request), deadline: began + Self.backupStepMilliseconds)
             {
                 step = reply
             }
