@@ -128,9 +128,11 @@ package struct JSONWriter {
             case 0x0D: bytes.append("\\r")
             case 0x09: bytes.append("\\t")
             default:
-                bytes.append("\\u00")
-                bytes.append(JSONWriter.hexadecimal(byte >> 4))
-                bytes.append(JSONWriter.hexadecimal(byte & 0xF))
+                bytes.extend(by: 6) { escape in
+                    (escape[0], escape[1]) = (UInt8(ascii: "\\"), UInt8(ascii: "u"))
+                    (escape[2], escape[3]) = (UInt8(ascii: "0"), UInt8(ascii: "0"))
+                    (escape[4], escape[5]) = (JSONWriter.hexadecimal(byte >> 4), JSONWriter.hexadecimal(byte & 0xF))
+                }
             }
         }
         if start < text.count { bytes.append(UnsafeRawBufferPointer(rebasing: text[start...])) }

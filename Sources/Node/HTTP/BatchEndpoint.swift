@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
+internal import KVLimits
 internal import KVNode
 internal import KVOperations
 internal import KVProtocols
@@ -21,6 +22,13 @@ struct BatchEndpoint {
         let items = try parse(try await request.body.collect(upTo: bounds.json))
         let answers = try await service.batch(
             items.map(\.operation), timeout: timeout, as: request.grant, lease: request.lease)
+        let bytes = answers.reduce(0) { $0 + ($1?.outcome.valueBytes ?? 0) }
+        let body = await LargeWork.run(bytes: bytes) { Self.encode(answers, to: items, lease: request.lease) }
+        return Response(
+            status: .ok, headers: [.contentType: HTTPField.json.value], body: ResponseBody(byteBuffer: body))
+    }
+
+    private static func encode(_ answers: [Answer?], to items: [NamedOperation], lease: MemoryLease) -> ByteBuffer {
         var json = JSONWriter(capacity: 64 + items.count * 128)
         json.beginObject()
         json.name("results")
@@ -30,14 +38,13 @@ struct BatchEndpoint {
             json.result(of: item) { () throws(Problem) in
                 guard let answer else { throw BatchEndpoint.answerFull }
                 // Escapes may have made the earlier values longer than their reservation.
-                if case .value = answer.outcome { try request.lease.require(length + answer.outcome.valueBytes) }
+                if case .value = answer.outcome { try lease.require(length + answer.outcome.valueBytes) }
                 return answer
             }
         }
         json.endArray()
         json.endObject()
-        return Response(
-            status: .ok, headers: [.contentType: HTTPField.json.value], body: ResponseBody(byteBuffer: json.finish()))
+        return json.finish()
     }
 
     private static let answerFull = Problem(

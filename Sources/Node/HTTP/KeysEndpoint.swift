@@ -25,7 +25,9 @@ struct KeysEndpoint {
             after: try KeysEndpoint.cursor(query), values: values, preview: preview,
             isLocal: try query.isLocal(service))
         let listing = try await service.list(wanted, as: request.grant, lease: request.lease)
-        return Response(status: .ok, headers: [.contentType: HTTPField.json.value], body: listing.body(values))
+        let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
+        let body = await LargeWork.run(bytes: bytes) { listing.body(values) }
+        return Response(status: .ok, headers: [.contentType: HTTPField.json.value], body: body)
     }
 
     static func cursor(_ query: QueryParameters) throws(Problem) -> Key? {

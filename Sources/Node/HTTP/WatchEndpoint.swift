@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
+internal import KVLimits
 internal import KVNode
 internal import KVOperations
 internal import KVProtocols
@@ -15,18 +16,38 @@ internal import NIOCore
 /// - `heartbeat`: once a second, and sooner after changes. Its id holds the client's position: sent back as
 ///   `Last-Event-ID` to any node, it resumes the stream there. Events after the last id are repeated.
 struct WatchEndpoint {
+    private struct NoMemory: Error {}
+
+    /// How long a stream waits for memory before it ends. Its client then resumes it.
+    private static let memoryPatience = Duration.seconds(2)
+
     let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
         let watch = try WatchEndpoint.parse(request)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
-        return EventStreams.response { writer in
+        return EventStreams.response { [lease = request.lease] writer in
             var script = WatchScript(values: watch.values, ids: admitted.makeIDs())
-            try await admitted.run { news in
-                if let text = script.text(of: news) { try await writer.write(text) }
-            }
+            do {
+                try await admitted.run { news in
+                    let bytes = news.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
+                    if bytes >= LargeWork.minimumBytes { try await Self.reserve(bytes, in: lease) }
+                    let text = await LargeWork.run(bytes: bytes) { script.text(of: news) }
+                    // The connection is charged for the text until it has been sent.
+                    lease.settle(at: 0)
+                    if let text { try await writer.write(text) }
+                }
+            } catch is NoMemory {}
             if let text = script.ending() { try await writer.write(text) }
+        }
+    }
+
+    private static func reserve(_ valueBytes: Int, in lease: MemoryLease) async throws {
+        let deadline = ContinuousClock.now + memoryPatience
+        while !lease.reserve(valueBytes * JSONWriter.maximumExpansion) {
+            guard ContinuousClock.now < deadline else { throw NoMemory() }
+            try await Task.sleep(for: .milliseconds(20))
         }
     }
 

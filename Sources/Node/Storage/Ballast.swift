@@ -22,6 +22,7 @@ public final class Ballast: Sendable {
     private let hand = Mutex(())
     private let short = Atomic<Bool>(false)
     private let halved = Atomic<Bool>(false)
+    private let unflushedLimit = Atomic<Int>(.max)
 
     init(_ disk: any StorageDisk, folder: String) {
         self.disk = disk
@@ -34,6 +35,19 @@ public final class Ballast: Sendable {
 
     /// Whether half of the reserve was used up, so that the rest is for deletes.
     public var isHalved: Bool { halved.load(ordering: .relaxed) }
+
+    /// How many bytes of writes may be waiting for the journal and the backend, as of the last `measureFreeSpace`.
+    ///
+    /// Accepted writes cannot be taken back. If the disk filled up under a long queue of them, they would use all of
+    /// the ballast, and leave nothing for deletes and elections. So the queue shrinks with the free space.
+    var maximumUnflushedBytes: Int { unflushedLimit.load(ordering: .relaxed) }
+
+    /// Keeps the previous result if the disk does not report its size.
+    func measureFreeSpace() {
+        guard let room = try? disk.room(in: folder), room.total > 0 else { return }
+        let least = Ballast.pieces(of: room) * Ballast.pieceBytes / 8
+        unflushedLimit.store(max(Int(clamping: room.bytes / 8), least), ordering: .relaxed)
+    }
 
     /// Frees some of the reserved space.
     /// - Parameter keepsHalf: set for writes that only take space: the other half is left to deletes.

@@ -171,6 +171,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     private func measure() -> Result<BackendStatistics, StorageError> {
         let figures = Result { () throws(StorageError) in try backend.statistics() }
         monitor.update { $0.figures = figures }
+        ballast?.measureFreeSpace()
         return figures
     }
 
@@ -191,6 +192,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
                 monitor.look { $0.batchSince = clock.monotonicNanoseconds() }
                 return monitor.look { $0.urgency } == .highest ? job.limits.times(FlushPacing.growth) : job.limits
             }
+            ballast?.measureFreeSpace()
             monitor.update { state in
                 state.error = nil
                 state.busyAttempts = 0

@@ -22,6 +22,12 @@ extension NodeStorage {
     /// remedy is an empty folder, and entries that are only in the journal would be lost with the old one.
     public var isDamaged: Bool { degradations.flushFailure == .damaged }
 
+    /// Whether clients' values should wait for a flush, because the disk may not have space for more unflushed writes.
+    package var isAheadOfFreeSpace: Bool { view.journalBytes > folder.ballast.maximumUnflushedBytes }
+
+    /// The same for peers' values, at twice the limit.
+    package var isFarAheadOfFreeSpace: Bool { view.journalBytes / 2 > folder.ballast.maximumUnflushedBytes }
+
     /// Whether peers' values should wait, because the rest of the reserved disk space is for deletes.
     public var takesDeletesOnly: Bool { folder.ballast.isHalved }
 

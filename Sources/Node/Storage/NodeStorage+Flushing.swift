@@ -59,6 +59,7 @@ extension NodeStorage {
         let isStuck = takeBackStuckFlush()
         let isMuch =
             view.active.bytes > settings.overlayLimitBytes / 4 || view.active.journalBytes > settings.overlayLimitBytes
+            || isAheadOfFreeSpace
         guard !view.isFlushing else {
             if isMuch {
                 flusher.hurry(isOver(settings.overlayLimitBytes / 2) ? .highest : .high)

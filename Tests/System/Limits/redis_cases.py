@@ -183,7 +183,7 @@ STRINGS = {
     "mset": ("MSET {out# $value}*written_values", "MSET {out# #}*written_keys", "! MSET {out# #}*too_many_writes"),
     "msetnx": ("MSETNX {new# #}*written_keys", "! MSETNX {newer# $value}*17"),
     "psetex": sets_value("PSETEX out 1 $value"),
-    "set": (*sets_value("SET $key $value GET"), "! SET $long_key 1"),
+    "set": (*sets_value("SET string $value GET"), "SET $key 1", "! SET $long_key 1"),
     "setex": sets_value("SETEX out 1000 $value"),
     "setnx": sets_value("DEL out; SETNX out $value"),
     "setrange": ("SETRANGE ~string $last_byte v", "! SETRANGE ~string $last_byte vv"),

@@ -114,6 +114,37 @@ import Testing
         storage.abandon()
     }
 
+    @Test func `unflushed writes are limited by the free space`() throws {
+        let (disk, events) = (SimulatedDisk(), EventQueue())
+        let storage = try CrashChecker.open(disk, FakeBackend(), events)
+        defer { storage.abandon() }
+        var sequence: UInt64 = 0
+        /// Flushes with this much free space, and returns how many values of 64 KiB are accepted afterwards.
+        func accepted(withFreeBytes bytes: UInt64) throws -> Int {
+            disk.state.withLock { $0.room = DiskRoom(total: 16 << 20, bytes: bytes, files: 1_000) }
+            storage.tick(nowMilliseconds: 1_000 * sequence)
+            storage.commit()
+            storage.journal.runWhileBusy()
+            while let event = events.next() { storage.handle(event) }
+            storage.flusher.runWhileBusy()
+            while let event = events.next() { storage.handle(event) }
+            for count in 0..<20 {
+                if storage.isAheadOfFreeSpace { return count }
+                sequence += 1
+                let key = try Key("key\(sequence)")
+                let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: sequence)
+                let value = [UInt8](repeating: 1, count: 64 << 10)
+                storage.put(PartitionID(0), key, Record(key: key, version: version, value: value), replacing: nil)
+            }
+            return .max
+        }
+        #expect(try accepted(withFreeBytes: 16 << 20) == .max)
+        #expect(try accepted(withFreeBytes: 4 << 20) == 8)
+        #expect(!storage.isFarAheadOfFreeSpace)
+        #expect(try accepted(withFreeBytes: 0) == 2)
+        #expect(try accepted(withFreeBytes: 2 << 20) == 4)
+    }
+
     @Test func `a flush of deletes gets room, and deletes are taken meanwhile`() throws {
         let disk = SimulatedDisk()
         disk.state.withLock { $0.room = Self.roomy }

@@ -61,7 +61,8 @@ final class DiskState {
         if storage.isDamaged { return .failed }
         if refusesWrites, !(storage.isDiskLow && operation.freesSpace) { return .full }
         if !fullPeers.isEmpty, lacksSpace(in: membership()), !fullPeersAccept(operation) { return .full }
-        guard storage.isOverLimit else { return nil }
+        // The sender retries this refusal, so the write waits for the flush.
+        guard storage.isOverLimit else { return storage.isAheadOfFreeSpace && !operation.freesSpace ? .electing : nil }
         // On a full disk, only deletes can make the space that the write buffer needs for its flush.
         return refusesWrites && !storage.isFarOverLimit ? nil : .overloaded
     }
@@ -70,14 +71,15 @@ final class DiskState {
     /// write buffer is far over its limit or the backend is corrupt, and values while only deletes fit on the disk.
     func isTooFull(for message: Message) -> Bool {
         var isClosed: Bool { storage.isFarOverLimit || storage.isDamaged }
+        var takesDeletesOnly: Bool { storage.takesDeletesOnly || storage.isFarAheadOfFreeSpace }
         return switch message {
         case .accept(_, let record), .copy(_, let record):
-            isClosed || storage.takesDeletesOnly && !record.isTombstone
+            isClosed || takesDeletesOnly && !record.isTombstone
         case .copyAll(_, let records):
-            isClosed || storage.takesDeletesOnly && !records.allSatisfy(\.record.isTombstone)
+            isClosed || takesDeletesOnly && !records.allSatisfy(\.record.isTombstone)
         case .register(let register):
             isClosed
-                || storage.takesDeletesOnly
+                || takesDeletesOnly
                     && !register.entries.allSatisfy { $0.writes.allSatisfy(\.record.isTombstone) }
         default: false
         }

@@ -54,13 +54,12 @@ final class OperationRunner {
     func begin(
         _ partition: PartitionID, _ operation: Operation, deadline: UInt64, from origin: PendingOperation.Origin
     ) {
-        let isWrite = operation.isWrite
-        if isWrite { counters.writes += 1 } else { counters.reads += 1 }
+        if operation.isWrite { counters.writes += 1 } else { counters.reads += 1 }
         noteClientTraffic()
         let pending = PendingOperation(
             partition: partition, operation: operation, begunAt: now, deadline: deadline, origin: origin,
             stage: .atMachine)
-        if let refusal = admission(operation, isWrite: isWrite, partition) {
+        if let refusal = admission() {
             return deliver((pending, .refused(refusal)), by: nil)
         }
         route(peers.newID(), pending)
@@ -90,11 +89,10 @@ final class OperationRunner {
         }
     }
 
-    private func admission(_ operation: Operation, isWrite: Bool, _ partition: PartitionID) -> Refusal? {
+    private func admission() -> Refusal? {
         if context.storage.failure != nil || cluster.refusal != nil { return .failed }
         if let closure { return closure }
-        if max(router.count, prefetch.count) >= context.settings.maximumOperations { return .overloaded }
-        return isWrite ? writeRefusal(operation, partition) : nil
+        return max(router.count, prefetch.count) >= context.settings.maximumOperations ? .overloaded : nil
     }
 
     private func writeRefusal(_ operation: Operation, _ partition: PartitionID) -> Refusal? {
@@ -117,6 +115,7 @@ final class OperationRunner {
 
     private func runHere(_ id: UInt64, _ operation: Operation, in partition: PartitionID) {
         guard let replica = replicas[partition] else { return finish(id, .refused(.notLeader(leader: nil))) }
+        if operation.isWrite, let refusal = writeRefusal(operation, partition) { return finish(id, .refused(refusal)) }
         if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
             if context.prefetcher.isBacklogged(.client) { return finish(id, .refused(.overloaded)) }
             let isBackingUp = replica.machine.activeBackups > 0
