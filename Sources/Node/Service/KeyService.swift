@@ -191,7 +191,7 @@ public final class KeyService: Sendable {
         _ prefix: [UInt8], after: Key?, pass: PrefixPass = .only, _ action: PrefixAction, timeout: Int, as grant: Grant
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
-        let scan = PrefixScan(node: node, prefix: prefix, timeout: timeout)
+        let scan = PrefixScan(node: node, prefix: prefix, timeout: timeout, among: prefixScans)
         try await prefixScans.enter(as: grant)
         defer { prefixScans.leave(as: grant) }
         return try await scan.run(from: PrefixProgress(after: after, pass: pass), deletes: action == .delete)

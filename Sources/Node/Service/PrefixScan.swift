@@ -28,6 +28,8 @@ struct PrefixScan: Sendable {
 
     private let node: any NodeService
     private let prefix: [UInt8]
+    /// The running scans share `concurrency`, so that together they leave most of `max_inflight` to other clients.
+    private let scans: ReadQueue
     /// No page starts after this time. It is early because clients give up on a read long before its timeout.
     private let lastPage: ContinuousClock.Instant
     /// No delete starts after this time, because one that is cut short has an unknown outcome.
@@ -35,9 +37,9 @@ struct PrefixScan: Sendable {
     private let deadline: ContinuousClock.Instant
 
     /// - Parameter timeout: in milliseconds.
-    init(node: any NodeService, prefix: [UInt8], timeout: Int) {
+    init(node: any NodeService, prefix: [UInt8], timeout: Int, among scans: ReadQueue) {
         let (now, limit) = (ContinuousClock.now, Duration.milliseconds(timeout))
-        (self.node, self.prefix) = (node, prefix)
+        (self.node, self.prefix, self.scans) = (node, prefix, scans)
         lastPage = now + limit / 5
         lastDelete = now + limit / 2
         deadline = now + limit
@@ -90,10 +92,11 @@ struct PrefixScan: Sendable {
 
     /// Advances the position up to the first key that may remain, and returns the most serious failure.
     private func delete(_ entries: [ListReply.Entry], _ progress: inout PrefixProgress) async -> Outcome? {
+        let concurrency = max(1, Self.concurrency / max(1, scans.running))
         let outcomes = await withTaskGroup(of: (Int, Outcome).self) { group in
             var outcomes = [Outcome](repeating: .refused(.timeout), count: entries.count)
             for (index, entry) in entries.enumerated() {
-                if index >= Self.concurrency, let (done, outcome) = await group.next() { outcomes[done] = outcome }
+                if index >= concurrency, let (done, outcome) = await group.next() { outcomes[done] = outcome }
                 guard ContinuousClock.now < lastDelete else { break }
                 group.addTask { (index, await delete(entry)) }
             }

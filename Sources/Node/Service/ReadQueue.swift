@@ -39,6 +39,8 @@ final class ReadQueue: Sendable {
         state = Mutex(State(shares: Shares(limit: concurrency)))
     }
 
+    var running: Int { state.locked { $0.shares.total } }
+
     /// Waits for a slot, which the caller must release with `leave`.
     /// - Throws: `.overloaded` if the slot became free only after `maximumWait`.
     func enter(as grant: Grant) async throws(ServiceError) {

@@ -57,6 +57,28 @@ import Testing
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a stream without memory for a large change ends before it`(hasMemory: Bool) async throws {
+        var limits = HTTPServerLimits()
+        if !hasMemory { limits.maximumResponseBytes = 0 }
+        try await withServer(limits: limits) { (http: RawHTTP, node: ScriptedNode) async throws in
+            let cursors = try (1...3).map(Self.cursor)
+            node.script.withLock {
+                $0.news = [
+                    WatchNews(isReset: true, cursor: cursors[0]),
+                    WatchNews(changes: [Self.change("small", "1")], cursor: cursors[1]),
+                    WatchNews(
+                        changes: [Self.change("large", String(repeating: "\u{1}", count: 70_000))], cursor: cursors[2]),
+                ]
+            }
+            let body = try await http("GET", "/watch").body
+            #expect(body.contains("small"))
+            #expect(body.contains(String(repeating: "\\u0001", count: 70_000)) == hasMemory)
+            let lastID = body.split(separator: "\n").last { $0.hasPrefix("id: ") }?.dropFirst(4)
+            #expect(lastID.map { Array($0.utf8) } == Base64.encodeURLSafe(cursors[hasMemory ? 2 : 1].bytes))
+        }
+    }
+
     @Test(arguments: ["7", "!", "AQcAAAAAAAAAAQ"]) func `an id that no watch has given is refused`(id: String)
         async throws
     {

@@ -14,6 +14,12 @@ struct WaitList {
         let database: Int
         let key: Bytes
         let type: ValueType
+
+        /// Several times faster for long keys than the synthesized version.
+        func hash(into hasher: inout Hasher) {
+            hasher.combine(database)
+            key.withUnsafeBytes { hasher.combine(bytes: $0) }
+        }
     }
 
     private struct Waiter {
