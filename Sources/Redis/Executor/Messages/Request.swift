@@ -124,16 +124,11 @@ package struct Request: Sendable {
 package struct Topic: Hashable, Sendable {
     package let name: Bytes
     package let isPattern: Bool
+
+    package init(_ name: Bytes, isPattern: Bool) { (self.name, self.isPattern) = (name, isPattern) }
+
     /// A subscription is looked up in several tables on the event loop, and an array hashes itself byte by byte.
-    private let nameHash: Int
-
-    package init(_ name: Bytes, isPattern: Bool) {
-        var hasher = Hasher()
-        name.withUnsafeBytes { hasher.combine(bytes: $0) }
-        (self.name, self.isPattern, nameHash) = (name, isPattern, hasher.finalize())
-    }
-
-    package func hash(into hasher: inout Hasher) { hasher.combine(nameHash) }
+    package func hash(into hasher: inout Hasher) { name.withUnsafeBytes { hasher.combine(bytes: $0) } }
 }
 
 /// The result of a request. Replies are encoded for the client.
