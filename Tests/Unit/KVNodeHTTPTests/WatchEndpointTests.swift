@@ -74,7 +74,7 @@ import Testing
             let body = try await http("GET", "/watch").body
             #expect(body.contains("small"))
             #expect(body.contains(String(repeating: "\\u0001", count: 70_000)) == hasMemory)
-            let lastID = body.split(separator: "\n").last { $0.hasPrefix("id: ") }?.dropFirst(4)
+            let lastID = body.split(whereSeparator: \.isNewline).last { $0.hasPrefix("id: ") }?.dropFirst(4)
             #expect(lastID.map { Array($0.utf8) } == Base64.encodeURLSafe(cursors[hasMemory ? 2 : 1].bytes))
         }
     }
