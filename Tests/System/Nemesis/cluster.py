@@ -19,7 +19,6 @@ from tools import Control
 HERE = os.path.dirname(os.path.abspath(__file__))
 BACKENDS = {"file": ("file",), "sqlite": ("sqlite",), "lmdb": ("lmdb",), "mixed": ("file", "sqlite", "lmdb")}
 NODES = configuration.node_names(5)
-SMALL_DISK_BYTES = 40 << 20
 
 
 class Cluster:
@@ -27,6 +26,7 @@ class Cluster:
 
     separate = (CONTROLLER,)
     """The servers that are not nodes."""
+    small_disk_bytes = 40 << 20
 
     def __init__(self, executable, folder, backend, net, tools, uses_proxy, small_disks, is_encrypted=False):
         self.executable, self.folder, self.net, self.tools = executable, folder, net, tools
@@ -64,7 +64,7 @@ class Cluster:
             disk = os.path.dirname(self.data(name))
             os.makedirs(disk)
             if name in self.small_disks:
-                subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SMALL_DISK_BYTES}", "none", disk], check=True)
+                subprocess.run(["mount", "-t", "tmpfs", f"-osize={self.small_disk_bytes}", "none", disk], check=True)
         config = self.write_configuration()
         if self.is_encrypted:
             processes.output([self.executable, "security", "init", "--config", config])
