@@ -8,8 +8,6 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Output is written in pieces of this size, so that a slow reader's progress is visible.
-    private static let writeBytes = 256 << 10
     /// A client that only closes its sending side does so right after its commands. One that does so this many
     /// milliseconds later has stopped waiting.
     private static let departureDelay: UInt64 = 500
@@ -22,6 +20,9 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var pipeline: Pipeline?
     private var context: ChannelHandlerContext?
     private var parser = RequestParser()
+    /// The output that has not been passed to the channel.
+    private var backlog = OutputQueue()
+    /// The backlog and what the channel holds.
     private var unsentBytes = 0
     private var progressAt: UInt64 = 0
     /// Whether the parser needs more input.
@@ -121,7 +122,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             session.end()
             listener.remove(session.id)
         }
-        (context, parser) = (nil, RequestParser())
+        (context, parser, backlog) = (nil, RequestParser(), OutputQueue())
         listener.noteBuffers(grewBy: -exchange(&bufferBytes, with: 0))
     }
 
@@ -133,12 +134,14 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         // Nobody would receive the element.
         if hasInputEnded, pipeline.isBlocked { return close() }
         if pipeline.takeNewRejection() { awaitPipelineEnd() }
+        var hadOutputRoom: Bool
         repeat {
+            hadOutputRoom = hasOutputRoom
             parse(into: pipeline, session)
-            pipeline.advance(maySubmit: hasOutputRoom, isInputDrained: parser.isBetweenCommands && pipelineEnd == nil)
+            pipeline.advance(maySubmit: hadOutputRoom, isInputDrained: parser.isBetweenCommands && pipelineEnd == nil)
             let isHolding = !isEnding && !hasInputEnded && pipelineEnd?.holds(replyBytes: pipeline.outputBytes) == true
-            if !isHolding { write(pipeline.takeOutput()) }
-        } while context != nil && mayParse(pipeline)
+            write(isHolding ? OutputQueue() : pipeline.takeOutput())
+        } while context != nil && (mayParse(pipeline) || !hadOutputRoom && hasOutputRoom)
         guard let context else { return }
         let isDone = pipeline.isEmpty && (isEnding || hasInputEnded && isStarved)
         if isDone && unsentBytes == 0 || hasInputEnded && pipeline.isBlocked { return close() }
@@ -199,21 +202,23 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         if count > 0 { listener.metrics.commands.count(count) }
     }
 
-    private func write(_ output: Bytes) {
-        guard let context, !output.isEmpty else { return }
-        if unsentBytes == 0 { progressAt = listener.now }
+    private func write(_ output: OutputQueue) {
+        guard context != nil else { return }
+        if unsentBytes == 0, output.count > 0 { progressAt = listener.now }
         unsentBytes += output.count
-        var (rest, isFlushing) = (ByteBuffer(bytes: output), true)
-        while let piece = rest.readSlice(length: min(rest.readableBytes, Self.writeBytes)), piece.readableBytes > 0 {
-            let length = piece.readableBytes
-            context.write(wrapOutboundOut(piece)).assumeIsolated().whenSuccess { [self] in
+        backlog.append(output)
+        // The channel gets the next piece when the socket has taken the last one.
+        while let context, unsentBytes == backlog.count, let piece = backlog.takePiece() {
+            var isFlushing = true
+            let buffer = piece.withUnsafeBytes { ByteBuffer(bytes: $0) }
+            context.writeAndFlush(wrapOutboundOut(buffer)).assumeIsolated().whenSuccess {
+                [self, length = piece.count] in
                 unsentBytes -= length
                 guard !isFlushing else { return }
                 progressAt = listener.now
                 advance()
             }
+            isFlushing = false
         }
-        context.flush()
-        isFlushing = false
     }
 }

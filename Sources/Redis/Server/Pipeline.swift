@@ -18,7 +18,7 @@ final class Pipeline {
     private var onProgress: (() -> Void)?
     private var actions: ArraySlice<Action> = []
     private var actionBytes = 0
-    private var output = Bytes()
+    private var output = OutputQueue()
     private var handle: DatabaseClient.Handle?
     /// Replaces the null reply of a command that CLIENT UNBLOCK has interrupted.
     private var interruption: CommandError?
@@ -62,10 +62,10 @@ final class Pipeline {
 
     /// Adds a published message. It must not overtake the confirmation of its subscription.
     func push(_ message: Bytes) {
-        if deferredCount > 0 { add(.reply(message)) } else { output += message }
+        if deferredCount > 0 { add(.reply(message)) } else { output.append(message) }
     }
 
-    func takeOutput() -> Bytes { exchange(&output, with: []) }
+    func takeOutput() -> OutputQueue { exchange(&output, with: OutputQueue()) }
 
     /// Whether a request has failed since the last call.
     func takeNewRejection() -> Bool { exchange(&hasNewRejection, with: false) }
@@ -173,7 +173,7 @@ final class Pipeline {
     }
 
     private func finishFirst(with reply: Bytes) {
-        if output.isEmpty { output = reply } else { output += reply }
+        output.append(reply)
         actionBytes -= Self.bytes(of: actions[actions.startIndex])
         // A slice keeps removed elements alive.
         actions[actions.startIndex] = .reply([])

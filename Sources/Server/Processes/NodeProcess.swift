@@ -67,11 +67,11 @@ package struct NodeProcess {
         let data = OpenData(folder: folder, backend: backend, changer: changer)
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         try await ServerProcess.withLoops(1) { coreLoop in
-            guard Self.httpThreads > 0 else {
-                return try await run(data, security, coreLoop.next(), coreLoop, stopOnEndOfInput)
-            }
-            try await ServerProcess.withLoops(Self.httpThreads) { httpLoops in
-                try await run(data, security, coreLoop.next(), httpLoops, stopOnEndOfInput)
+            try await ServerProcess.withLoops(Self.httpThreads, or: coreLoop) { httpLoops in
+                // One Redis client can keep its listener busy for longer than heartbeats or other databases can wait.
+                try await ServerProcess.withLoops(configuration.redis.count, or: coreLoop) { redisLoops in
+                    try await run(data, security, coreLoop.next(), httpLoops, redisLoops, stopOnEndOfInput)
+                }
             }
         }
     }
@@ -100,7 +100,7 @@ package struct NodeProcess {
 
     private func run(
         _ data: OpenData, _ security: ServerSecurity, _ coreLoop: any EventLoop, _ httpLoops: any EventLoopGroup,
-        _ stopOnEndOfInput: Bool
+        _ redisLoops: any EventLoopGroup, _ stopOnEndOfInput: Bool
     ) async throws {
         let (folder, backend) = (data.folder, data.backend)
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
@@ -116,7 +116,7 @@ package struct NodeProcess {
                     metadata: ["folder": "\(folder.path)"])
             }
             let redis = try RedisAssembly(
-                configuration, memory: memory, node: node, security: security, loops: httpLoops, logger: logger)
+                configuration, memory: memory, node: node, security: security, loops: redisLoops, logger: logger)
             let service = KeyService(
                 node: node, maximumWatches: configuration.limits.maxStreams, maximumResponseBytes: memory.responseBytes,
                 frontEndMetrics: metrics(adding: redis.metrics),

@@ -73,6 +73,14 @@ enum ServerProcess {
         try await loops.shutdownGracefully()
     }
 
+    /// Like `withLoops`, but uses `shared` if `threads` is 0.
+    static func withLoops(
+        _ threads: Int, or shared: MultiThreadedEventLoopGroup,
+        _ body: (MultiThreadedEventLoopGroup) async throws -> Void
+    ) async throws {
+        if threads > 0 { try await withLoops(threads, body) } else { try await body(shared) }
+    }
+
     /// Calls `atEnd` when the other end of standard input is closed, which also happens when the parent dies.
     private static func watchStandardInput(_ atEnd: @escaping @Sendable () -> Void) throws(StorageError) {
         try WorkerThread.detach("kv-stdin") {

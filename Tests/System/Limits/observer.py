@@ -1,10 +1,12 @@
 """The bystander and the measurements. They have their own process, so that the test's clients cannot delay them."""
 
 import contextlib
+import functools
 import itertools
 import multiprocessing
 import pathlib
 import select
+import socket
 import threading
 import time
 from dataclasses import dataclass, field
@@ -22,8 +24,8 @@ class Observations:
     """The bystander's, in seconds."""
     memory: dict = field(default_factory=dict)
     """The highest sample of each server's private memory, in bytes."""
-    turn: float = 0
-    """The most CPU seconds that an event loop used while a PING was waiting."""
+    turns: dict = field(default_factory=lambda: {"core": 0, "listener": 0})
+    """The most CPU seconds that the node's or a Redis listener's event loop used while a probe was waiting."""
 
 
 def private_bytes(pid):
@@ -32,8 +34,11 @@ def private_bytes(pid):
 
 
 def event_loops(pid):
-    threads = pathlib.Path(f"/proc/{pid}/task").iterdir()
-    return [thread for thread in threads if (thread / "comm").read_text().startswith("NIO-ELT")]
+    """The threads of the core and of the Redis listeners. SwiftNIO numbers its groups in the order of creation."""
+    names = {thread: (thread / "comm").read_text() for thread in pathlib.Path(f"/proc/{pid}/task").iterdir()}
+    groups = {thread: int(name.split("-")[2]) for thread, name in names.items() if name.startswith("NIO-ELT")}
+    numbers = {"core": min(groups.values()), "listener": max(groups.values())}
+    return {kind: [thread for thread in groups if groups[thread] == number] for kind, number in numbers.items()}
 
 
 def cpu_seconds(thread):
@@ -47,7 +52,7 @@ class Workers:
         self._cluster, self._database, self._pids = cluster, database, {}
         self._seen, self._connections, self._loops = Observations(), {}, {}
         self._keys = itertools.cycle(keys)
-        self._steps = [self._put, self._increment, self._probe_loop, self._sample_memory]
+        self._steps = [self._put, self._increment, self._probe_core, self._probe_listener, self._sample_memory]
         self._locks = [threading.Lock() for _ in self._steps]
 
     def serve(self, pipe, other_end):
@@ -98,27 +103,37 @@ class Workers:
             raise OSError(reply.text)
         self._seen.latencies["Redis"].append(time.monotonic() - began)
 
-    def _probe_loop(self, _):
-        """Nodes have no metric for the length of a turn, but a listener's event loop responds to PING in its next one.
+    def _probe_core(self, _):
+        """An invalid key is rejected without leaving the event loop. With 8 cores or more, HTTP has other loops."""
+        request = "GET /kv/%00 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+        self._probe(self._probe_core, "core", self._cluster.http.get, request.encode(), b" 400 ")
 
-        The result can miss the start of a turn, or span two. With 8 cores or more, the core has another loop."""
+    def _probe_listener(self, _):
+        self._probe(self._probe_listener, "listener", self._cluster.redis, resp.encode(["PING"]), b"PONG")
+
+    def _probe(self, step, kind, address_of, request, expected):
+        """Nodes have no metric for the length of a turn, but an event loop responds to a probe in its next one.
+
+        The result can miss the start of a turn, or span two."""
         waiting, deadline = {}, time.monotonic() + TIMEOUT
         for node in self._cluster.nodes:
             if node not in self._loops:
                 self._loops[node] = event_loops(self._pids[node])
-            connection = self._redis(self._probe_loop, node)
-            connection.send(["PING"])
-            waiting[connection.socket] = connection, {loop: cpu_seconds(loop) for loop in self._loops[node]}
+            connect = functools.partial(socket.create_connection, address_of(node), TIMEOUT)
+            connection = self._connection(step, node, connect)
+            connection.sendall(request)
+            waiting[connection] = {loop: cpu_seconds(loop) for loop in self._loops[node][kind]}
         while waiting and time.monotonic() < deadline:
             select.select(list(waiting), [], [], 0.005)
-            for socket, (connection, before) in list(waiting.items()):
+            for connection, before in list(waiting.items()):
                 # The time is read before the check, so that a delay of this process cannot inflate it.
-                used = max((cpu_seconds(loop) - start for loop, start in before.items()), default=0)
-                if select.select([socket], [], [], 0)[0]:
-                    connection.read()
-                    del waiting[socket]
+                used = max(cpu_seconds(loop) - start for loop, start in before.items())
+                if not select.select([connection], [], [], 0)[0]:
+                    self._seen.turns[kind] = max(self._seen.turns[kind], used)
+                elif expected in (response := connection.recv(1 << 16)):
+                    del waiting[connection]
                 else:
-                    self._seen.turn = max(self._seen.turn, used)
+                    raise OSError(f"unexpected response: {response[:200]}")
 
     def _sample_memory(self, _):
         for name, pid in self._pids.items():

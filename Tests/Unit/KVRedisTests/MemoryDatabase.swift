@@ -17,7 +17,8 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
     private var sequence: UInt64 = 0
 
     func waiters(for key: Bytes, in database: Int, type: ValueType, before ticket: UInt64?) -> Int { 0 }
-    func subscriptions(patterns: Bool) -> [Bytes: Int] { [:] }
+    var patterns: [Bytes: Int] { [:] }
+    var subscriptions: [[Topic: Int]] { [] }
 
     func read(_ keys: [Key]) -> [Record?] {
         reads += keys.count

@@ -4,8 +4,10 @@ package protocol CommandEnvironment: AnyObject {
     var scripts: (any ScriptEngine)? { get }
     /// The number of blocked clients that wait for the key and arrived before `ticket`.
     func waiters(for key: Bytes, in database: Int, type: ValueType, before ticket: UInt64?) -> Int
-    /// The number of clients subscribed to each channel, or to each pattern.
-    func subscriptions(patterns: Bool) -> [Bytes: Int]
+    /// The number of clients subscribed to each pattern.
+    var patterns: [Bytes: Int] { get }
+    /// For each listener, the number of its clients that subscribe to each topic.
+    var subscriptions: [[Topic: Int]] { get }
 }
 
 /// The state in which one command, transaction or script runs.

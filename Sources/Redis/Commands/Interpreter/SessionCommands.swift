@@ -56,24 +56,36 @@ enum SessionCommands {
         }
         try context.keyspace.checkLength(message.count)
         try context.publish(message, to: channel)
-        var receivers = context.environment.subscriptions(patterns: false)[channel] ?? 0
-        for (pattern, clients) in context.environment.subscriptions(patterns: true)
+        var receivers = try subscribers(of: channel, context)
+        for (pattern, clients) in context.environment.patterns
         where try Glob(pattern).matches(channel, within: context.budget) {
             receivers += clients
         }
         return .count(receivers)
     }
 
+    private static func subscribers(of channel: Bytes, _ context: CommandContext) throws -> Int {
+        let (listeners, topic) = (context.environment.subscriptions, Topic(channel, isPattern: false))
+        try context.budget.spend(listeners.count * (Work.lookup + channel.count))
+        return listeners.reduce(0) { $0 + ($1[topic] ?? 0) }
+    }
+
     private static func pubsubStatus(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let channels = context.environment.subscriptions(patterns: false)
         switch (arguments[1].keyword, arguments.count) {
         case ("channels", 2...3):
             let pattern = Glob(arguments.count == 3 ? arguments[2] : Array("*".utf8))
-            let found = try channels.keys.filter { try pattern.matches($0, within: context.budget) }
-            return .array(
-                try context.budget.sorted(found, length: \.count) { $0.lexicographicallyPrecedes($1) }.map(Reply.bulk))
-        case ("numsub", _): return .array(arguments[2...].flatMap { [.bulk($0), .count(channels[$0] ?? 0)] })
-        case ("numpat", 2): return .count(context.environment.subscriptions(patterns: true).count)
+            var found: Set<Topic> = []
+            for topic in context.environment.subscriptions.lazy.flatMap(\.keys) where !topic.isPattern {
+                try context.budget.spend(Work.lookup + topic.name.count)
+                if try pattern.matches(topic.name, within: context.budget) { found.insert(topic) }
+            }
+            let names = try context.budget.sorted(found.map(\.name), length: \.count) {
+                $0.lexicographicallyPrecedes($1)
+            }
+            return .array(names.map(Reply.bulk))
+        case ("numsub", _):
+            return .array(try arguments[2...].flatMap { [.bulk($0), .count(try subscribers(of: $0, context))] })
+        case ("numpat", 2): return .count(context.environment.patterns.count)
         default: throw CommandError.unknownSubcommand(arguments)
         }
     }

@@ -1,5 +1,5 @@
 import KVOperations
-import KVRedisCommands
+package import KVRedisCommands
 
 /// A listener's side of the protocol with its database's executor. It is shared by all connections, and confined to
 /// one thread.

@@ -23,5 +23,6 @@ final class Environment: CommandEnvironment {
         return waitList.count(for: WaitList.Target(database: database, key: key, type: type), before: ticket)
     }
 
-    func subscriptions(patterns: Bool) -> [Bytes: Int] { patterns ? listeners.patterns : listeners.channels }
+    var patterns: [Bytes: Int] { listeners.patterns }
+    var subscriptions: [[Topic: Int]] { listeners.subscriptions }
 }

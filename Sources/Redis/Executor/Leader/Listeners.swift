@@ -35,12 +35,13 @@ final class Listeners {
     /// There is one for each node, so a linear search is fast.
     private var sessions: [Session] = []
     private var random: SplitMix64
-    private(set) var channels: [Bytes: Int] = [:]
+    /// The totals over all sessions. Channels have none, so that ending a session with many of them is fast.
     private(set) var patterns: [Bytes: Int] = [:]
 
     init(seed: UInt64) { random = SplitMix64(seed: seed) }
 
     var isEmpty: Bool { sessions.isEmpty }
+    var subscriptions: [[Topic: Int]] { sessions.map(\.topics) }
 
     /// The ID of the sender's session, which is started if necessary.
     @discardableResult
@@ -67,17 +68,13 @@ final class Listeners {
     }
 
     private func set(_ topic: Topic, clients: Int, in session: Session) {
-        let change = clients - (session.topics[topic] ?? 0)
-        session.topics[topic] = clients > 0 ? clients : nil
-        let total = (topic.isPattern ? patterns[topic.name] : channels[topic.name]).map { $0 + change } ?? change
-        if topic.isPattern {
-            let before = session.patterns.count
-            session.patterns[topic.name] = clients > 0 ? Glob(topic.name) : nil
-            session.patternBytes += (session.patterns.count - before) * (topic.name.count + 16)
-            patterns[topic.name] = total > 0 ? total : nil
-        } else {
-            channels[topic.name] = total > 0 ? total : nil
-        }
+        let previous =
+            clients > 0 ? session.topics.updateValue(clients, forKey: topic) : session.topics.removeValue(forKey: topic)
+        guard topic.isPattern else { return }
+        let (before, total) = (session.patterns.count, (patterns[topic.name] ?? 0) + clients - (previous ?? 0))
+        session.patterns[topic.name] = clients > 0 ? Glob(topic.name) : nil
+        session.patternBytes += (session.patterns.count - before) * (topic.name.count + 16)
+        patterns[topic.name] = total > 0 ? total : nil
     }
 
     // MARK: Events
@@ -148,7 +145,7 @@ final class Listeners {
             now >= $0.seenAt + Self.silenceMilliseconds || $0.eventBytes > Self.maximumEventBytes
         }
         for session in ended {
-            for topic in session.topics.keys { set(topic, clients: 0, in: session) }
+            for name in session.patterns.keys { set(Topic(name, isPattern: true), clients: 0, in: session) }
             session.poll?.reply(.unknown)
         }
         sessions.removeAll { session in ended.contains { $0 === session } }

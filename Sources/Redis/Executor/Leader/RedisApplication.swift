@@ -11,10 +11,14 @@ package final class RedisApplication: PartitionApplication {
         package init(makeEngine: @escaping @Sendable () -> (any ScriptEngine)?) { self.makeEngine = makeEngine }
     }
 
+    /// A longer message may have so many arguments that decoding it would stall the event loop.
+    private static let inlineBytes: Int = 512 << 10
+
     private let host: any ApplicationHost
     private let settings: Settings
     private var random: SplitMix64
     private var executors: [(database: String, executor: Executor)] = []
+    private var isStopped: Bool = false
 
     /// - Parameter seed: must differ for each leadership, because tree IDs and page stamps are drawn from it.
     package init(host: any ApplicationHost, settings: Settings, seed: UInt64) {
@@ -22,16 +26,28 @@ package final class RedisApplication: PartitionApplication {
     }
 
     package func receive(_ request: [UInt8], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
-        guard let message = try? ListenerMessage(decoding: request), let executor = executor(of: message.database)
-        else {
-            return reply(.refused(.failed))
+        guard request.count > Self.inlineBytes else {
+            return receive(try? ListenerMessage(decoding: request), isLocal: isLocal, reply: reply)
         }
+        // Later messages may overtake this one, as they may on the network.
+        var message: ListenerMessage?
+        host.offload { _ in
+            message = try? ListenerMessage(decoding: request)
+        } then: { [self] in
+            guard !isStopped else { return reply(.refused(.notLeader(leader: nil))) }
+            receive(message.take(), isLocal: isLocal, reply: reply)
+        }
+    }
+
+    private func receive(_ message: ListenerMessage?, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
+        guard let message, let executor = executor(of: message.database) else { return reply(.refused(.failed)) }
         executor.receive(message, isLocal: isLocal, reply: reply)
     }
 
     package func advance() { for entry in executors { entry.executor.advance() } }
 
     package func stop() {
+        isStopped = true
         for entry in executors { entry.executor.stop() }
         executors = []
     }

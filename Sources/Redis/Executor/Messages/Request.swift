@@ -104,6 +104,7 @@ package struct Request: Sendable {
     /// Whether it may take too long for the node's event loop.
     var isLong: Bool {
         if case .transaction(let steps, _) = body, steps.count > 128 { return true }
+        if case .subscribe(let changes) = body { return changes.count > 128 }
         return contains { $0.command.flags.contains(.long) || $0.arguments.count > 1_024 }
     }
 
@@ -118,17 +119,6 @@ package struct Request: Sendable {
     private func contains(where isIncluded: (Call) -> Bool) -> Bool {
         if case .call(let call) = body { isIncluded(call) } else { calls.contains(where: isIncluded) }
     }
-}
-
-/// A channel or a pattern of channels.
-package struct Topic: Hashable, Sendable {
-    package let name: Bytes
-    package let isPattern: Bool
-
-    package init(_ name: Bytes, isPattern: Bool) { (self.name, self.isPattern) = (name, isPattern) }
-
-    /// A subscription is looked up in several tables on the event loop, and an array hashes itself byte by byte.
-    package func hash(into hasher: inout Hasher) { name.withUnsafeBytes { hasher.combine(bytes: $0) } }
 }
 
 /// The result of a request. Replies are encoded for the client.

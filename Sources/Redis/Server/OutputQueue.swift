@@ -1,0 +1,54 @@
+package import KVRedisCommands
+
+/// Replies in the order in which they are sent. Small ones are joined, but a large one is never copied as a whole.
+package struct OutputQueue {
+    /// The most bytes that one write to the socket takes, so that a slow reader's progress is visible.
+    package static let pieceBytes: Int = 256 << 10
+
+    private var chunks: ArraySlice<Bytes> = []
+    /// The bytes of the first chunk that have been taken.
+    private var offset: Int = 0
+    /// Follows the chunks. Most connections never need more than this.
+    private var tail: Bytes = []
+    package private(set) var count: Int = 0
+
+    package init() {}
+
+    package mutating func append(_ bytes: Bytes) {
+        count += bytes.count
+        if tail.isEmpty {
+            tail = bytes
+        } else if tail.count + bytes.count <= Self.pieceBytes {
+            tail += bytes
+        } else {
+            chunks.append(exchange(&tail, with: bytes))
+        }
+    }
+
+    /// - Parameter other: nothing may have been taken from it.
+    package mutating func append(_ other: OutputQueue) {
+        for chunk in other.chunks { append(chunk) }
+        append(other.tail)
+    }
+
+    /// Removes up to `pieceBytes`; `nil` if the queue is empty.
+    package mutating func takePiece() -> ArraySlice<UInt8>? {
+        guard count > 0 else { return nil }
+        if chunks.isEmpty {
+            guard tail.count > Self.pieceBytes else {
+                count = 0
+                return exchange(&tail, with: [])[...]
+            }
+            chunks.append(exchange(&tail, with: []))
+        }
+        let piece = chunks[chunks.startIndex][offset...].prefix(Self.pieceBytes)
+        (offset, count) = (offset + piece.count, count - piece.count)
+        if offset == chunks[chunks.startIndex].count {
+            // A slice keeps removed elements alive.
+            chunks[chunks.startIndex] = []
+            chunks.removeFirst()
+            offset = 0
+        }
+        return piece
+    }
+}
