@@ -24,6 +24,11 @@ package struct Reclaimer {
 
     /// Returns whether more work is due. If the writes are not committed, discard this value too.
     package mutating func step(in keyspace: Keyspace) throws -> Bool {
+        guard try !keyspace.isBeingRestored() else {
+            // A task may arrive before its owner, and what was garbage may be in use again.
+            self = Reclaimer()
+            return false
+        }
         guard unrecorded.tasks.isEmpty else {
             try keyspace.reclaimsImmediately ? deleteUnrecorded(in: keyspace) : recordTasks(in: keyspace)
             return true

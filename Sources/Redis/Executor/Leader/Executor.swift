@@ -33,6 +33,7 @@ final class Executor {
     /// Messages that arrived while the worker thread was busy.
     private var deferred: [() -> Void] = []
     private var reclaiming = ReclaimSchedule()
+    private var restores = RestoreWatch()
     /// Since when the replica may lack committed keys; `nil` once a barrier has shown that it has all.
     private var incompleteSince: UInt64?
     private var isBarrierPending = false
@@ -84,7 +85,9 @@ final class Executor {
         if host.now >= nextTick { tick() }
         environment.listeners.answerPolls(now: host.now)
         while state == .idle, !isStopped, host.now >= pausedUntil {
-            if incompleteSince == nil, reclaiming.isDue(now: host.now) {
+            if restores.isDue(now: host.now) {
+                checkForRestore()
+            } else if incompleteSince == nil, reclaiming.isDue(now: host.now) {
                 reclaim()
             } else if case let batches = queue.take(now: host.now), !batches.isEmpty {
                 begin(batches)
@@ -205,6 +208,7 @@ final class Executor {
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
         reclaiming.expectTasks(of: group.keyspace, after: outcome, now: host.now, wall: host.wall)
+        if isWrite, group.keyspace.records.isWritten(layout.root) { restores.expectOwnChange() }
         var again = Array(group.batches[group.replies.count...])
         for index in again.indices { again[index].isPostponed = true }
         let ran = group.batches[..<group.replies.count]
@@ -243,6 +247,25 @@ final class Executor {
         for (target, count) in readiness {
             environment.listeners.wake(environment.waitList.wake(target, count: count, now: host.now))
         }
+    }
+
+    // MARK: Restores
+
+    private func checkForRestore() {
+        let source = WatchedSource(LeaderSource(host.reader, scans: .rejected))
+        var root: Result<Version?, any Error> = .success(nil)
+        let read: () -> Transaction? = { [key = layout.root] in
+            root = Result { try source.read([key]).first??.version }
+            return nil
+        }
+        let finish: () -> Void = { [self] in
+            guard restores.hasChanged(root, now: host.now) else { return }
+            reclaiming = ReclaimSchedule()
+            wake(environment.waitList.targets.map { ($0, .max) })
+        }
+        if host.areReadsSlow { return offload(source, read) { _ in finish() } }
+        _ = read()
+        finish()
     }
 
     // MARK: Reclaiming

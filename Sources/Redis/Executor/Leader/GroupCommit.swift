@@ -92,6 +92,8 @@ final class GroupCommit {
             if record.number > batch.number { return .unknown }
             if DeduplicationRecord.mayHaveExpired(batch, now: keyspace.records.now) { return .unknown }
         }
+        // The listener retries until its timeout, and then responds with LOADING.
+        if try keyspace.isBeingRestored() { return .refused(.overloaded) }
         var (output, needsRecord) = (Bytes(), batch.mode.needsRecord)
         for (index, request) in batch.requests.prefix(conflicts.requestLimit).enumerated() {
             guard index == 0 || output.count < Self.targetBytes && !isFull else { break }

@@ -1,0 +1,33 @@
+/// Takes the place of the root while a restore writes a database's records. Every group commit and reclaim step
+/// compares the root, so none that started earlier can succeed afterwards.
+package struct RestoreMarker: Hashable, Sendable {
+    /// A root with no numbered databases, which older releases reject as corrupt.
+    private static let header: Bytes = Envelope.header(.root) + [0]
+
+    /// Equal for restores that can resume each other.
+    package let job: UInt64
+    /// Random for each run of the command.
+    package let run: UInt64
+
+    package init(job: UInt64, run: UInt64) { (self.job, self.run) = (job, run) }
+
+    package init?(stored: Bytes) {
+        guard stored.starts(with: Self.header) else { return nil }
+        var reader = ByteReader(stored, offset: Self.header.count)
+        guard let job = try? reader.varint(), let run = try? reader.varint() else { return nil }
+        self.init(job: job, run: run)
+    }
+
+    package var stored: Bytes {
+        var bytes: Bytes = Self.header
+        bytes.appendVarint(job)
+        bytes.appendVarint(run)
+        return bytes
+    }
+}
+
+extension Keyspace {
+    package func isBeingRestored() throws -> Bool {
+        try records.get(layout.root).flatMap { RestoreMarker(stored: $0.bytes) } != nil
+    }
+}
