@@ -20,7 +20,7 @@ struct BackupEndpoints {
             BackupSupport(
                 partitions: map.partitions.count,
                 isAvailable: map.level >= ClusterLevel.backups,
-                mayRaiseVersions: service.backups.mayRaiseVersions(request.grant)))
+                mayRaiseVersions: service.backups.mayRaiseVersions(request.grant), level: map.level))
     }
 
     /// `GET /backup/page`

@@ -25,8 +25,8 @@ struct KeyEndpoint {
         if let limit = key.bodyLimit(bounds) { body = try await request.body.collect(upTo: limit) }
         let (operation, keepsExpiry) = try key.call(body)
         let (answer, path) = try await service.execute(
-            operation, keepsExpiry: keepsExpiry, isTraced: key.isTraced, timeout: key.timeout, as: request.grant,
-            lease: request.lease)
+            operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: key.expiresAt != nil, isTraced: key.isTraced,
+            timeout: key.timeout, as: request.grant, lease: request.lease)
         return try key.document(of: answer, to: operation, path: path, by: service.name).response
     }
 }

@@ -28,6 +28,8 @@ struct KeyRequest {
     let formsHaveTags: Bool
     /// Whether the answer to a write tells its way through the members.
     let isTraced: Bool
+    /// The expiry time that a put states instead of a TTL, in milliseconds since 1970.
+    let expiresAt: UInt64?
     private let verb: Verb
     private let ttl: [UInt8]?
 
@@ -50,13 +52,13 @@ struct KeyRequest {
         do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
         formsHaveTags = service.level >= ClusterLevel.formTags
         guard head.query != nil else {
-            (timeout, isLocal, isTraced, ttl) = (ServiceLimits.defaultTimeout, false, false, nil)
+            (timeout, isLocal, isTraced, ttl, expiresAt) = (ServiceLimits.defaultTimeout, false, false, nil, nil)
             return
         }
         let own =
             switch verb {
             case .get: ["consistency"]
-            case .put: ["ttl", "trace"]
+            case .put: ["ttl", "expires_at", "trace"]
             case .delete, .increment: [String]()
             }
         let query = try QueryParameters(head.query, known: own + ["node", "timeout"])
@@ -64,6 +66,10 @@ struct KeyRequest {
         isLocal = try query.isLocal(service)
         isTraced = try query.boolean("trace") ?? false
         ttl = query.bytes("ttl")
+        expiresAt = try query.integer("expires_at", in: 1...Int.max).map { UInt64($0) }
+        if expiresAt != nil, ttl != nil || ValueBody.isJSON(mediaType) {
+            throw .badRequest("bad_parameter", "expires_at cannot be combined with ttl or with a JSON body")
+        }
     }
 
     private static func isIncrement(_ rest: Substring.UTF8View) -> Bool {
@@ -88,8 +94,8 @@ struct KeyRequest {
         case .put:
             let condition = try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)
             let body = try ValueBody(body, type: mediaType, queryTTL: ttl)
-            let put = Operation.put(key, value: body.value, expiresAt: ValueBody.expiry(body.ttl), condition)
-            return (put, body.keepsExpiry)
+            let expiry: UInt64 = expiresAt ?? ValueBody.expiry(body.ttl)
+            return (.put(key, value: body.value, expiresAt: expiry, condition), body.keepsExpiry)
         case .increment: return (try parseIncrement(body), false)
         }
     }

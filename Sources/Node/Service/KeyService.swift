@@ -100,12 +100,17 @@ public final class KeyService: Sendable {
     }
 
     /// Like `submit`, for callers that can wait.
+    /// - Parameter allowsAnyExpiry: lifts the limit on a put's TTL, so that a restore can write any time that Redis can.
     /// - Parameter isTraced: whether to report when each replica stored a write, which only the leader can do.
     package func execute(
-        _ operation: Operation, keepsExpiry: Bool = false, isTraced: Bool = false, timeout: Int, as grant: Grant,
-        lease: MemoryLease
+        _ operation: Operation, keepsExpiry: Bool = false, allowsAnyExpiry: Bool = false, isTraced: Bool = false,
+        timeout: Int, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> (answer: Answer, path: WritePath?) {
-        try rules.check(operation, timeout: timeout, grant)
+        if allowsAnyExpiry, case .put(let key, let value, _, let condition) = operation {
+            try rules.check(.put(key, value: value, expiresAt: 0, condition), timeout: timeout, grant)
+        } else {
+            try rules.check(operation, timeout: timeout, grant)
+        }
         if case .get(let key) = operation { return (await node.read(key, timeout: timeout) { lease.admit($0) }, nil) }
         let write = KeyWrite(
             service: node, operation: operation, keepsExpiry: keepsExpiry, isTraced: isTraced, timeout: timeout)

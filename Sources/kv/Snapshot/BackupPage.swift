@@ -7,14 +7,16 @@ package struct BackupSupport: Codable, Sendable {
     /// Whether the cluster level allows point-in-time scans and version floors.
     package let isAvailable: Bool
     package let mayRaiseVersions: Bool
+    /// The cluster level. Release 0.2.0 does not send it.
+    package let level: Int?
 
-    package init(partitions: Int, isAvailable: Bool, mayRaiseVersions: Bool) {
-        self.partitions = partitions
+    package init(partitions: Int, isAvailable: Bool, mayRaiseVersions: Bool, level: Int) {
+        (self.partitions, self.level) = (partitions, level)
         (self.isAvailable, self.mayRaiseVersions) = (isAvailable, mayRaiseVersions)
     }
 
     private enum CodingKeys: String, CodingKey {
-        case partitions
+        case partitions, level
         case isAvailable = "available"
         case mayRaiseVersions = "may_raise_versions"
     }
