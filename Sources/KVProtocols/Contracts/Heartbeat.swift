@@ -48,6 +48,12 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var setAside: [String]?
     /// When the node's certificate expires, in seconds since 1970.
     public var certificateEnd: UInt64?
+    /// When the first CA in the node's `ca.crt` expires, in seconds since 1970.
+    package var authorityEnd: UInt64?
+    /// How long before `authorityEnd` operators are warned. Every client needs the new CA, which takes time.
+    package static let authorityWarningSeconds = 90 * 86_400
+    /// The node's actions that the controller has not confirmed yet.
+    package var audit: [AuditRecord]?
     /// Present if the node joined with `kv node --join`.
     package var ticket: JoinTicket?
     /// Present in a secured cluster.
@@ -189,7 +195,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case pendingFence = "pending_fence"
         case settingsChecksum = "settings_checksum"
         case certificateEnd = "certificate_end"
-        case ticket, tokens, settings
+        case authorityEnd = "authority_end"
+        case ticket, tokens, settings, audit
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"
         case isStopping = "stopping"
@@ -233,6 +240,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     public var fence: UInt64?
     /// The cluster's tokens, if the node's differ.
     package var tokens: TokenLedger?
+    /// Whether the heartbeat's audit records are in the event log.
+    package var audited: Bool?
     /// The term of an embedded controller; `.zero` while it creates or recovers a cluster.
     package var ballot: Ballot?
     /// The sender has not judged the node: only `map` and `nextMilliseconds` apply.

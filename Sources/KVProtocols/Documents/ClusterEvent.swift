@@ -34,6 +34,8 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package static let backendChangeStarted: Kind = "backend_change_started"
         package static let backendChangeFinished: Kind = "backend_change_finished"
         package static let backendChangeFailed: Kind = "backend_change_failed"
+        /// A client performed an administrative or destructive action.
+        package static let audit: Kind = "audit"
     }
 
     package struct Severity: DocumentWord {
@@ -67,6 +69,8 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     package var keys: UInt64?
     /// The estimated space of those keys on the leaders' disks.
     package var bytes: UInt64?
+    /// Present in events of the kind `audit`.
+    package var audit: Audit?
 
     package init(
         id: UInt64, time: String, kind: Kind, severity: Severity, message: String, node: String? = nil,
@@ -83,6 +87,23 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         durationMs = figures.durationMs
         keys = figures.keys
         bytes = figures.bytes
+    }
+
+    /// Who did what. `AuditRecord` describes the fields.
+    package struct Audit: Hashable, Sendable, Codable {
+        package var id: String
+        /// ISO 8601, from the clock of the process that performed the action.
+        package var time: String
+        package var action: String
+        package var target: String?
+        package var token: String?
+        package var client: String
+        package var via: String?
+        package var outcome: String
+
+        package init(id: String, time: String, action: String, client: String, outcome: String) {
+            (self.id, self.time, self.action, self.client, self.outcome) = (id, time, action, client, outcome)
+        }
     }
 
     /// The numbers of an event; those that don't apply are `nil`.
@@ -103,7 +124,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case id, time, kind, severity, message, node, code, partition, partitions, keys, bytes
+        case id, time, kind, severity, message, node, code, partition, partitions, keys, bytes, audit
         case durationMs = "duration_ms"
     }
 }

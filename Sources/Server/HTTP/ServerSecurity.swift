@@ -8,6 +8,7 @@ public struct ServerSecurity: Sendable {
     public let certificates: ClusterCertificates?
     /// The access control; `nil` permits everything to everybody.
     public let access: AccessControl?
+    package let audit = AuditTrail()
 
     /// - Parameter access: the access control of a server without encryption.
     package init(access: AccessControl? = nil) {

@@ -3,7 +3,7 @@ import KVProtocols
 import KVSecurity
 import Logging
 
-/// Adds a joined node's ticket to its heartbeats, and synchronizes the cluster's tokens through them.
+/// Adds a joined node's ticket to its heartbeats, and exchanges the cluster's tokens and audit records through them.
 struct EnrolledLink: ControllerLink {
     let link: any ControllerLink
     let ticket: JoinTicket?
@@ -13,6 +13,7 @@ struct EnrolledLink: ControllerLink {
     /// The node names and the controller's settings in the configuration file.
     let configured: (nodes: Set<String>, settings: String)
     let logger: Logger
+    var audit = AuditTrail()
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         do {
@@ -21,7 +22,7 @@ struct EnrolledLink: ControllerLink {
             logger.warning("failed to save the cluster ID", metadata: ["error": "\(error)"])
         }
         var heartbeat = heartbeat
-        (heartbeat.ticket, heartbeat.tokens) = (ticket, access?.report)
+        (heartbeat.ticket, heartbeat.tokens, heartbeat.audit) = (ticket, access?.report, audit.batch)
         // A joined node's cluster settings are a copy, not an operator's choice to compare with the controller's.
         if ticket != nil {
             (heartbeat.policy, heartbeat.clusterName, heartbeat.settingsChecksum) = (nil, nil, nil)
@@ -34,6 +35,7 @@ struct EnrolledLink: ControllerLink {
             throw error
         }
         access?.receive(reply.tokens)
+        if reply.audited == true, let batch = heartbeat.audit { audit.confirm(batch) }
         do {
             if let map = reply.map { try peers.note(map, configured: configured.nodes) }
         } catch {

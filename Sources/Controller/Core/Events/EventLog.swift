@@ -25,12 +25,13 @@ struct EventLog {
 
     mutating func append(
         _ kind: ClusterEvent.Kind, _ severity: ClusterEvent.Severity, _ message: String, node: String?,
-        code: String? = nil, figures: ClusterEvent.Figures = ClusterEvent.Figures(), wall: Int
+        code: String? = nil, figures: ClusterEvent.Figures = ClusterEvent.Figures(),
+        audit: ClusterEvent.Audit? = nil, wall: Int
     ) -> ClusterEvent {
         var event = ClusterEvent(
             id: nextID, time: ControllerClock.text(ofWall: wall), kind: kind, severity: severity, message: message,
             node: node, figures: figures)
-        event.code = code
+        (event.code, event.audit) = (code, audit)
         nextID += 1
         events.append(event)
         if events.count > EventLog.capacity { events.removeFirst(events.count - EventLog.capacity) }

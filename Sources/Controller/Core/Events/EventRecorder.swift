@@ -23,6 +23,11 @@ final class EventRecorder {
         Self.write(event, to: logger)
     }
 
+    /// Writes no log line, because the process that performed the action has written one.
+    func append(_ audit: ClusterEvent.Audit, _ message: String) {
+        _ = eventLog.append(.audit, .info, message, node: nil, audit: audit, wall: clock.wall())
+    }
+
     func markStored() { eventLog.markStored(eventLog.dirty) }
 
     private static func write(_ event: ClusterEvent, to logger: Logger) {

@@ -21,10 +21,10 @@ struct TokenDistributor {
     /// - Returns: the ledger to send to a node that was not rejected.
     mutating func exchange(with heartbeat: Heartbeat, _ view: ClusterView) -> TokenLedger? {
         guard let report = heartbeat.tokens else { return nil }
-        // A removed node still has a valid certificate. Only a controller without a map has to rely on that alone.
+        // A removed node still has a valid certificate. Without a map, only the configuration tells who belongs.
         let isTrusted =
             view.state.node(named: heartbeat.name).map { !$0.isRemoved }
-            ?? (view.settings.nodes.contains(heartbeat.name) || view.clusterMap == nil)
+            ?? (view.settings.nodes.contains(heartbeat.name) || view.settings.nodes.isEmpty && view.clusterMap == nil)
         return isTrusted ? exchange(report) : nil
     }
 
@@ -82,6 +82,16 @@ struct TokenDistributor {
         try save(next)
     }
 
+    /// Merges a backup, so that the revocations of both sides apply. Durable on return.
+    mutating func restore(_ backup: TokenLedger, _ view: ClusterView) throws(ControllerError) {
+        let next = try currentLedger(view).merging(backup)
+        guard next.tokens.contains(where: { $0.rights == "admin" }) else {
+            throw ControllerError(.conflict, "This would leave no admin token. Add another admin token first")
+        }
+        guard next.size <= TokenLedger.maximumSize else { throw ControllerError(.conflict, Self.full) }
+        try save(next)
+    }
+
     func document(_ view: ClusterView) throws(ControllerError) -> TokensDocument {
         TokensDocument(
             tokens: try currentLedger(view).tokens.map { .init(name: $0.name, rights: $0.rights, prefix: $0.prefix) },
@@ -108,7 +118,7 @@ struct TokenDistributor {
             + (own != nil && lags(own) ? ["controller"] : [])
     }
 
-    private func currentLedger(_ view: ClusterView) throws(ControllerError) -> TokenLedger {
+    func currentLedger(_ view: ClusterView) throws(ControllerError) -> TokenLedger {
         _ = try view.currentMap()
         guard hasLevel else {
             throw ControllerError(

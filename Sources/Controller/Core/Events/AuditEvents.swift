@@ -1,0 +1,41 @@
+import KVDocuments
+import KVProtocols
+
+/// Turns audit records into events. The process that performed the action has already logged it.
+struct AuditEvents {
+    /// The end of the year 9999.
+    private static let lastMillisecond: UInt64 = 253_402_300_799_999
+
+    let store: StateStore
+
+    /// - Returns: `true` if the sender may forget the heartbeat's records, and otherwise `nil`.
+    func record(from heartbeat: Heartbeat, verdict: HeartbeatReply.Verdict) -> Bool? {
+        guard let records = heartbeat.audit, verdict == .welcome, heartbeat.cluster == store.state.cluster,
+            store.state.node(named: heartbeat.name)?.isRemoved == false
+        else { return nil }
+        return records.prefix(AuditRecord.batchSize).allSatisfy(record) ? true : nil
+    }
+
+    /// - Returns: `false` if this controller's events are not those of the cluster, so that the record must wait.
+    func record(_ record: AuditRecord) -> Bool {
+        guard let map = store.clusterMap, !store.isRetired else { return false }
+        let record = record.truncated
+        // A node repeats its records if a reply is lost.
+        let isKnown = store.events.eventLog.events.contains { $0.audit?.id == record.id }
+        guard map.level >= ClusterLevel.auditEvents, !isKnown else { return true }
+        var audit = ClusterEvent.Audit(
+            id: record.id, time: ControllerClock.text(ofWall: Int(min(record.timeMs, Self.lastMillisecond))),
+            action: record.action, client: record.client, outcome: record.outcome)
+        (audit.target, audit.token, audit.via) = (record.target.isEmpty ? nil : record.target, record.token, record.via)
+        store.events.append(audit, Self.message(of: record))
+        return true
+    }
+
+    /// The client's text comes last, so that it cannot pass for another part of the message.
+    private static func message(of record: AuditRecord) -> String {
+        let token = record.token.map { " by the token \($0)" } ?? ""
+        let outcome = record.outcome == "ok" ? "" : " (outcome \(record.outcome))"
+        let target = record.target.isEmpty ? "" : ": \(record.target)"
+        return "Audit: \(record.action)\(token) from \(record.client)\(outcome)\(target)"
+    }
+}

@@ -1,0 +1,23 @@
+import KVProtocols
+
+/// Warns in the cluster's status before the CA expires.
+enum AuthorityExpiry {
+    /// - Parameter wall: milliseconds since 1970.
+    static func notes(_ view: ClusterView, wall: Int) -> [String] {
+        let now = wall / 1_000
+        let ends: [(name: String, end: Int)] = view.state.members.compactMap { member in
+            guard let end = view.reports[member.id]?.authorityEnd.flatMap({ Int(exactly: $0) }),
+                end < now + Heartbeat.authorityWarningSeconds
+            else { return nil }
+            return (member.name, end)
+        }
+        guard let first = ends.map(\.end).min() else { return [] }
+        let names = ends.map(\.name).sorted()
+        let more = names.count > 5 ? " and \(names.count - 5) more" : ""
+        return [
+            "A CA in the ca.crt of \(names.prefix(5).joined(separator: ", "))\(more) "
+                + "\(first < now ? "expired" : "expires") on \(ControllerClock.text(ofWall: first * 1_000).prefix(10)), "
+                + "and its certificates with it. See kv security replace-ca --help"
+        ]
+    }
+}

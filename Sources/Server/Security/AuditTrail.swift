@@ -1,0 +1,47 @@
+package import KVProtocols
+internal import KVSystem
+package import Logging
+internal import Synchronization
+
+/// Logs the administrative and destructive actions of one process, and queues them for the controller's event log.
+package final class AuditTrail: Sendable {
+    /// While no controller takes the records, older ones are dropped. Their log lines remain.
+    static let capacity = 1_000
+
+    private let queue = Mutex<[AuditRecord]>([])
+
+    package init() {}
+
+    /// Writes the log line.
+    /// - Returns: the record, which the caller passes to the controller or to `enqueue`.
+    package static func log(
+        _ action: String, target: String, token: String?, client: String, via: String? = nil, isCertain: Bool,
+        to logger: Logger
+    ) -> AuditRecord {
+        let record = AuditRecord(
+            id: String(UInt64.random(in: .min ... .max), radix: 16), timeMs: Clocks.wallMilliseconds(), action: action,
+            target: target, token: token, client: client, via: via, outcome: isCertain ? "ok" : "unknown"
+        ).truncated
+        let fields: [String: String?] = [
+            "kv.audit": record.id, "action": record.action, "target": target.isEmpty ? nil : record.target,
+            "token": record.token, "client": record.client, "via": record.via, "outcome": record.outcome,
+        ]
+        logger.notice("audit", metadata: fields.compactMapValues { $0.map(Logger.MetadataValue.string) })
+        return record
+    }
+
+    package func enqueue(_ record: AuditRecord) {
+        queue.locked { queue in
+            if queue.count >= Self.capacity { queue.removeFirst() }
+            queue.append(record)
+        }
+    }
+
+    /// The oldest records for the next heartbeat; `nil` if there are none.
+    package var batch: [AuditRecord]? { queue.locked { $0.isEmpty ? nil : Array($0.prefix(AuditRecord.batchSize)) } }
+
+    package func confirm(_ batch: [AuditRecord]) {
+        let ids = Set(batch.map(\.id))
+        queue.locked { $0.removeAll { ids.contains($0.id) } }
+    }
+}
