@@ -95,6 +95,7 @@ package final class ControllerCore {
         var reply = try gatekeeper.screen(heartbeat, now: now) ?? replyToMember(heartbeat, now: now)
         if reply.verdict == .welcome { reply.tokens = distributor.exchange(with: heartbeat, view) }
         if reply.verdict == .refused { reply.tokens = distributor.revocations(for: heartbeat, view) }
+        reply.audited = AuditEvents(store: store).record(from: heartbeat, verdict: reply.verdict)
         reply.controller = number
         reply.mapEpoch = clusterMap?.epoch ?? 0
         return reply
@@ -196,6 +197,15 @@ package final class ControllerCore {
         return try tokens()
     }
 
+    func tokenLedger() throws(ControllerError) -> TokenLedger { try distributor.currentLedger(view) }
+
+    func restoreTokens(_ backup: TokenLedger) throws(ControllerError) -> TokensDocument {
+        try distributor.restore(backup, view)
+        return try tokens()
+    }
+
+    func record(_ record: AuditRecord) -> Bool { AuditEvents(store: store).record(record) }
+
     package func handOver(_ name: String) throws(ControllerError) {
         _ = try view.currentMap()
         let node = try view.member(name)
@@ -244,7 +254,9 @@ package final class ControllerCore {
         let report = HealthReport(
             view: view, wall: clock.wall(), changes: plannedChanges, admission: gatekeeper.admission,
             recovery: gatekeeper.recovery, alarm: losses.alarm, clocks: monitor.clocks, host: host,
-            storageFailure: store.failure, accessNotes: distributor.notes(view) + monitor.invitations.notes)
+            storageFailure: store.failure,
+            accessNotes: distributor.notes(view) + monitor.invitations.notes
+                + AuthorityExpiry.notes(view, wall: clock.wall()))
         return StateDocument(
             health: report.document(nodes.nodes, partitions.summary), nodes: nodes, partitions: partitions)
     }

@@ -177,7 +177,8 @@ package struct NodeProcess {
         return EnrolledLink(
             link: link, ticket: try Enrollment.read(in: directory)?.ticket, access: security.access,
             peers: KnownPeers(dataDirectory: directory), clusterID: SavedClusterID(dataDirectory: directory),
-            configured: (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedText()), logger: logger)
+            configured: (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedText()), logger: logger,
+            audit: security.audit)
     }
 
     private func makeServer(
