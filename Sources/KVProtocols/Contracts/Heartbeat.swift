@@ -72,6 +72,12 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var system: Leading?
     /// The fence of a recovery whose map the node has not received yet.
     package var pendingFence: UInt64?
+    /// Set from a restart until a controller has welcomed this process, or a peer has reached it at the node's address.
+    package var isUnconfirmed: Bool?
+    /// Set once a controller has rejected this process as a copy of a running node.
+    package var isCopy: Bool?
+    /// Set while a node without a map receives heartbeats from an existing cluster.
+    package var hearsCluster: Bool?
     /// Identifies the controller settings in the node's configuration file.
     package var settingsChecksum: UInt32?
     /// `health.reasons` repeats the messages, for controllers that predate this field.
@@ -191,6 +197,9 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case bytesReusable = "bytes_reusable"
         case latency
         case system
+        case isUnconfirmed = "unconfirmed"
+        case isCopy = "copy"
+        case hearsCluster = "hears_cluster"
         case controlAddress = "control_address"
         case pendingFence = "pending_fence"
         case settingsChecksum = "settings_checksum"
@@ -246,6 +255,10 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var ballot: Ballot?
     /// The sender has not judged the node: only `map` and `nextMilliseconds` apply.
     package var isRelay: Bool?
+    /// The receiver may be a copy of a running node. It must have no peer links until its next heartbeat has ended.
+    package var suspendsLinks: Bool?
+    /// The receiver is a copy of a running node. The rejection lasts as long as its process.
+    package var isCopy: Bool?
     /// Live members that resolve this node's name but can't reach its peer address.
     public var missedBy: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.
