@@ -195,7 +195,7 @@ let package = Package(
             "KVRedisServer", "Redis/Server",
             [
                 "KVProtocols", "KVSystem", "KVOperations", "KVNode", "KVSecurity", "KVRedisCommands", "KVRedisExecutor",
-                lifecycle, logging, nioCore, nioPosix, nioSSL,
+                "KVLimits", lifecycle, logging, nioCore, nioPosix, nioSSL,
             ]),
 
         // Controller
@@ -323,7 +323,12 @@ let package = Package(
                 logging, nioCore, nioEmbedded, nioHTTP1, nioPosix,
             ]),
         tests("KVRedisTests", ["KVRedisCommands", "KVRedisLua", "KVProtocols"]),
-        tests("KVRedisServerTests", ["KVRedisServer", "KVRedisCommands", "KVProtocols"]),
+        tests(
+            "KVRedisServerTests",
+            [
+                "KVRedisServer", "KVRedisCommands", "KVRedisExecutor", "KVProtocols", "KVOperations", "KVNode",
+                "KVSecurity", logging, nioCore, nioEmbedded,
+            ]),
         tests("KVRedisExecutorTests", ["KVRedisExecutor", "KVRedisCommands", "KVOperations", "KVProtocols"]),
         tests("KVPlacementTests", ["KVPlacement", "KVProtocols"]),
         tests("KVControllerTests", ["KVDocuments", "KVController", "KVPlacement", "KVProtocols", logging]),
