@@ -249,6 +249,7 @@ RELEASED_KV ?= $(RELEASED:%=.build/releases/%/kv)
 upgrade-test: fault-dependencies $(RELEASED_KV) ## Test rolling upgrades from the earlier releases, and rollbacks [RELEASED_KV=BINARY]
 	for old in $(RELEASED_KV); do \
 	    Tests/System/Nemesis/upgrade --old $$old; \
+	    RELEASED_KV=$$old KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/System/Compatibility/secured-upgrade; \
 	    RELEASED_KV=$$old KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/run backup -k ReleaseTests; \
 	done
 

@@ -178,6 +178,14 @@ public actor Controller {
     }
 
     package func tokens() throws(ControllerError) -> TokensDocument { try core.tokens() }
+    package func tokenLedger() throws(ControllerError) -> TokenLedger { try core.tokenLedger() }
+
+    package func restoreTokens(_ backup: TokenLedger) throws(ControllerError) -> TokensDocument {
+        try core.restoreTokens(backup)
+    }
+
+    /// Adds an audit event. Returns `false` before the first map and after retirement.
+    package func record(_ record: AuditRecord) -> Bool { core.record(record) }
 
     package func replaceToken(_ name: String, with token: TokenLedger.Token?) throws(ControllerError) -> TokensDocument
     {

@@ -71,7 +71,10 @@ struct ClusterEndpoints {
     func policy(_ request: RequestContext) async throws -> Response {
         _ = try QueryParameters(request.query, known: [])
         if request.method == .put {
-            try await service.setPolicy(try await wantedPolicy(request))
+            let policy = try await wantedPolicy(request)
+            request.audit?.target =
+                "replicas=\(policy.replicas) write_quorum=\(policy.write) read_quorum=\(policy.read)"
+            try await service.setPolicy(policy)
         } else {
             try request.allow(.get, .head, .put)
         }

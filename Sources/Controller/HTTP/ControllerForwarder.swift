@@ -36,7 +36,10 @@ struct ControllerForwarder: Sendable {
                 }
             }
             guard !isForwarded else { throw Problem.misdirected(to: nil) }
-            if let response = try await forward(request, to: location) { return response }
+            if let response = try await forward(request, to: location) {
+                request.audit?.isForwarded = true
+                return response
+            }
             guard service.expectsController, ContinuousClock.now < deadline else {
                 // A stream must end if there is an address to retry, so it is tied to having none.
                 return ending(try await local(request), onLeaving: .unknown)

@@ -62,7 +62,10 @@ public struct ControllerHTTPServer: Service {
             host: host, port: port, limits: limits, hosts: hosts, security: security,
             routes: Routes(service, passThrough, StateStreams(service: service, streams: streams)),
             eventLoopGroup: eventLoopGroup, logger: logger,
-            clusterID: { [service] in await service.clusterID() }, onBound: onBound)
+            clusterID: { [service] in await service.clusterID() },
+            gate: CertificateGate(
+                members: { [service] in await service.memberNames() }, exception: OutsiderAccess.exception),
+            deliverAudit: { [service] in await service.record($0) }, onBound: onBound)
         do {
             try await withGracefulShutdownHandler {
                 try await server.run()

@@ -42,6 +42,11 @@ extension Routes {
             Route(
                 "/tokens", label: "state", access: .admin, inputs: [.get: [], .post: [], .delete: []],
                 respond: EnrollmentEndpoints(service: service).tokens),
+            .get(
+                "/tokens/backup", label: "state", access: .admin, respond: EnrollmentEndpoints(service: service).backup),
+            Route(
+                "/tokens/restore", label: "state", access: .admin, inputs: [.post: .body],
+                respond: EnrollmentEndpoints(service: service).restore),
             Route(
                 "/internal/tokens", label: "heartbeat", access: .process, inputs: [.post: .body],
                 respond: EnrollmentEndpoints(service: service).exchange),

@@ -13,6 +13,10 @@ package protocol ControllerService: Sendable {
 
     /// In decimal; `nil` before the first map. Any request can ask for it, so it must be cheap.
     func clusterID() async -> String?
+    /// The nodes in this process's newest map.
+    func memberNames() async -> [String]
+    /// Adds an audit event. Returns `false` if this process is not the active controller.
+    func record(_ record: AuditRecord) async -> Bool
     func health() async -> HealthDocument
     func nodes() async -> NodesDocument
     func node(_ name: String) async throws -> NodeDocument
@@ -37,6 +41,9 @@ package protocol ControllerService: Sendable {
     func checkJoin(_ name: String, ticket: JoinTicket?) async throws -> JoinDocument
     func invite(_ name: String, seconds: Int) async throws -> JoinDocument
     func tokens() async throws -> TokensDocument
+    func tokenLedger() async throws -> TokenLedger
+    /// Merges the backup into the cluster's tokens.
+    func restoreTokens(_ backup: TokenLedger) async throws -> TokensDocument
     func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger?
     /// Revokes the tokens with this name, and adds `token` if there is one.
     func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument
@@ -67,4 +74,5 @@ extension ControllerService {
 
 extension Controller: ControllerService {
     package func clusterID() -> String? { clusterMap.map { String($0.cluster) } }
+    package func memberNames() -> [String] { clusterMap?.nodes.map(\.name) ?? [] }
 }

@@ -27,6 +27,9 @@ package struct EmbeddedService: ControllerService {
 
     package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
 
+    package func memberNames() -> [String] { directory.status.map?.nodes.map(\.name) ?? [] }
+    package func record(_ record: AuditRecord) async -> Bool { await controller.active()?.record(record) ?? false }
+
     package func location() async -> ControllerLocation {
         if directory.status.term != nil, await controller.active() != nil { return .here }
         guard let address = directory.current, address != directory.own else { return .unknown }
@@ -126,6 +129,11 @@ package struct EmbeddedService: ControllerService {
     }
 
     package func tokens() async throws -> TokensDocument { try await active().tokens() }
+    package func tokenLedger() async throws -> TokenLedger { try await active().tokenLedger() }
+
+    package func restoreTokens(_ backup: TokenLedger) async throws -> TokensDocument {
+        try await active().restoreTokens(backup)
+    }
 
     package func replaceToken(_ name: String, with token: TokenLedger.Token?) async throws -> TokensDocument {
         try await active().replaceToken(name, with: token)

@@ -33,15 +33,37 @@ struct EnrollmentEndpoints {
         try request.allow(.get, .head, .post, .delete)
         let parameters: [HTTPRequest.Method: [String]] = [.post: ["name", "rights", "prefix"], .delete: ["name"]]
         let query = try QueryParameters(request.query, known: parameters[request.method] ?? [])
-        guard request.grant != .everything else {
-            throw Problem(
-                .conflict, "conflict", "this cluster does not use tokens; set cluster.security_folder to enable them")
-        }
+        try requireSecurity(request)
         switch request.method {
         case .post: return try await addToken(query)
         case .delete: return try JSON.response(await service.replaceToken(name(in: query), with: nil))
         default: return try JSON.response(await service.tokens())
         }
+    }
+
+    func backup(_ request: RequestContext) async throws -> Response {
+        try requireSecurity(request)
+        return try JSON.response(await service.tokenLedger())
+    }
+
+    func restore(_ request: RequestContext) async throws -> Response {
+        try request.allow(.post)
+        _ = try QueryParameters(request.query, known: [])
+        try requireSecurity(request)
+        let body = try await request.body.collect(upTo: 2 * TokenLedger.maximumSize)
+        let backup: TokenLedger
+        do { backup = try JSON.decode(TokenLedger.self, from: body) } catch {
+            throw Problem.badRequest("bad_parameter", "the body must be a response of GET /tokens/backup")
+        }
+        if let problem = backup.backupProblem { throw Problem.badRequest("bad_parameter", problem) }
+        request.audit?.target = "tokens=\(backup.tokens.count) revocations=\(backup.revoked.count)"
+        return try JSON.response(await service.restoreTokens(backup))
+    }
+
+    private func requireSecurity(_ request: RequestContext) throws(Problem) {
+        guard request.grant == .everything else { return }
+        throw Problem(
+            .conflict, "conflict", "this cluster does not use tokens; set cluster.security_folder to enable them")
     }
 
     /// Synchronizes the tokens of a retired controller, which still authenticates clients but sends no heartbeats.

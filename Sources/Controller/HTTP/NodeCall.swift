@@ -41,6 +41,7 @@ struct NodeCall: Sendable {
         fields =
             passed.compactMap { name in request.headers[name].map { (name: name.rawName, value: $0) } }
             + [(name: HTTPField.Name.requestID.rawName, value: request.id)]
+        if let audit = request.audit { fields.append((name: AuditedRequest.clientHeader, value: audit.client)) }
         deadline = .now() + TimeAmount(policy.totalTime ?? target.timeout + NodeCall.grace)
     }
 

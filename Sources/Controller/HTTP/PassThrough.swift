@@ -44,6 +44,7 @@ final class PassThrough: Sendable {
         // A write can only be rejected before it is forwarded.
         if !call.isRead, call.hasGets, !request.lease.hasRoom() { throw Problem.responsesFull }
         let response = try await ask(call, nodes)
+        request.audit?.isForwarded = true
         if call.isRead { try request.lease.require(response.body.contentLength ?? 0) }
         return response
     }

@@ -2,6 +2,7 @@ internal import HTTPTypes
 internal import HummingbirdCore
 public import KVHTTP
 public import KVNode
+internal import KVProtocols
 package import KVService
 public import Logging
 public import NIOCore
@@ -52,7 +53,10 @@ public struct NodeHTTPServer: Service {
             host: host, port: port, limits: limits, hosts: hosts, security: security, routes: routes,
             responses: service.responses,
             eventLoopGroup: eventLoopGroup, logger: logger,
-            clusterID: { await service.status().clusterID.map { String($0) } }, onBound: onBound)
+            clusterID: { await service.status().clusterID.map { String($0) } },
+            // The only error is that there is no map yet.
+            gate: CertificateGate(members: { (try? await service.backups.map())?.nodes.map(\.name) ?? [] }),
+            onBound: onBound)
     }
 
     /// Makes clients open new connections, which may lead to other nodes. To be called when the process was told to

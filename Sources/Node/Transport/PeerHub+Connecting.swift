@@ -56,6 +56,7 @@ extension PeerHub {
         channel.closeFuture.assumeIsolated().whenComplete { _ in self.connections[key] = nil }
         return channel.eventLoop.makeCompletedFuture {
             let pipeline = channel.pipeline.syncOperations
+            certificates?.track(channel, isPeer: true)
             if let certificates { try pipeline.addHandler(certificates.peerHandler(isAccepted: isStranger)) }
             try pipeline.addHandler(connection)
         }

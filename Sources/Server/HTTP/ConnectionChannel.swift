@@ -28,6 +28,7 @@ struct ConnectionChannel: ServerChildChannel {
         common.windingDown.socketOpened()
         channel.closeFuture.whenComplete { [common] _ in common.windingDown.socketClosed() }
         if let certificates = common.security.certificates {
+            certificates.track(channel, isPeer: false)
             do {
                 let pipeline = channel.pipeline.syncOperations
                 try pipeline.addHandlers([EncryptionGuard(common), certificates.httpHandler()])

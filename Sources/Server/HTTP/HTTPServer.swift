@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 package import KVLimits
+package import KVProtocols
 internal import KVSecurity
 package import Logging
 package import NIOCore
@@ -23,11 +24,14 @@ package struct HTTPServer: Service {
     ///   - hosts: the names by which clients may call this server.
     ///   - responses: the budget that the fast paths of `routes` use, if there are any.
     ///   - clusterID: looks up the ID with which `KV-Cluster-ID` is compared; `nil` without a cluster map.
+    ///   - deliverAudit: adds a record to the event log. If it returns `false`, the next heartbeat takes the record.
     ///   - onBound: receives the port before the first request is answered.
     package init(
         host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts = AcceptedHosts(),
         security: ServerSecurity, routes: Routes, responses: MemoryBudget? = nil, eventLoopGroup: any EventLoopGroup,
         logger: Logger, clusterID: @escaping @Sendable () async -> String? = { nil },
+        gate: CertificateGate = CertificateGate(),
+        deliverAudit: @escaping @Sendable (AuditRecord) async -> Bool = { _ in false },
         onBound: @escaping @Sendable (Int) async -> Void
     ) {
         self.host = host
@@ -39,7 +43,8 @@ package struct HTTPServer: Service {
             limits: limits, hosts: hosts,
             metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses, bodies: bodies),
             security: security, responses: responses, bodies: bodies,
-            readerConnections: ConnectionLimit(limits.maximumConnections), cluster: ClusterGuard(clusterID))
+            readerConnections: ConnectionLimit(limits.maximumConnections), cluster: ClusterGuard(clusterID),
+            gate: gate, deliverAudit: deliverAudit)
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
         self.onBound = onBound
@@ -123,6 +128,11 @@ package struct HTTPServer: Service {
             try OriginGuard.check(request, common.hosts)
             try request.requirePlainBody()
             request.admit(try await common.security.admit(request, route.access, over: channel), to: route, common)
+            if let certificates = common.security.certificates, request.grant.isProcess,
+                let response = try await common.gate.check(&request, route.access, over: channel, certificates)
+            {
+                return response
+            }
             if common.security.access != nil, route.access != .nothing, try await !assign(channel, to: request.grant) {
                 request.endsConnection = true
                 throw Problem.tooManyConnections
@@ -133,7 +143,7 @@ package struct HTTPServer: Service {
                 }
             }
             try await route.inputs(of: request.method)?.check(request)
-            let response = try await route.respond(request)
+            let response = try await perform(&request, route, channel)
             let length = response.body.contentLength ?? 0
             // Other methods may have changed something by now: their endpoints reserve memory before they do.
             if request.method == .get { try request.lease.require(length) }
@@ -149,6 +159,17 @@ package struct HTTPServer: Service {
             )
             .response(requestID: request.id)
         }
+    }
+
+    private func perform(_ request: inout RequestContext, _ route: Route, _ channel: any Channel) async throws
+        -> Response
+    {
+        guard let audit = AuditedRequest(request.method, path: request.path, query: request.query) else {
+            return try await route.respond(request)
+        }
+        try await audit.identify(request, over: channel, common)
+        request.audit = audit
+        return try await audit.perform(request, route, common, logger)
     }
 
     private func assign(_ channel: any Channel, to grant: Grant) async throws -> Bool {

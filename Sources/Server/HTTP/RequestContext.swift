@@ -26,6 +26,9 @@ package struct RequestContext {
     package internal(set) var isStillGranted: @Sendable () -> Bool = { true }
     package var streamClient: EventStreams.Client { .init(grant: grant, isStillGranted: isStillGranted) }
 
+    /// Set for an administrative or destructive request.
+    package internal(set) var audit: AuditedRequest?
+
     /// Whether the connection closes after the response.
     var endsConnection = false
 

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import KVLimits
+internal import KVProtocols
 internal import KVSecurity
 internal import NIOCore
 
@@ -15,6 +16,8 @@ struct ServerCommons: Sendable {
     let processBodies = MemoryBudget(limit: 16 << 20)
     var readerConnections = ConnectionLimit(.max)
     var cluster = ClusterGuard()
+    var gate = CertificateGate()
+    var deliverAudit: @Sendable (AuditRecord) async -> Bool = { _ in false }
     let requestIDs = RequestIDs()
     let dates = DateField()
     let windingDown = WindingDown()

@@ -54,6 +54,7 @@ struct HTTPControllerLink: ControllerLink {
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         var heartbeat = heartbeat
         heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.end.timeIntervalSince1970)) }
+        heartbeat.authorityEnd = certificates.map { UInt64(max(0, $0.authorityEnd.timeIntervalSince1970)) }
         if let error = access?.reloadError {
             heartbeat.health.reasons.append("cannot reload its tokens, so revoked tokens stay valid: \(error)")
         }

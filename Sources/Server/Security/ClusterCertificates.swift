@@ -1,4 +1,5 @@
 public import Foundation
+internal import KVProtocols
 internal import KVSystem
 public import Logging
 public import NIOCore
@@ -8,13 +9,15 @@ internal import Synchronization
 /// The certificate of one process, and the authority that issues those of its cluster.
 ///
 /// The folder holds `ca.crt`, and `NAME.crt` and `NAME.key` of this process. A certificate of that authority proves
-/// membership of the cluster, as the authority is used for nothing else. Renewed files are applied while the process
+/// a process's name, and the cluster map decides whether that is a member. Renewed files are applied while the process
 /// runs: see `follow`.
 public final class ClusterCertificates: Sendable {
     /// The content of the files, as of the last time that they matched each other.
     private struct Content {
         var client: TLSConfiguration
         var end: Date
+        var authorityEnd: Date
+        var authorityKeys: Set<[UInt8]>
         var http: NIOSSLContext
         var peerServer: NIOSSLContext
         var peerClient: NIOSSLContext
@@ -24,11 +27,14 @@ public final class ClusterCertificates: Sendable {
     private static let pause = Duration.seconds(2)
     private static let day: TimeInterval = 24 * 3_600
 
+    /// The name of this process.
+    package let name: String
     private let paths: [String]
     /// The files' stamps when they were first read, as they may change before `follow` begins.
     private let firstStamps: [[Int64]]
     private let content: Mutex<Content>
     private let renewals = Atomic(0)
+    private let connections = TrustedConnections()
 
     /// The configuration for clients of this cluster's HTTP servers: it presents the own certificate, and requires the
     /// server's to have the requested name or address.
@@ -38,9 +44,12 @@ public final class ClusterCertificates: Sendable {
     public var renewedClient: TLSConfiguration? { renewals.load(ordering: .relaxed) == 0 ? nil : client }
     /// When the own certificate expires.
     public var end: Date { content.locked { $0.end } }
+    /// When the first CA expires, in `ca.crt` or in the chain of the own certificate.
+    package var authorityEnd: Date { content.locked { $0.authorityEnd } }
 
     /// - Throws: `SecurityError` also when others may read the key.
     public init(folder: String, name: String) throws(SecurityError) {
+        self.name = name
         paths = ["\(folder)/ca.crt", "\(folder)/\(name).crt", "\(folder)/\(name).key"]
         firstStamps = paths.map(SecretFile.stamp)
         content = Mutex(try ClusterCertificates.read(paths))
@@ -70,11 +79,17 @@ public final class ClusterCertificates: Sendable {
             peer.certificateVerification = .noHostnameVerification
             peer.minimumTLSVersion = .tlsv13
             return Content(
-                client: client, end: Date(timeIntervalSince1970: TimeInterval(chain.first?.notValidAfter ?? 0)),
+                client: client, end: end(of: chain.prefix(1)), authorityEnd: end(of: authority + chain.dropFirst()),
+                authorityKeys: Set(try authority.map { try $0.extractPublicKey().toSPKIBytes() }),
                 http: http, peerServer: peerServer, peerClient: try NIOSSLContext(configuration: peer), remark: remark)
         } catch {
             throw SecurityError(path: paths[2], "is not a valid private key for \(paths[1]): \(error)")
         }
+    }
+
+    /// The earliest expiry.
+    static func end(of certificates: some Sequence<NIOSSLCertificate>) -> Date {
+        Date(timeIntervalSince1970: TimeInterval(certificates.map(\.notValidAfter).min() ?? 0))
     }
 
     /// Applies renewed files within seconds, for new connections, and warns daily when the certificate expires soon or
@@ -92,10 +107,13 @@ public final class ClusterCertificates: Sendable {
             seen = now
             do {
                 let renewed = try ClusterCertificates.read(paths)
-                content.locked { $0 = renewed }
+                let previous = content.locked { exchange(&$0, with: renewed) }
                 renewals.add(1, ordering: .relaxed)
                 toldAt = .distantPast
                 logger.notice("certificate reloaded", metadata: ["end": "\(renewed.end)"])
+                guard !previous.authorityKeys.isSubset(of: renewed.authorityKeys) else { continue }
+                connections.distrustAll()
+                logger.notice("a CA was removed: closing the connections that were authenticated by certificate")
             } catch {
                 logger.error(
                     "failed to reload the certificate; the previous one stays in use", metadata: ["error": "\(error)"])
@@ -104,8 +122,15 @@ public final class ClusterCertificates: Sendable {
     }
 
     private func tellOfEnd(_ logger: Logger, _ toldAt: inout Date) {
-        let (now, end) = (Date(), end)
-        guard end < now + SecurityFolder.renewalTime, now >= toldAt + ClusterCertificates.day else { return }
+        let (now, end, authorityEnd) = (Date(), end, authorityEnd)
+        guard now >= toldAt + ClusterCertificates.day else { return }
+        if authorityEnd < now + TimeInterval(Heartbeat.authorityWarningSeconds) {
+            toldAt = now
+            logger.warning(
+                "a CA \(authorityEnd < now ? "has expired" : "expires soon"); see `kv security replace-ca --help`",
+                metadata: ["end": "\(authorityEnd)"])
+        }
+        guard end < now + SecurityFolder.renewalTime else { return }
         toldAt = now
         let state = end < now ? "has expired, so peers and clients reject it" : "expires soon"
         logger.warning(
@@ -134,7 +159,7 @@ public final class ClusterCertificates: Sendable {
         return client
     }
 
-    private static func certificates(_ path: String) throws(SecurityError) -> [NIOSSLCertificate] {
+    static func certificates(_ path: String) throws(SecurityError) -> [NIOSSLCertificate] {
         try SecretFile.inspect(path)
         do {
             let found = try NIOSSLCertificate.fromPEMFile(path)
@@ -152,6 +177,12 @@ public final class ClusterCertificates: Sendable {
     public static func identity(_ name: String) -> String { "urn:kv:process:\(name)" }
 
     // MARK: Connections
+
+    /// Closes the connection when a CA is removed, if it relies on a certificate. Call it before creating the handler.
+    package func track(_ channel: any Channel, isPeer: Bool) { connections.add(channel, isPeer: isPeer) }
+
+    /// Whether no CA has been removed since the call to `track`.
+    package func isTrusted(_ channel: any Channel) -> Bool { connections.contains(channel) }
 
     /// Encrypts a connection of an HTTP server. Clients may have a certificate.
     public func httpHandler() -> NIOSSLServerHandler { NIOSSLServerHandler(context: content.locked { $0.http }) }

@@ -19,6 +19,7 @@ public struct SecurityFolder: Sendable {
 
     private static let authorityDays = 3_650
     private static let memberDays = 730
+    package static let certificateLifetime = TimeInterval(memberDays * 24 * 3_600)
     /// Certificates that expire within this time are renewed, and processes warn of them.
     public static let renewalTime: TimeInterval = 30 * 24 * 3_600
     private static let newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
@@ -54,6 +55,38 @@ public struct SecurityFolder: Sendable {
     /// Creates the authority of one cluster, unless it exists.
     public func makeAuthority(cluster: String) throws(SecurityError) {
         guard !has("ca.crt") else { return }
+        try makeAuthority(cluster: cluster, file: "ca")
+    }
+
+    /// When the CA that signs new certificates expires. It is the first one in `ca.crt`.
+    package func authorityEnd() throws(SecurityError) -> Date {
+        ClusterCertificates.end(of: try ClusterCertificates.certificates("\(path)/ca.crt").prefix(1))
+    }
+
+    /// Makes a new CA the one that signs certificates, and keeps the others in `ca.crt`. Repeat it if it is interrupted.
+    package func addAuthority(cluster: String) throws(SecurityError) {
+        let old = try read("ca.crt")
+        defer { ["ca.new.crt", "ca.new.key"].forEach(remove) }
+        try makeAuthority(cluster: cluster, file: "ca.new")
+        try write(read("ca.new.key"), to: "ca.key")
+        try write(read("ca.new.crt") + old, to: "ca.crt")
+    }
+
+    /// Keeps only the first CA in `ca.crt`.
+    /// - Throws: if that CA has not signed the certificate of one of the processes.
+    package func removeOldAuthorities(members: [String]) throws(SecurityError) {
+        defer { remove("ca.new.crt") }
+        try openssl(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
+        for name in members where try run(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]).status != 0 {
+            throw SecurityError(
+                path: "\(path)/\(name).crt",
+                "is not a valid certificate of the new CA; run `kv security init --renew` and copy the new files first")
+        }
+        try write(read("ca.new.crt"), to: "ca.crt")
+    }
+
+    /// The subject is unique, because TLS libraries look up the CAs of a bundle by subject.
+    private func makeAuthority(cluster: String, file: String) throws(SecurityError) {
         let settings = try settings(
             """
             [req]
@@ -62,6 +95,7 @@ public struct SecurityFolder: Sendable {
             prompt = no
             [name]
             CN = kv cluster \(cluster)
+            OU = \(UInt32.random(in: .min ... .max))
             [authority]
             basicConstraints = critical, CA:TRUE, pathlen:0
             keyUsage = critical, keyCertSign, cRLSign
@@ -71,10 +105,10 @@ public struct SecurityFolder: Sendable {
         try openssl(
             ["req", "-x509"] + SecurityFolder.newKey
                 + [
-                    "-days", "\(SecurityFolder.authorityDays)", "-config", settings, "-keyout", "ca.key", "-out",
-                    "ca.crt",
+                    "-days", "\(SecurityFolder.authorityDays)", "-config", settings, "-keyout", "\(file).key",
+                    "-out", "\(file).crt",
                 ])
-        try SecretFile.restrict("\(path)/ca.key")
+        try SecretFile.restrict("\(path)/\(file).key")
     }
 
     /// - Parameter anew: whether to replace a certificate that is still valid for longer.

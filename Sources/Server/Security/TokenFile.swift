@@ -25,9 +25,9 @@ public struct TokenFile: Sendable {
         var changed: UInt64?
     }
 
-    public private(set) var entries: [Entry]
+    public internal(set) var entries: [Entry]
     /// The fingerprints of the tokens that were removed or replaced.
-    private(set) var revoked: [String] = []
+    var revoked: [String] = []
     /// When `write` last wrote the file, in milliseconds since 1970; `nil` if another program created it.
     private(set) var changed: UInt64?
 

@@ -87,6 +87,7 @@ struct Invite: AsyncParsableCommand {
                 ran, or set --security-dir
                 """)
         }
+        try folder.checkAuthority()
         try folder.invite(
             .init(name: name, hosts: [address.lowercased(), "localhost", "127.0.0.1", "::1"] + sharedHosts))
         return try .init(

@@ -16,7 +16,10 @@ struct Security: AsyncParsableCommand {
             KV_CONFIG, which take precedence over KV_URL, they edit tokens.json, and a process that reads this file \
             distributes the change.
             """,
-        subcommands: [Initialise.self, AddToken.self, RemoveToken.self, ListTokens.self])
+        subcommands: [
+            Initialise.self, AddToken.self, RemoveToken.self, ListTokens.self, SaveTokens.self, RestoreTokens.self,
+            ReplaceAuthority.self,
+        ])
 
     /// The folder with certificates and tokens.
     struct Place: ParsableArguments {
@@ -50,8 +53,8 @@ struct Security: AsyncParsableCommand {
             let (cluster, folder) = try place.load()
             try folder.create()
             try folder.makeAuthority(cluster: cluster.name)
-            let invited = try folder.invitedMembers().filter { cluster.node(named: $0.name) == nil }
-            for process in cluster.securityMembers + invited where try folder.makeCertificate(process, anew: renew) {
+            try folder.checkAuthority()
+            for process in try folder.processes(of: cluster) where try folder.makeCertificate(process, anew: renew) {
                 Output.note("created \(folder.path)/\(process.name).crt")
             }
             if !folder.has("tokens.json") {
@@ -135,6 +138,13 @@ struct Security: AsyncParsableCommand {
             }
             table.print()
         }
+    }
+}
+
+extension SecurityFolder {
+    /// The configured and the invited processes.
+    func processes(of cluster: ClusterConfiguration) throws -> [Member] {
+        cluster.securityMembers + (try invitedMembers()).filter { cluster.node(named: $0.name) == nil }
     }
 }
 

@@ -12,6 +12,9 @@ protocol TokenStore {
     /// Prints the new token.
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws
     func revoke(_ name: String) async throws
+    func backup() async throws -> TokenLedger
+    /// - Returns: the number of valid tokens afterwards.
+    func restore(_ backup: TokenLedger) async throws -> Int
 }
 
 struct TokenOptions: ParsableArguments {
@@ -44,13 +47,37 @@ private struct ClusterTokens: TokenStore {
 
     func revoke(_ name: String) async throws { try await change(.delete, name, []) }
 
-    /// Waits until the timeout for all processes to apply the change, so that a script can rely on it.
+    func backup() async throws -> TokenLedger {
+        try await awaitCollection()
+        return try await client.document("/tokens/backup", as: TokenLedger.self)
+    }
+
+    func restore(_ backup: TokenLedger) async throws -> Int {
+        try await awaitCollection()
+        let response = try await client.request(
+            .post, "/tokens/restore", headers: [("content-type", "application/json")],
+            body: Array(JSONEncoder().encode(backup)))
+        let document = try client.decode(TokensDocument.self, from: response)
+        try await awaitProcesses(document)
+        return document.tokens.count
+    }
+
     private func change(_ method: Transport.Method, _ name: String, _ parameters: [(String, String?)]) async throws {
-        // A new cluster needs a few heartbeats to collect its tokens.
-        _ = try await Retry(for: .milliseconds(target.timeout)).run(explanation: { $0 }, { try await list() })
+        try await awaitCollection()
         let response = try await client.request(method, target.query("/tokens", [("name", name)] + parameters))
-        var document = try client.decode(TokensDocument.self, from: response)
+        let document = try client.decode(TokensDocument.self, from: response)
         if let token = document.token { Output.line(token) }
+        try await awaitProcesses(document)
+    }
+
+    /// A new cluster needs a few heartbeats to collect its tokens.
+    private func awaitCollection() async throws {
+        _ = try await Retry(for: .milliseconds(target.timeout)).run(explanation: { $0 }, { try await list() })
+    }
+
+    /// Waits until the timeout for all processes to apply the change, so that a script can rely on it.
+    private func awaitProcesses(_ response: TokensDocument) async throws {
+        var document = response
         let deadline = ContinuousClock.now + .milliseconds(target.timeout)
         while !document.lagging.isEmpty, ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(100))
@@ -88,12 +115,50 @@ private struct LocalTokens: TokenStore {
 
     /// The file's tokens, and those that this machine's processes have received from the cluster.
     private func valid(with file: TokenFile) -> [TokenLedger.Token] {
+        received(with: file)?.tokens ?? file.entries.map(\.token)
+    }
+
+    /// `nil` if no process on this machine has received the cluster's tokens.
+    private func received(with file: TokenFile) -> TokenLedger? {
         var ledger: TokenLedger?
         for var replica in replicas(warns: true) {
             replica.absorb(file)
             ledger = replica.ledger.merging(ledger)
         }
-        return ledger?.tokens ?? file.entries.map(\.token)
+        return ledger
+    }
+
+    func backup() throws -> TokenLedger {
+        let file = try TokenFile(path: path)
+        if let ledger = received(with: file) { return ledger }
+        Output.note("warning: only the tokens in \(path) are known on this machine; use --url to save the cluster's")
+        return file.ledger
+    }
+
+    func restore(_ backup: TokenLedger) async throws -> Int {
+        var file = try TokenFile(path: path)
+        let running = received(with: file)
+        let known = running ?? file.ledger
+        let merged = known.merging(backup)
+        guard merged.tokens.contains(where: { $0.rights == "admin" }) else {
+            throw CommandFailure(.error, "this would leave no admin token; add another admin token first")
+        }
+        let skipped = file.restore(backup, known: known)
+        try file.write(to: path)
+        if running == nil {
+            Output.note("copy \(path) to every machine of the cluster")
+        } else {
+            try await confirm(revocationOf: known.tokens.filter { merged.revoked.contains($0.fingerprint) })
+        }
+        guard skipped.isEmpty else {
+            throw CommandFailure(
+                .error,
+                """
+                restored all but \(skipped.joined(separator: ", ")), because \(path) has other tokens with these names; \
+                run the command again with --url when the cluster is up
+                """)
+        }
+        return merged.tokens.count
     }
 
     func list() throws -> [TokensDocument.Token] {

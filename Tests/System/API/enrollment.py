@@ -35,5 +35,8 @@ def ask_everything(folder, record):
         eventually(lambda: not ask("GET", "/tokens", 200).content["lagging"], "the new token")
         for method, target in (("GET", "/tokens"), ("POST", "/tokens?name=more"), ("POST", "/join?name=more")):
             ask(method, target, 403, "forbidden", headers={"Authorization": f"Bearer {reader}"})
+        backup = ask("GET", "/tokens/backup", 200).content
         ask("DELETE", "/tokens?name=app", 200)
+        ask("POST", "/tokens/restore", 200, body=backup)
+        ask("GET", "/events", 200)
         ask("DELETE", "/tokens?name=app", 409, "conflict")

@@ -13,6 +13,7 @@ final class ScriptedController: ControllerService {
         var asked: [String] = []
         var error: ControllerError?
         var age = 0
+        var audited: [AuditRecord] = []
         var obstacle: String?
         /// Each is reported once, except the last.
         var locations: [ControllerLocation] = [.here]
@@ -36,6 +37,12 @@ final class ScriptedController: ControllerService {
     }
 
     func clusterID() -> String? { "7" }
+    func memberNames() -> [String] { [] }
+
+    func record(_ record: AuditRecord) -> Bool {
+        script.withLock { $0.audited.append(record) }
+        return true
+    }
 
     func health() async -> HealthDocument {
         var counts = PartitionCountsDocument()
@@ -113,6 +120,8 @@ final class ScriptedController: ControllerService {
     func checkJoin(_ name: String, ticket: JoinTicket?) throws -> JoinDocument { throw unscripted }
     func invite(_ name: String, seconds: Int) throws -> JoinDocument { throw unscripted }
     func exchangeTokens(_ report: TokenReport) throws -> TokenLedger? { throw unscripted }
+    func tokenLedger() throws -> TokenLedger { throw unscripted }
+    func restoreTokens(_ backup: TokenLedger) throws -> TokensDocument { throw unscripted }
     func tokens() throws -> TokensDocument { throw unscripted }
     func replaceToken(_ name: String, with token: TokenLedger.Token?) throws -> TokensDocument { throw unscripted }
 

@@ -95,6 +95,42 @@ import Testing
         #expect(try cluster.core.replaceToken("t1", with: nil).tokens.count == 171)
     }
 
+    @Test func withoutAMapOnlyConfiguredNodesAddTokens() throws {
+        var cluster = try CoreCluster()
+        add(try invite(cluster), to: &cluster)
+        try cluster.run(3000)
+        try cluster.loseController()
+        #expect(try send(TokenLedger(tokens: [token(1)]), from: 4, cluster).tokens == nil)
+        _ = try send(TokenLedger(tokens: [token(2)]), from: 0, cluster)
+        #expect(try send(TokenLedger(), from: 1, cluster).tokens == TokenLedger(tokens: [token(2)]))
+    }
+
+    @Test func aRestoreKeepsTheRevocationsOfBothSides() throws {
+        let cluster = try CoreCluster()
+        _ = try send(TokenLedger(tokens: [token(1), token(2), token(3)]).revoking("t2"), from: 0, cluster)
+        let backup = TokenLedger(tokens: [token(1), token(2), token(4)]).revoking("t1")
+        #expect(try cluster.core.restoreTokens(backup).tokens.map(\.name) == ["t3", "t4"])
+        let lockout = TokenLedger(revoked: [token(3).fingerprint, token(4).fingerprint])
+        #expect(throws: ControllerError.self) { try cluster.core.restoreTokens(lockout) }
+        #expect(cluster.core.view.state.tokens?.tokens == [token(3), token(4)])
+    }
+
+    @Test func onlyMembersAddAuditEventsAndEachOnce() throws {
+        var cluster = try CoreCluster()
+        add(JoinTicket(cluster: cluster.core.cluster, invitation: 1), to: &cluster)
+        for index in [4, 0, 0] {
+            var heartbeat = cluster.heartbeat(index)
+            heartbeat.audit = [
+                AuditRecord(
+                    id: "\(index)", timeMs: .max, action: "a", target: String(repeating: "x", count: 999), token: "t",
+                    client: "c", via: nil, outcome: "ok")
+            ]
+            #expect(try cluster.core.heartbeat(heartbeat).audited == (index == 0 ? true : nil))
+        }
+        let audits = cluster.core.events().events.compactMap(\.audit)
+        #expect(audits.map(\.id) == ["0"] && audits.first?.target?.count == AuditRecord.maximumLength)
+    }
+
     @Test func bothFeaturesWaitForTheUpgrade() async throws {
         var cluster = try FakeCluster(four, partitions: 8)
         cluster.nodes[0].level = 7

@@ -1,0 +1,23 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import KVHTTP
+internal import KVSecurity
+
+/// The requests that a control port accepts from a certificate that is not in its map, because a node sends them before
+/// it is a member.
+enum OutsiderAccess {
+    static func exception(for request: RequestContext) throws -> CertificateGate.Exception? {
+        guard request.method == .get else { return nil }
+        switch request.path {
+        case "/health":
+            // `kv node --join` probes for a controller, and needs no more than this field.
+            return .response(try JSON.response(["cluster": ""]))
+        case "/join":
+            // The controller responds only if the invitation is valid.
+            let query = try QueryParameters(request.query, known: ["name", "cluster_id", "invitation"])
+            return query.bytes("invitation") == nil ? nil : .allowed
+        case "/nodes/\(request.grant.name)/dispensable": return .allowed
+        default: return nil
+        }
+    }
+}

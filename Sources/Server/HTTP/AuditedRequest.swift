@@ -1,0 +1,107 @@
+package import HTTPTypes
+internal import HummingbirdCore
+internal import KVProtocols
+internal import KVSecurity
+internal import Logging
+internal import NIOCore
+
+/// A request that belongs in the audit trail. Confined to the request's task.
+///
+/// The server audits every method other than GET and HEAD, except on the paths listed here. A new route is therefore
+/// audited without doing anything, under its method and path until it gets a name.
+package final class AuditedRequest {
+    /// Carries the client's address in a forwarded request. Older servers reject unknown headers that begin with `kv-`.
+    package static let clientHeader = "x-kv-client"
+
+    /// Writes of single keys, reads that use POST, and the processes' own traffic.
+    private static let exemptPrefixes = ["/kv/", "/ttl/", "/internal/"]
+    private static let exemptPaths: Set<Substring> = ["/batch", "/txn", "/redis/describe"]
+    private static let actions = [
+        "POST /tokens": "token.add", "DELETE /tokens": "token.revoke", "POST /tokens/restore": "token.restore",
+        "POST /join": "node.invite", "POST /alarm/acknowledge": "alarm.acknowledge", "PUT /policy": "policy.set",
+        "POST /upgrade/finish": "upgrade.finish", "POST /controller/retire": "controller.retire",
+        "POST /recover": "cluster.recover", "POST /restore/floor": "snapshot.restore",
+        "DELETE /keys": "keys.delete_prefix",
+    ]
+    /// No other parameter is recorded, because it could be a value or a secret. A prefix is free text, so it is last.
+    private static let recordedParameters = ["name", "rights", "ttl", "accept_loss", "restored", "all", "prefix"]
+
+    package let action: String
+    /// An endpoint can add what it has parsed from the body.
+    package var target: String
+    /// Set when another process has responded, and has therefore recorded the action.
+    package var isForwarded = false
+    package private(set) var client = ""
+    private var via: String?
+
+    /// `nil` for a request that is not audited.
+    package init?(_ method: HTTPRequest.Method, path: Substring, query: Substring?) {
+        guard method != .get, method != .head,
+            !Self.exemptPrefixes.contains(where: { path.utf8.starts(with: $0.utf8) }),
+            !Self.exemptPaths.contains(path)
+        else { return nil }
+        let parameters = Self.parameters(in: query)
+        func isSet(_ name: String) -> Bool { parameters[name].map(["true", "1", ""].contains) ?? false }
+        var fields = Self.recordedParameters.compactMap { name in parameters[name].map { "\(name)=\($0)" } }
+        let parts = path.split(separator: "/")
+        if parts.first == "nodes", parts.count >= 2 {
+            if isSet("plan") { return nil }
+            action = "node.\(parts.count == 2 ? "remove" : parts[2].replacing("-", with: "_"))"
+            fields.insert("name=\(Self.decoded(parts[1].utf8))", at: 0)
+        } else {
+            // Only the first request of an action counts: the first page, and the first partition.
+            if path == "/keys", isSet("dry_run") || parameters["cursor", default: ""] != "" { return nil }
+            if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
+            let call = "\(method.rawValue) \(path)"
+            action = Self.actions[call] ?? call
+        }
+        target = fields.joined(separator: " ")
+    }
+
+    /// Determines the client's address. With security, only a member may name another client than itself.
+    func identify(_ request: RequestContext, over channel: any Channel, _ common: ServerCommons) async throws {
+        let (host, port) = (channel.remoteAddress?.ipAddress ?? "unknown", channel.remoteAddress?.port ?? 0)
+        client = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+        guard let named = request.headers.first(where: { $0.name.canonicalName == Self.clientHeader })?.value,
+            !named.isEmpty, named.utf8.allSatisfy("0123456789abcdef.:[]".utf8.contains)
+        else { return }
+        if let certificates = common.security.certificates, try await !common.gate.isMember(channel, certificates) {
+            return
+        }
+        (client, via) = (named, client)
+    }
+
+    /// Runs the endpoint, and records the action unless it was rejected.
+    func perform(
+        _ request: RequestContext, _ route: Route, _ common: ServerCommons, _ logger: Logger
+    ) async throws -> Response {
+        func record(isCertain: Bool) async {
+            let token = common.security.access == nil ? nil : request.grant.name
+            let record = AuditTrail.log(
+                action, target: target, token: token, client: client, via: via, isCertain: isCertain, to: logger)
+            if await !common.deliverAudit(record) { common.security.audit.enqueue(record) }
+        }
+        do {
+            let response = try await route.respond(request)
+            if !isForwarded, response.status.kind == .successful { await record(isCertain: true) }
+            return response
+        } catch {
+            if (error as? Problem).map({ $0.outcome == .unknown }) ?? true { await record(isCertain: false) }
+            throw error
+        }
+    }
+
+    /// The endpoint rejects a malformed query.
+    private static func parameters(in query: Substring?) -> [String: String] {
+        var parameters: [String: String] = [:]
+        for pair in (query ?? "").utf8.split(separator: UInt8(ascii: "&")) {
+            let name = pair.prefix { $0 != UInt8(ascii: "=") }
+            parameters[decoded(name)] = decoded(pair.dropFirst(name.count + 1))
+        }
+        return parameters
+    }
+
+    private static func decoded(_ text: Substring.UTF8View) -> String {
+        String(decoding: percentDecoded(text, plusIsSpace: true) ?? [], as: UTF8.self)
+    }
+}

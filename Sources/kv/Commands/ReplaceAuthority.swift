@@ -1,0 +1,51 @@
+import ArgumentParser
+import Foundation
+import KVSecurity
+
+extension Security {
+    struct ReplaceAuthority: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "replace-ca", abstract: "Replace the CA without restarting the cluster.",
+            discussion: """
+                Complete each step on all machines before you begin the next one.
+
+                1. Run this command. It adds a new CA to ca.crt and replaces ca.key. Copy ca.crt to every machine \
+                and every client.
+
+                2. Run `kv security init --renew`, and copy the new certificates and keys to their machines.
+
+                3. Run this command with --finish, and copy ca.crt again. The processes then reject the old \
+                certificates, and close the connections that may have used them.
+                """)
+
+        @OptionGroup var place: Place
+        @Flag(help: "Remove all CAs but the newest from ca.crt.") var finish = false
+
+        func run() async throws {
+            let (cluster, folder) = try place.load()
+            guard finish else {
+                try folder.addAuthority(cluster: cluster.name)
+                return Output.note(
+                    """
+                    added a new CA to \(folder.path)/ca.crt. Copy this file to every machine and every client, and \
+                    only then run `kv security init --renew`
+                    """)
+            }
+            try folder.removeOldAuthorities(members: try folder.processes(of: cluster).map(\.name))
+            Output.note(
+                "\(folder.path)/ca.crt contains only the new CA. Copy this file to every machine and every client")
+        }
+    }
+}
+
+extension SecurityFolder {
+    /// Warns if the CA expires before a new certificate would.
+    /// - Throws: if it has expired, because no process would accept the certificate.
+    func checkAuthority() throws {
+        let (end, now) = (try authorityEnd(), Date())
+        let (day, advice) = (end.ISO8601Format().prefix(10), "replace it with `kv security replace-ca`")
+        guard end > now else { throw CommandFailure(.error, "the CA in \(path)/ca.crt expired on \(day); \(advice)") }
+        guard end < now + SecurityFolder.certificateLifetime else { return }
+        Output.note("warning: the CA expires on \(day), and all its certificates with it; \(advice)")
+    }
+}

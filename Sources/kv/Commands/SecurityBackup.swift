@@ -1,0 +1,59 @@
+import ArgumentParser
+import Foundation
+import KVProtocols
+import KVSecurity
+import KVServer
+
+extension Security {
+    struct SaveTokens: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "save", abstract: "Save the tokens' hashes and the revocations to a file.",
+            discussion: "Snapshots do not include tokens. The file contains no secrets.")
+
+        @OptionGroup var options: TokenOptions
+        @Argument(help: "The file to write.", completion: .file()) var file: String
+
+        func run() async throws {
+            let ledger = try await options.store().backup()
+            let encoder = JSONEncoder()
+            encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+            try FileReplacement.write(Array(encoder.encode(ledger)) + [UInt8(ascii: "\n")], to: file)
+            Output.note(
+                "saved \(counted(ledger.tokens.count, "token")) and \(counted(ledger.revoked.count, "revocation")) to \(file)"
+            )
+        }
+    }
+
+    struct RestoreTokens: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "restore", abstract: "Add the tokens and revocations from a file of `kv security save`.",
+            discussion: """
+                A token that is revoked in the file or in the cluster stays revoked. Other tokens of the cluster stay \
+                valid. For a new cluster, use --config before its first start, so that it never accepts a revoked token.
+                """)
+
+        @OptionGroup var options: TokenOptions
+        @Argument(help: "The file to read.", completion: .file()) var file: String
+
+        func run() async throws {
+            let backup = try read()
+            let valid = try await options.store().restore(backup)
+            Output.note("restored \(file); the cluster has \(counted(valid, "valid token"))")
+        }
+
+        private func read() throws(CommandFailure) -> TokenLedger {
+            let problem: String
+            do {
+                let backup = try JSONDecoder().decode(
+                    TokenLedger.self, from: Data(contentsOf: URL(fileURLWithPath: file)))
+                guard let found = backup.backupProblem else { return backup }
+                problem = found
+            } catch is DecodingError {
+                problem = "it is not a file of `kv security save`"
+            } catch {
+                problem = error.localizedDescription
+            }
+            throw CommandFailure(.error, "cannot restore tokens from \(file): \(problem)")
+        }
+    }
+}

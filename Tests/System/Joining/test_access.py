@@ -1,0 +1,131 @@
+"""The end of a certificate's access, CA replacement, token backups and the audit trail."""
+
+import pathlib
+import shutil
+import subprocess
+
+from case import Case
+from harness import certificates
+from harness.embedded import EmbeddedCluster
+from harness.http import SECURITY, request
+
+
+class Certificates(Case):
+    def test_only_members_have_access(self):
+        cluster = self.start(EmbeddedCluster, nodes=4, secure=True)
+        self.kv("put", "key", "secret")
+        self.kv("invite", "spare", "--address", "127.0.0.1")
+        member, removed, spare = (certificates.context(self.security, n) for n in ("worker2", "worker4", "spare"))
+        ports = [addresses[name] for addresses in (cluster.http, cluster.control) for name in ("worker1", "worker3")]
+        self.assertEqual([certificates.status(port, spare, "/kv/key") for port in ports], [403] * 4)
+        self.kv("remove", "spare")
+
+        opened = [self.enterContext(certificates.connect(port, removed)) for port in ports]
+        self.assertEqual([certificates.ask(connection, "/kv/key")[0] for connection in opened], [200] * 4)
+        opened[0].request("GET", "/watch?key=key")
+        self.remove("worker4")
+        for connection in opened:
+            certificates.await_close(connection)
+        for port in ports:
+            self.assertEqual(certificates.status(port, member, "/backup"), 200)
+            for path in ("/kv/key", "/keys", "/backup", "/metrics", "/map", "/events", "/join?name=new"):
+                self.assertEqual([certificates.status(port, tls, path) for tls in (removed, spare)], [403, 403], path)
+        with certificates.connect(cluster.control["worker1"], removed) as connection:
+            self.assertEqual(certificates.ask(connection, "/health"), (200, '{"cluster":""}'))
+
+    def test_the_ca_is_replaced_without_a_restart(self):
+        cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
+        self.kv("put", "key", "value")
+        old, bundle, port = self.folder / "old", self.security / "ca.crt", cluster.http["worker1"]
+        shutil.copytree(self.security, old)
+        config = ("--config", cluster.path)
+
+        def change(*command):
+            logs = [pathlib.Path(server.log) for server in cluster.servers.values()]
+            before = [log.read_text().count("certificate reloaded") for log in logs]
+            command[0](*command[1:])
+            self.until(
+                lambda: all(
+                    log.read_text().count("certificate reloaded") > n for log, n in zip(logs, before, strict=True)
+                ),
+                "the reload",
+            )
+            SECURITY.use(self.security)
+
+        shorten = ["openssl", "x509", "-in", old / "ca.crt", "-signkey", old / "ca.key", "-days", "1", "-out", bundle]
+        change(subprocess.check_output, shorten)
+        self.until(lambda: "replace-ca" in self.kv("status"), "the warning")
+        metrics = dict(line.rsplit(" ", 1) for line in request(port, "GET", "/metrics")[2].decode().splitlines())
+        self.assertEqual(metrics["kv_certificate_end_timestamp_seconds"], metrics["kv_ca_end_timestamp_seconds"])
+        self.assertIn("the CA expires", cluster.kv("security", "init", *config).stderr)
+
+        change(self.kv, "security", "replace-ca", *config)
+        self.kv("security", "replace-ca", "--finish", *config, fails="init --renew")
+        former = certificates.context(old, "worker2", bundle)
+        opened = self.enterContext(certificates.connect(port, former))
+        change(self.kv, "security", "init", "--renew", *config)
+        self.assertEqual(certificates.ask(opened, "/kv/key")[0], 200)
+
+        change(self.kv, "security", "replace-ca", "--finish", *config)
+        certificates.await_close(opened)
+        self.assertIsNone(certificates.status(port, former, "/kv/key"))
+        cluster.await_healthy()
+        self.until(lambda: request(port, "GET", "/kv/key")[0] == 200, "the key")
+        self.until(lambda: not any("CA" in note for note in cluster.ask("/health")["notes"]), "the end of the warning")
+
+
+class Administration(Case):
+    def test_restored_tokens_stay_revoked(self):
+        cluster = self.start(nodes=1, secure=True)
+        admin, first = self.environment["KV_TOKEN"], (self.security / "tokens.json").read_text()
+        app, later = self.kv("security", "add", "app"), self.kv("security", "add", "later")
+        self.use(self.kv("security", "add", "root", "--rights", "admin", "--timeout", "60s"))
+        self.kv("security", "remove", "admin")
+        self.kv("security", "save", "saved.json")
+        self.assertNotIn(app.partition(".")[2], (self.folder / "saved.json").read_text())
+        self.kv("security", "remove", "later")
+        self.kv("security", "restore", "saved.json", "--timeout", "60s")
+        self.assertEqual([self.status(token, "worker1") for token in (admin, app, later)], [401, 200, 401])
+        self.kv("security", "restore", cluster.path, fails="not a file of")
+
+        cluster.kill()
+        shutil.rmtree(self.folder / "data")
+        (self.security / "tokens.json").write_text(first)
+        cluster.command("security", "restore", "saved.json")
+        cluster.start()
+        self.assertEqual([self.status(token, "worker1") for token in (admin, app)], [401, 200])
+
+    def test_each_action_is_audited_once_with_its_client(self):
+        cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
+        active = cluster.await_active()
+        other = next(name for name in cluster.nodes if name != active)
+        expected, secret = [], self.kv("security", "add", "root", "--rights", "admin", "--timeout", "60s")
+        self.kv("put", "key", "value")
+        self.kv("snapshot", "save", "saved.kvsnap")
+        self.kv("snapshot", "restore", "saved.kvsnap")
+        self.kv("del", "--prefix", "k", "--dry-run")
+        headers = {"Authorization": f"Bearer {secret}", "X-KV-Client": "10.0.0.1:1"}
+        for address, call, action, target in (
+            (cluster.control[active], "POST /join?name=a", "node.invite", "name=a"),
+            (cluster.control[other], "DELETE /nodes/a", "node.remove", "name=a"),
+            (cluster.http[other], "DELETE /keys?prefix=b", "keys.delete_prefix", "prefix=b"),
+            (cluster.control[other], "DELETE /keys?prefix=%0A%3Cb%3E", "keys.delete_prefix", "prefix=\n<b>"),
+        ):
+            with certificates.connect(address, SECURITY.context) as connection:
+                method, path = call.split()
+                self.assertLess(certificates.ask(connection, path, method, headers)[0], 300)
+                expected.append((action, target, "{}:{}".format(*connection.sock.getsockname())))
+
+        def audited():
+            return [event["audit"] for event in cluster.ask("/events")["events"] if event["kind"] == "audit"]
+
+        self.until(lambda: len(audited()) >= 6, "the events")
+        by_root = [(each["action"], each["target"], each["client"]) for each in audited() if each["token"] == "root"]
+        self.assertCountEqual(by_root, expected)
+        by_admin = [each["action"] for each in audited() if each["token"] == "admin"]
+        self.assertCountEqual(by_admin, ["token.add", "snapshot.restore"])
+        logs = "".join(pathlib.Path(server.log).read_text() for server in cluster.servers.values())
+        self.assertEqual([logs.count(f"kv.audit={each['id']}") for each in audited()], [1] * 6)
+        self.assertEqual(logs.count("NOTICE audit "), 6)
+        self.assertNotIn(secret, logs + self.kv("events"))
+        self.assertIn("prefix=\\u{a}<b>", self.kv("events"))

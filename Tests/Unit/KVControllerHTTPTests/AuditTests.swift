@@ -1,0 +1,59 @@
+import Foundation
+import HTTPTypes
+import KVController
+import KVHTTP
+import KVProtocols
+import Synchronization
+import Testing
+
+@Suite struct AuditTests {
+    private func audited(_ method: HTTPRequest.Method, _ target: String) -> String? {
+        let parts = target.split(separator: "?")
+        return AuditedRequest(method, path: parts[0], query: parts.dropFirst().first).map {
+            "\($0.action) \($0.target)"
+        }
+    }
+
+    @Test func `a new route is audited without its unknown parameters`() {
+        #expect(audited(.post, "/new/route?name=a&secret=b") == "POST /new/route name=a")
+        #expect(audited(.patch, "/tokens") == "PATCH /tokens ")
+    }
+
+    @Test func `only the first request of an action counts`() {
+        #expect(audited(.delete, "/keys?prefix=a%2F&cursor=&dry_run=false") == "keys.delete_prefix prefix=a/")
+        #expect(audited(.delete, "/keys?prefix=a&cursor=AA") == nil)
+        #expect(audited(.delete, "/keys?prefix=a&dry_run") == nil)
+        #expect(audited(.post, "/restore/floor?partition=0&counter=1") == "snapshot.restore ")
+        #expect(audited(.post, "/restore/floor?partition=1&counter=1") == nil)
+        #expect(audited(.post, "/nodes/a/drain?plan=true") == nil)
+        #expect(audited(.post, "/nodes/a/hand-over") == "node.hand_over name=a")
+    }
+
+    @Test func `every documented change other than a key's has a name`() async throws {
+        try await withCluster { (cluster: Cluster) async throws in
+            let text = try await cluster.request(.get, "/openapi.json").body
+            let document = try #require(try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [String: Any])
+            var exempt: Set<String> = []
+            for (path, item) in try #require(document["paths"] as? [String: [String: Any]]) {
+                for method in [HTTPRequest.Method.put, .post, .delete] where item[method.rawValue.lowercased()] != nil {
+                    let name = audited(method, path + "?partition=0")
+                    if name == nil { exempt.insert(String(path.split(separator: "/")[0])) }
+                    #expect(name?.hasPrefix(method.rawValue) != true, "name \(method) \(path) in AuditedRequest")
+                }
+            }
+            #expect(exempt.subtracting(["internal"]) == ["kv", "ttl", "batch", "txn", "redis"])
+        }
+    }
+
+    @Test func `a rejected action is not recorded, and an uncertain one is`() async throws {
+        try await withCluster { (cluster: Cluster) async throws in
+            for code in [nil, ControllerError.Code.conflict, .outcomeUnknown] {
+                cluster.controller.script.withLock { $0.error = code.map { ControllerError($0, "no") } }
+                _ = try await cluster.request(.post, "/nodes/worker1/undrain", [("x-kv-client", "10.0.0.1:5")])
+            }
+            let records = cluster.controller.script.withLock { $0.audited }
+            #expect(records.map(\.outcome) == ["ok", "unknown"])
+            #expect(records.allSatisfy { $0.client == "10.0.0.1:5" && $0.via?.hasPrefix("127.0.0.1:") == true })
+        }
+    }
+}
