@@ -63,7 +63,7 @@ public struct SecurityFolder: Sendable {
         ClusterCertificates.end(of: try ClusterCertificates.certificates("\(path)/ca.crt").prefix(1))
     }
 
-    /// Makes a new CA the one that signs certificates, and keeps the others in `ca.crt`. Repeat it if it is interrupted.
+    /// Creates the CA that signs from now on, and keeps the others in `ca.crt`. Repeat it after an interruption.
     package func addAuthority(cluster: String) throws(SecurityError) {
         let old = try read("ca.crt")
         defer { ["ca.new.crt", "ca.new.key"].forEach(remove) }
