@@ -39,7 +39,8 @@ export function show(place, { signal }) {
     detail.hidden = !alarm.place.hidden;
     if (told === cluster.events) return;
     told = cluster.events;
-    const latest = incidents(cluster.events).slice(0, shownIncidents);
+    // Frequent prefix deletes or flushes must not push an outage off this short list.
+    const latest = incidents(cluster.events.filter(({ kind }) => kind !== "audit")).slice(0, shownIncidents);
     reconcile(happened, latest, (incident) => `${incident.id} ${incident.events.length} ${incident.parts}`, incidentLine);
   };
   signal.addEventListener("abort", watch(render));
