@@ -17,6 +17,7 @@ final class Listener: ClientHost {
     /// How long a new connection may take to authenticate before it can lose its slot to another.
     private static let handshakeMilliseconds: UInt64 = 1_000
 
+    var flushes: FlushAudit?
     let settings: ListenerSettings
     let layout: KeyLayout
     let access: AccessControl?

@@ -13,6 +13,7 @@ package struct RedisServer: Service {
     private let certificates: ClusterCertificates?
     private let access: AccessControl?
     private let metrics: ListenerMetrics
+    private let audit: AuditTrail
     private let loop: any EventLoop
     private let logger: Logger
     private let bindError: @Sendable (Int32) -> any Error
@@ -20,11 +21,11 @@ package struct RedisServer: Service {
     /// - Parameter bindError: describes the error number of a failure to listen.
     package init(
         _ settings: ListenerSettings, node: any ApplicationGateway, certificates: ClusterCertificates?,
-        access: AccessControl?, metrics: ListenerMetrics, loop: any EventLoop, logger: Logger,
+        access: AccessControl?, metrics: ListenerMetrics, audit: AuditTrail, loop: any EventLoop, logger: Logger,
         bindError: @escaping @Sendable (Int32) -> any Error
     ) {
         (self.settings, self.node, self.certificates, self.access) = (settings, node, certificates, access)
-        (self.metrics, self.loop, self.logger, self.bindError) = (metrics, loop, logger, bindError)
+        (self.metrics, self.audit, self.loop, self.logger, self.bindError) = (metrics, audit, loop, logger, bindError)
     }
 
     /// Serves until graceful shutdown or cancellation, and then answers the commands in progress.
@@ -32,6 +33,7 @@ package struct RedisServer: Service {
         let listener = try await loop.submit {
             let listener = try Listener(
                 settings, node: node, access: access, metrics: metrics, loop: loop, logger: logger)
+            listener.flushes = FlushAudit(trail: audit, database: settings.database, logger: logger)
             return NIOLoopBound(listener, eventLoop: loop)
         }.get()
         let channel: any Channel

@@ -47,7 +47,7 @@ struct RedisAssembly {
                 bufferBytes: memory.redisBufferBytes)
             return RedisServer(
                 settings, node: node, certificates: security.certificates, access: security.access, metrics: shared,
-                loop: loops.next(), logger: logger
+                audit: security.audit, loop: loops.next(), logger: logger
             ) { HTTPServerError(host: settings.host, port: settings.port, errno: $0) }
         }
     }

@@ -194,6 +194,8 @@ TRIVIAL = {
     "POST /alarm/acknowledge": ("/alarm/acknowledge", 409),
     # The test's cluster has no TLS, which these need.
     "GET /tokens": ("/tokens", 409),
+    "GET /tokens/backup": ("/tokens/backup", 409),
+    "POST /tokens/restore": ("/tokens/restore", 409),
     "POST /tokens": ("/tokens?name=reader", 409),
     "DELETE /tokens": ("/tokens?name=reader", 409),
 }

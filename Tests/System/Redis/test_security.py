@@ -42,6 +42,18 @@ class SecurityTests(Case):
         self.assertEqual(connection.call("AUTH", self.tokens[name]), "OK")
         return connection
 
+    def test_flushes_are_audited(self):
+        self.assertIsInstance(self.login("reader").call("FLUSHDB"), Error)
+        self.writer.pipeline([["SELECT", "7"], ["MULTI"], ["FLUSHDB"], ["DISCARD"], ["FLUSHDB", "now"]])
+        self.writer.pipeline([["MULTI"], ["SELECT", "5"], ["FLUSHDB"], ["EXEC"]])
+
+        def flushes(action):
+            found = [event.get("audit", {}) for event in self.cluster.ask("/events")["events"]]
+            return [(each["token"], each["target"]) for each in found if each.get("action") == action]
+
+        self.assertEqual(eventually(lambda: flushes("redis.flushdb"), "the event"), [("writer", "database=redis db=5")])
+        self.assertIn(("writer", "database=redis"), flushes("redis.flushall"))
+
     def test_nothing_works_without_a_token(self):
         connection = self.anonymous()
         self.assert_error(connection.call("AUTH", self.tokens["writer"][:-2]), "WRONGPASS")
