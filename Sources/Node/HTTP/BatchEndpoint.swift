@@ -19,7 +19,8 @@ struct BatchEndpoint {
         let query = try QueryParameters(request.query, known: ["timeout", "node"])
         try query.checkNode(service)
         let timeout = try query.timeout()
-        let items = try parse(try await request.body.collect(upTo: bounds.json))
+        let text = try await request.body.collect(upTo: bounds.json)
+        let items = try await LargeWork.run(bytes: text.readableBytes) { try parse(text) }
         let answers = try await service.batch(
             items.map(\.operation), timeout: timeout, as: request.grant, lease: request.lease)
         let bytes = answers.reduce(0) { $0 + ($1?.outcome.valueBytes ?? 0) }

@@ -19,14 +19,18 @@ struct KeyEndpoint {
             guard let record = try await service.local(key.key, as: request.grant, lease: request.lease) else {
                 throw StatusMapping.absent
             }
-            return try key.document(of: record, leader: nil).response
+            return try await LargeWork.run(bytes: record.value?.count ?? 0) {
+                try key.document(of: record, leader: nil).response
+            }
         }
         var body = ByteBuffer()
         if let limit = key.bodyLimit(bounds) { body = try await request.body.collect(upTo: limit) }
-        let (operation, keepsExpiry) = try key.call(body)
+        let (operation, keepsExpiry) = try await LargeWork.run(bytes: body.readableBytes) { try key.call(body) }
         let (answer, path) = try await service.execute(
             operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: key.expiresAt != nil, isTraced: key.isTraced,
             timeout: key.timeout, as: request.grant, lease: request.lease)
-        return try key.document(of: answer, to: operation, path: path, by: service.name).response
+        return try await LargeWork.run(bytes: answer.outcome.valueBytes) {
+            try key.document(of: answer, to: operation, path: path, by: service.name).response
+        }
     }
 }

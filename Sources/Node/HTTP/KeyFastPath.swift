@@ -54,6 +54,12 @@ private struct Responder: AnswerReceiver {
     let completion: @Sendable (Document) -> Void
 
     func receive(_ answer: Answer, lease: MemoryLease?) {
+        // Small responses are most of the traffic, and must not pay for a closure.
+        guard answer.outcome.valueBytes >= LargeWork.minimumBytes else { return respond(answer, lease: lease) }
+        LargeWork.start(bytes: answer.outcome.valueBytes) { respond(answer, lease: lease) }
+    }
+
+    private func respond(_ answer: Answer, lease: MemoryLease?) {
         var document: Document
         do throws(Problem) {
             document = try request.document(of: answer, to: operation)

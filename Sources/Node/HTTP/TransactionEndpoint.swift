@@ -22,7 +22,10 @@ struct TransactionEndpoint: FastPath {
         try request.allow(.post)
         let body = try await request.body.collect(upTo: limit)
         return try await withCheckedContinuation { continuation in
-            run(request.query, body, request.grant, request.lease) { continuation.resume(returning: $0) }
+            let (query, grant, lease) = (request.query, request.grant, request.lease)
+            LargeWork.start(bytes: body.readableBytes) {
+                run(query, body, grant, lease) { continuation.resume(returning: $0) }
+            }
         }.get().response
     }
 
@@ -50,13 +53,15 @@ struct TransactionEndpoint: FastPath {
             let wanted = try TransactionBody(body, bounds)
             let transaction = wanted.transaction
             let finish = { @Sendable (outcome: Outcome) in
-                completion(
-                    Result { () throws(Problem) -> Document in
-                        var document = try wanted.document(of: outcome, transaction)
-                        lease.settle(at: document.body.count)
-                        document.lease = lease
-                        return document
-                    })
+                LargeWork.start(bytes: outcome.valueBytes) {
+                    completion(
+                        Result { () throws(Problem) -> Document in
+                            var document = try wanted.document(of: outcome, transaction)
+                            lease.settle(at: document.body.count)
+                            document.lease = lease
+                            return document
+                        })
+                }
             }
             do throws(ServiceError) {
                 try service.transact(

@@ -33,7 +33,7 @@ enum Decision {
             self = .write(Array(String(amount).utf8), expiresAt: expiresAt, number: amount)
             return
         }
-        guard let value = live.value, let number = Int64(String(decoding: value, as: UTF8.self)),
+        guard let value = live.value, let number = Int64(counter: value),
             case let (sum, overflow) = number.addingReportingOverflow(amount), !overflow
         else {
             self = .answer(.notANumber(current: live.version))

@@ -41,8 +41,7 @@ struct TransactionLoader {
         }
         guard !compared.contains(value) else { return record }
         // Leading zeros can make a number this long. Padding keeps it a number, and keeps other text from being one.
-        var short = Array(
-            (Int64(String(decoding: value, as: UTF8.self)).map { $0 < 0 ? "\($0)" : "+\($0)" } ?? "x").utf8)
+        var short = Array((Int64(counter: value).map { $0 < 0 ? "\($0)" : "+\($0)" } ?? "x").utf8)
         while compared.contains(short) { short.insert(UInt8(ascii: "0"), at: 1) }
         var record = record
         record.value = short

@@ -34,6 +34,7 @@ struct ByteWriter {
     }
 
     mutating func bytes(_ more: [UInt8]) { bytes += more }
+    mutating func reserve(_ length: Int) { bytes.reserveCapacity(length) }
 }
 
 /// `number` as 16 hexadecimal digits.

@@ -10,6 +10,8 @@ enum RegisterCodec {
 
     static func encode(_ register: Register) -> [UInt8] {
         var writer = ByteWriter()
+        // Growing by steps would copy a large register several times, on the event loop.
+        writer.reserve(register.entries.reduce(32) { $0 + length(of: $1) })
         writer.integer(format)
         put(register.version, into: &writer)
         writer.integer(UInt32(register.entries.count))
@@ -27,6 +29,13 @@ enum RegisterCodec {
             }
         }
         return writer.bytes
+    }
+
+    private static func length(of entry: Register.Entry) -> Int {
+        let expected = entry.expected.reduce(8) { $0 + 22 + $1.key.bytes.count }
+        return entry.writes.reduce(expected) {
+            $0 + 2 + $1.key.bytes.count + RecordHeader.length + ($1.record.value?.count ?? 0)
+        }
     }
 
     /// `nil` when the bytes are not exactly one register, or a record does not match its checksum.

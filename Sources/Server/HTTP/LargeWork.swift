@@ -1,11 +1,18 @@
-/// Keeps the encoding of large responses off the event loop, which also runs the node's heartbeats and other clients.
+/// Keeps the parsing of large requests and the encoding of large responses off the event loop, which also runs the node's
+/// heartbeats and other clients.
 package enum LargeWork {
     /// For fewer bytes, changing threads would cost more than it saves.
     package static let minimumBytes: Int = 64 << 10
 
     /// Runs `body` on the shared thread pool if it handles many bytes, and otherwise on the current thread.
-    package static func run<Result>(bytes: Int, _ body: () -> Result) async -> Result {
-        guard bytes >= minimumBytes else { return body() }
-        return await withTaskExecutorPreference(globalConcurrentExecutor) { body() }
+    package static func run<Result>(bytes: Int, _ body: () throws -> Result) async rethrows -> Result {
+        guard bytes >= minimumBytes else { return try body() }
+        return try await withTaskExecutorPreference(globalConcurrentExecutor) { try body() }
+    }
+
+    /// Like `run`, for callers without a task. It does not wait for another thread.
+    @inline(__always)
+    package static func start(bytes: Int, _ body: @escaping @Sendable () -> Void) {
+        if bytes >= minimumBytes { Task.detached { body() } } else { body() }
     }
 }

@@ -34,11 +34,11 @@ def private_bytes(pid):
 
 
 def event_loops(pid):
-    """The threads of the core and of the Redis listeners. SwiftNIO numbers its groups in the order of creation."""
+    """The core's thread and the others. SwiftNIO numbers its groups in the order of creation."""
     names = {thread: (thread / "comm").read_text() for thread in pathlib.Path(f"/proc/{pid}/task").iterdir()}
     groups = {thread: int(name.split("-")[2]) for thread, name in names.items() if name.startswith("NIO-ELT")}
-    numbers = {"core": min(groups.values()), "listener": max(groups.values())}
-    return {kind: [thread for thread in groups if groups[thread] == number] for kind, number in numbers.items()}
+    core, *others = sorted(groups, key=groups.get)
+    return {"core": [core], "listener": others}
 
 
 def cpu_seconds(thread):

@@ -24,6 +24,8 @@ package final class CommandContext {
 
     /// About the length of a value's header and line end.
     private static let framingBytes = 12
+    /// A group commit loads the keys of shorter commands before it starts.
+    private static let manyArguments: Int = 256
 
     package let keyspace: Keyspace
     package let environment: any CommandEnvironment
@@ -65,6 +67,7 @@ package final class CommandContext {
         keyspace.records.beginCommand()
         try budget.spend(arguments.reduce(Work.edit) { $0 + Work.value + $1.count / 2 })
         do {
+            if arguments.count > Self.manyArguments { try prefetchKeys(of: command, arguments) }
             let reply = try handler(arguments, self)
             // This pays for encoding the reply, or for passing it to a script.
             let size = reply.size
@@ -77,11 +80,19 @@ package final class CommandContext {
         }
     }
 
+    /// On the worker thread, reading keys one at a time costs a round trip to the event loop for each.
+    private func prefetchKeys(of command: Command, _ arguments: [Bytes]) throws {
+        // The stored name of a long key is a digest, which is too expensive to compute twice.
+        let keys = command.keys(in: arguments).prefix(limits.readRecords).filter { $0.count <= 256 }
+        try keyspace.records.prefetch(keys.map { try keyspace.storedKey($0, in: database) }, upTo: limits.readBytes / 8)
+    }
+
     /// The wire form of the last command's reply.
     /// - Parameter earlierBytes: the length of the request's reply so far.
     package func encode(_ reply: Reply, after earlierBytes: Int = 0) throws -> Bytes {
         let size = reply.size
         try CommandAbort.checkReply(size: earlierBytes + size.bytes)
+        try budget.spend(Work.sending(size.bytes))
         try budget.keep(size.bytes + size.values * Self.framingBytes)
         return reply.encoded(as: version)
     }

@@ -93,6 +93,8 @@ enum Work {
     static let scan = 100_000
 
     static func copying(_ bytes: Int) -> Int { bytes / 8 }
+    /// A reply is copied several times, into memory that has to be mapped first.
+    static func sending(_ bytes: Int) -> Int { 2 * bytes }
     /// For a loop that handles each byte separately.
     static func examining(_ bytes: Int) -> Int { 2 * bytes }
     static func digesting(_ bytes: Int) -> Int { 8 * bytes }
