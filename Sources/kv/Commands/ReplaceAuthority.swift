@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KVConfiguration
 import KVSecurity
 
 extension Security {
