@@ -13,18 +13,20 @@ extension Node: BackupSource {
 
     public func clusterMap() async -> ClusterMap? { await core.perform { $0.cluster.map } ?? nil }
 
-    /// Collects many short steps, so that neither the leader's other work nor a distant client has to wait long.
     public func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply {
+        await Self.backupPage(request) { await askLeader(of: partition, .backup(partition, $0), deadline: $1) }
+    }
+
+    /// Collects many short steps, so that neither the leader's other work nor a distant client has to wait long.
+    static func backupPage(
+        _ request: BackupRequest, ask: (BackupRequest, _ deadline: UInt64) async -> PeerReply?
+    ) async -> BackupReply {
         let began = Clocks.monotonicMilliseconds()
         let deadline = began + Self.questionMilliseconds
         var (request, page, bytes) = (request, BackupReply(.waiting), 0)
         while true {
             var step = BackupReply(.notLeader)
-            if case .backup(let reply)? = await askLeader(
-                of: partition, .backup(partition, request), deadline: began + Self.backupStepMilliseconds)
-            {
-                step = reply
-            }
+            if case .backup(let reply)? = await ask(request, began + Self.backupStepMilliseconds) { step = reply }
             switch step.state {
             case .complete, .busy, .lost, .overflowed: return step
             case .waiting, .notLeader: break

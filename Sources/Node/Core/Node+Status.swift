@@ -94,6 +94,9 @@ extension Node {
                 name: "quarantined_partitions", help: "Corrupt replicas on this node that have not been rebuilt.",
                 value: UInt64(report.storageHealth.corruption.quarantined.count)),
             NodeStatus.Counter(
+                name: "backup_scans", help: "Backup scans in progress in the partitions that this node leads.",
+                value: UInt64(report.backupScans)),
+            NodeStatus.Counter(
                 name: "scrub_partitions_done", help: "Partitions completed in the current scrub pass.",
                 value: UInt64(scrub.partitionsDone)),
         ]

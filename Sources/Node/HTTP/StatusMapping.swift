@@ -107,7 +107,7 @@ enum StatusMapping {
         case .full:
             problem = Problem(
                 .insufficientStorage, "disk_full",
-                "the disk is full on the key's leader or on too many of its replicas; free disk space or delete keys",
+                "the disk is full or nearly full on the key's leader or on too many of its replicas; free disk space or delete keys",
                 outcome: .notApplied)
         case .failed:
             problem = .serviceUnavailable(

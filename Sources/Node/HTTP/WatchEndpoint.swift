@@ -27,8 +27,8 @@ struct WatchEndpoint {
         try request.allow(.get, .head)
         let watch = try WatchEndpoint.parse(request)
         let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
-        return EventStreams.response { [lease = request.lease] writer in
-            var script = WatchScript(values: watch.values, ids: admitted.makeIDs())
+        return EventStreams.response { [lease = request.lease, grant = request.grant] writer in
+            var script = WatchScript(values: watch.values, ids: admitted.makeIDs(for: grant))
             do {
                 try await admitted.run { news in
                     let bytes = news.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
@@ -45,8 +45,13 @@ struct WatchEndpoint {
 
     private static func reserve(_ valueBytes: Int, in lease: MemoryLease) async throws {
         let deadline = ContinuousClock.now + memoryPatience
-        while !lease.reserve(valueBytes * JSONWriter.maximumExpansion) {
-            guard ContinuousClock.now < deadline else { throw NoMemory() }
+        let bytes = valueBytes * JSONWriter.maximumExpansion
+        while !lease.reserveIfFree(bytes) {
+            guard ContinuousClock.now < deadline else {
+                // Only this last attempt can count as a rejection.
+                if lease.reserve(bytes) { return }
+                throw NoMemory()
+            }
             try await Task.sleep(for: .milliseconds(20))
         }
     }

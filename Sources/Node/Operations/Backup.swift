@@ -12,6 +12,14 @@ public struct BackupCursor: Hashable, Sendable {
     /// Starts a scan for a client with write permission. No scan has this name, so a leader of an older release
     /// replies `.lost`.
     package static let writerStart = BackupCursor(scan: .zero, offset: 0)
+
+    /// Starts a scan for a read-only token, which the offset identifies. Otherwise like `writerStart`.
+    package static func readerStart(token: String) -> BackupCursor {
+        BackupCursor(
+            scan: .zero, offset: token.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 } | 1)
+    }
+
+    package var isStart: Bool { scan == .zero }
 }
 
 /// Requests the next records of a partition's point-in-time scan. Repeating a request is harmless.

@@ -5,8 +5,11 @@ package protocol LongWorkHost: ApplicationHost {
     func holdExpiry(of prefix: [UInt8])
     func releaseExpiry(of prefix: [UInt8])
 
+    /// Whether a full disk accepts a transaction that stores only `ReclaimNote`s.
+    var acceptsReclaimNotes: Bool { get }
+
     /// Like `offload`. After the returned function is called, the reads of `work` throw. Reading no keys is a cheap
-    /// way to check that.
+    /// way to check that. If no thread can be started, `completion` is called without `work`.
     func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
         -> () -> Void
 }

@@ -4,16 +4,27 @@ package struct BackupRank: Comparable, Sendable {
     private static let abandonedAfter: UInt64 = 10_000
 
     private let priority: Int
+    /// Identifies a read-only token.
+    private let reader: UInt64?
     var usedAt: UInt64
 
     /// Writers come before read-only tokens, and among both, scans of all keys come first.
     package init(_ request: BackupRequest, now: UInt64) {
         priority = (request.cursor == .writerStart ? 2 : 0) + (request.prefix.isEmpty ? 1 : 0)
+        reader = request.cursor.flatMap { $0.isStart && $0 != .writerStart ? $0.offset : nil }
         usedAt = now
     }
 
     package static func < (one: BackupRank, other: BackupRank) -> Bool {
         (one.priority, one.usedAt) < (other.priority, other.usedAt)
+    }
+
+    /// If a new scan with this rank would give a read-only token more than half of a node's scans, returns the token's
+    /// running scans. It can then only take the place of one of these.
+    package func exhaustedShare(of running: [BackupRank], limit: Int) -> [BackupRank]? {
+        guard reader != nil, case let own = running.filter({ $0.reader == reader }), own.count >= limit - limit / 2
+        else { return nil }
+        return own
     }
 
     /// Whether a new scan with this rank may take the place of the other.

@@ -19,7 +19,7 @@ struct BackupScans: Sendable {
         _ request: BackupRequest, ballot: Ballot, cut: BackupCut, after position: Key?, rank: BackupRank, bytes: Int
     ) -> Bool {
         if scans.count >= Self.maximumCount {
-            guard let finished = lowest(isActive: false) else { return false }
+            guard let finished = lowestFinished else { return false }
             scans.remove(at: finished)
         }
         serial += 1
@@ -30,14 +30,14 @@ struct BackupScans: Sendable {
         return true
     }
 
-    var lowestRank: BackupRank? { lowest(isActive: true).map { scans[$0].rank } }
+    var activeRanks: [BackupRank] { scans.filter(\.isActive).map(\.rank) }
 
-    mutating func dropLowest() {
-        if let index = lowest(isActive: true) { scans.remove(at: index) }
+    mutating func drop(_ rank: BackupRank) {
+        if let index = scans.firstIndex(where: { $0.isActive && $0.rank == rank }) { scans.remove(at: index) }
     }
 
-    private func lowest(isActive: Bool) -> Int? {
-        scans.indices.filter { scans[$0].isActive == isActive }.min { scans[$0].rank < scans[$1].rank }
+    private var lowestFinished: Int? {
+        scans.indices.filter { !scans[$0].isActive }.min { scans[$0].rank < scans[$1].rank }
     }
 
     mutating func step(

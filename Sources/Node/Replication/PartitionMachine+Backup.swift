@@ -8,10 +8,10 @@ extension PartitionMachine {
     /// The most that a scan queues for its client before it fails with `.overflowed`.
     package static let backupScanBytes = 64 << 20
 
-    /// The rank of the active scan that `dropLowestBackup` would end.
-    package var lowestBackup: BackupRank? { replica.backups.lowestRank }
+    /// The ranks of the active scans.
+    package var backupRanks: [BackupRank] { replica.backups.activeRanks }
 
-    package mutating func dropLowestBackup() { replica.backups.dropLowest() }
+    package mutating func dropBackup(_ rank: BackupRank) { replica.backups.drop(rank) }
 
     /// Starts or continues a point-in-time scan, reading a bounded number of keys.
     ///
@@ -30,7 +30,7 @@ extension PartitionMachine {
     ) -> (reply: BackupReply, damaged: Key?) {
         let rank = BackupRank(request, now: now)
         var request = request
-        if request.cursor == .writerStart { request.cursor = nil }
+        if request.cursor?.isStart == true { request.cursor = nil }
         guard let leadership else { return (BackupReply(.notLeader), nil) }
         guard isSynced, !isQuarantined else { return (BackupReply(.waiting), nil) }
         if request.cursor == nil, !replica.backups.contains(request) {

@@ -1,5 +1,6 @@
 internal import KVLimits
 package import KVNode
+package import KVSecurity
 
 /// A watch that `KeyService` has authorized and counted.
 package struct AdmittedWatch: Sendable {
@@ -10,7 +11,7 @@ package struct AdmittedWatch: Sendable {
     let place: StreamLimit.Place
     let mayContinue: @Sendable () -> Bool
 
-    package func makeIDs() -> WatchIDs { WatchIDs(node: node) }
+    package func makeIDs(for grant: Grant) -> WatchIDs { WatchIDs(node: node, isReadOnly: grant.reader != nil) }
 
     /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
     /// Call it only once.

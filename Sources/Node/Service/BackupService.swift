@@ -33,7 +33,7 @@ package final class BackupService: Sendable {
         let id = try await checked(partition)
         try await pages.enter(as: grant)
         defer { pages.leave(as: grant) }
-        let reply = await read(id, request, isWriter: grant.rights >= .write)
+        let reply = await read(id, request, as: grant)
         switch reply.state {
         case .waiting, .notLeader:
             throw ServiceError(.noPartition, "partition \(partition) is unavailable or is being repaired; retry later")
@@ -46,12 +46,12 @@ package final class BackupService: Sendable {
         }
     }
 
-    private func read(_ partition: PartitionID, _ request: BackupRequest, isWriter: Bool) async -> BackupReply {
+    private func read(_ partition: PartitionID, _ request: BackupRequest, as grant: Grant) async -> BackupReply {
         // A client must not claim the priority for itself.
-        guard request.cursor != .writerStart else { return BackupReply(.lost) }
-        if isWriter, request.cursor == nil {
+        guard request.cursor?.isStart != true else { return BackupReply(.lost) }
+        if request.cursor == nil {
             var start = request
-            start.cursor = .writerStart
+            start.cursor = grant.rights >= .write ? .writerStart : .readerStart(token: grant.name)
             let reply = await node.backUp(partition, start)
             if reply.state != .lost { return reply }
         }

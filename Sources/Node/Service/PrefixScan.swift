@@ -8,8 +8,13 @@ package enum PrefixPass: UInt8, Sendable {
     case only = 0
     /// Deletes the keys that can be found, to free space.
     case freeing = 1
-    /// Starts again at the first key, and requires complete pages.
+    /// Starts again before the first incomplete page, and requires complete pages.
     case final = 2
+}
+
+extension ClusterLevel {
+    /// The first level at which all nodes understand a cursor with a `PrefixPass`.
+    static let prefixPasses: Int = 9
 }
 
 /// The result of one request that counts or deletes the keys with a prefix.
@@ -23,6 +28,9 @@ package struct PrefixProgress: Hashable, Sendable {
 
 /// Counts or deletes the keys with a prefix, page by page, for a fraction of the request's timeout.
 struct PrefixScan: Sendable {
+    /// The position before the first page that was incomplete.
+    private typealias Blockage = (after: Key?, error: ServiceError)
+
     private static let concurrency = 256
     private static let retryInterval = Duration.milliseconds(50)
 
@@ -50,6 +58,19 @@ struct PrefixScan: Sendable {
     func run(from start: PrefixProgress, deletes: Bool) async throws(ServiceError) -> (
         PrefixProgress, failure: Outcome?
     ) {
+        var blocked: Blockage?
+        var (progress, failure) = try await runPasses(from: start, deletes: deletes, blocked: &blocked)
+        guard let blocked, node.level < ClusterLevel.prefixPasses else { return (progress, failure) }
+        // The next request may reach an older node, which knows no passes. It continues after the last complete page.
+        if progress.pass == .freeing { progress.after = blocked.after }
+        progress.pass = .only
+        guard progress != start || failure != nil else { throw blocked.error }
+        return (progress, failure)
+    }
+
+    private func runPasses(
+        from start: PrefixProgress, deletes: Bool, blocked: inout Blockage?
+    ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         var progress = start
         var hasAdvanced: Bool { progress.count > 0 || progress.after != start.after }
         repeat {
@@ -63,6 +84,7 @@ struct PrefixScan: Sendable {
                     if hasAdvanced { break }
                     throw Self.unavailable(page)
                 }
+                if progress.pass == .only { blocked = (progress.after, Self.unavailable(page)) }
                 progress.pass = .freeing
             }
             let before = progress.count
@@ -75,7 +97,11 @@ struct PrefixScan: Sendable {
             }
             progress.after = page.reach
             guard page.reach == nil else { continue }
-            if progress.pass == .freeing { progress.pass = .final } else { progress.isComplete = true }
+            if progress.pass == .freeing {
+                (progress.pass, progress.after) = (.final, blocked?.after)
+            } else {
+                progress.isComplete = true
+            }
         } while !progress.isComplete && ContinuousClock.now < lastPage && !Task.isCancelled
         return (progress, nil)
     }

@@ -23,6 +23,7 @@ public final class Ballast: Sendable {
     private let short = Atomic<Bool>(false)
     private let halved = Atomic<Bool>(false)
     private let unflushedLimit = Atomic<Int>(.max)
+    private let measured = Mutex<(freeBytes: Int, ballastBytes: Int)?>(nil)
 
     init(_ disk: any StorageDisk, folder: String) {
         self.disk = disk
@@ -42,11 +43,18 @@ public final class Ballast: Sendable {
     /// the ballast, and leave nothing for deletes and elections. So the queue shrinks with the free space.
     var maximumUnflushedBytes: Int { unflushedLimit.load(ordering: .relaxed) }
 
+    /// The free space of the disk and the full size of the ballast, as of the last `measureFreeSpace`.
+    var space: (freeBytes: Int, ballastBytes: Int)? { measured.withLock { $0 } }
+
     /// Keeps the previous result if the disk does not report its size.
     func measureFreeSpace() {
-        guard let room = try? disk.room(in: folder), room.total > 0 else { return }
-        let least = Ballast.pieces(of: room) * Ballast.pieceBytes / 8
-        unflushedLimit.store(max(Int(clamping: room.bytes / 8), least), ordering: .relaxed)
+        if let room = try? disk.room(in: folder), room.total > 0 { note(room) }
+    }
+
+    func note(_ room: DiskRoom) {
+        let (free, size) = (Int(clamping: room.bytes), Ballast.pieces(of: room) * Ballast.pieceBytes)
+        unflushedLimit.store(max(free, size) / 8, ordering: .relaxed)
+        measured.withLock { $0 = (free, size) }
     }
 
     /// Frees some of the reserved space.

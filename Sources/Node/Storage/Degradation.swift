@@ -2,6 +2,8 @@ internal import KVProtocols
 
 /// The reasons why a storage cannot accept writes for now. Each begins and ends independently of the others.
 struct Degradation {
+    private static let oversizedMilliseconds: UInt64 = 5_000
+
     /// The data directory, which the errors name.
     private let path: String
     private var journalDegradation: StorageError?
@@ -9,6 +11,8 @@ struct Degradation {
     /// The error when the engine does not return from a batch; as of the last tick that checked.
     private(set) var hangDegradation: StorageError?
     private var lowDegradation: StorageError?
+    /// Set while a peer keeps sending a write that does not fit.
+    private var oversized: (error: StorageError, untilMilliseconds: UInt64)?
     /// The engine's notice, as of the last `statistics`.
     private var engineDegradation: StorageError?
     private var lookedForHangMilliseconds: UInt64 = 0
@@ -18,7 +22,7 @@ struct Degradation {
     /// The reason that takes precedence, if there is any.
     func reason(isBallastShort: Bool) -> StorageError? {
         journalDegradation ?? flushDegradation ?? hangDegradation ?? ballastDegradation(isBallastShort)
-            ?? lowDegradation ?? engineDegradation
+            ?? lowDegradation ?? oversized?.error ?? engineDegradation
     }
 
     func reasonBesidesHang(isBallastShort: Bool) -> StorageError? {
@@ -28,7 +32,7 @@ struct Degradation {
     func isDiskLow(isBallastShort: Bool) -> Bool {
         guard journalDegradation == nil else { return false }
         if let flushDegradation { return flushDegradation.code == .full }
-        return lowDegradation != nil || isBallastShort
+        return lowDegradation != nil || oversized != nil || isBallastShort
     }
 
     var isJournalRejected: Bool { journalDegradation != nil }
@@ -61,6 +65,16 @@ struct Degradation {
         } else if bytes >= reserve + reserve / 4 {
             lowDegradation = nil
         }
+    }
+
+    mutating func noteNoSpace(for bytes: Int, nowMilliseconds: UInt64) {
+        let message =
+            "the disk is nearly full: a write of \(bytes >> 10) KiB does not fit; free disk space or delete keys"
+        oversized = (StorageError(.full, message, path: path), nowMilliseconds + Self.oversizedMilliseconds)
+    }
+
+    mutating func expire(nowMilliseconds: UInt64) {
+        if let until = oversized?.untilMilliseconds, nowMilliseconds >= until { oversized = nil }
     }
 
     /// Detects an engine that hangs. Engines wait for locks of other programs, and some do so without a limit or an

@@ -70,6 +70,9 @@ final class Journal {
     var segmentCount: Int { segments.count }
     var bytes: UInt64 { segments.reduce(0) { $0 + UInt64($1.file.length) } }
 
+    /// The longest frame that needs no new space from the disk.
+    var allocatedRoom: Int { spares.contains { $0.written > 0 } ? segmentBytes - SegmentHeader.length : room }
+
     /// Writes the frames in order and syncs, with one write and one sync if they fit into the segment. Removes durable
     /// frames from `frames` and passes them to `done`.
     /// - Throws: `.full`: the remaining frames were not synced and may be written again. After any other error the

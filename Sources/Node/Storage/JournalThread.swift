@@ -18,6 +18,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var syncs: UInt64 = 0
         var segments: Int
         var bytes: UInt64
+        var allocatedRoom: Int
     }
 
     private struct State {
@@ -64,7 +65,9 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         self.notify = notify
         self.retryMilliseconds = retryMilliseconds
         self.ballast = ballast
-        let figures = Figures(durable: journal.durable, segments: journal.segmentCount, bytes: journal.bytes)
+        let figures = Figures(
+            durable: journal.durable, segments: journal.segmentCount, bytes: journal.bytes,
+            allocatedRoom: journal.allocatedRoom)
         monitor = Monitor(State(figures: figures))
         if driver == .threads { thread = try WorkerThread("kv-journal") { [self] in run() } }
     }
@@ -199,7 +202,8 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             state.syncTimes.record(journal.syncNanoseconds)
             state.pacing.synced(entries: durable - state.figures.durable)
             state.figures = Figures(
-                durable: durable, syncs: journal.syncs, segments: journal.segmentCount, bytes: journal.bytes)
+                durable: durable, syncs: journal.syncs, segments: journal.segmentCount, bytes: journal.bytes,
+                allocatedRoom: journal.allocatedRoom)
             return state.error.take() != nil
         }
         if wasFull { notify(.spaceReturned) }
@@ -212,6 +216,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             monitor.update {
                 $0.figures.segments = journal.segmentCount
                 $0.figures.bytes = journal.bytes
+                $0.figures.allocatedRoom = journal.allocatedRoom
             }
             return .worked
         } catch {

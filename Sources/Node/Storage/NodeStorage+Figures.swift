@@ -28,6 +28,21 @@ extension NodeStorage {
     /// The same for peers' values, at twice the limit.
     package var isFarAheadOfFreeSpace: Bool { view.journalBytes / 2 > folder.ballast.maximumUnflushedBytes }
 
+    /// Whether the disk can store a write that needs this many bytes in the journal, and again in the backend. The
+    /// ballast covers small writes. A larger one that did not fit would use up the ballast and then block the journal,
+    /// and with it all deletes and elections.
+    package func hasSpace(for bytes: Int) -> Bool {
+        guard bytes > Ballast.pieceBytes, let (free, ballast) = folder.ballast.space, bytes > ballast / 4 else {
+            return true
+        }
+        let needed = bytes + view.journalBytes
+        let forJournal = needed <= journal.figures.allocatedRoom ? 0 : needed
+        return forJournal <= free && needed - reusableBytes <= free - forJournal
+    }
+
+    /// Makes the disk count as full for a few seconds, because a peer's write failed `hasSpace`.
+    package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
+
     /// Whether peers' values should wait, because the rest of the reserved disk space is for deletes.
     public var takesDeletesOnly: Bool { folder.ballast.isHalved }
 
@@ -70,6 +85,7 @@ extension NodeStorage {
     /// Reusable space inside the engine's files counts as free: writes that fit into it need nothing from the disk, and
     /// it is the only space that deletes free.
     private func noteRoom(_ figures: BackendStatistics) {
+        reusableBytes = Int(clamping: figures.bytesReusable)
         let bytes = figures.bytesFree + figures.bytesReusable
         let reserve = UInt64(max(0, settings.reserveBytes))
         guard reserve > 0, backend.capabilities.durable else { return }

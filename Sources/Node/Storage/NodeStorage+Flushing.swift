@@ -46,6 +46,7 @@ extension NodeStorage {
         schedule.tick(nowMilliseconds: now, appended: appended)
         startFlushIfDue()
         pauseScrubIfBusy()
+        degradations.expire(nowMilliseconds: nowMilliseconds)
         degradations.lookForHang(nowMilliseconds: nowMilliseconds, longestBatch: longestBatch) { flusher.batchTakes }
         view.prefetcher.tick(now: now)
     }

@@ -92,6 +92,8 @@ public final class NodeStorage {
     /// The reason, when the engine does not return from a call: no event reports that.
     public var hang: StorageError? { degradations.hangDegradation }
     var degradations: Degradation
+    /// The free bytes inside the backend's files, as of the last `statistics`.
+    var reusableBytes = 0
     /// The timeout of a batch. It has at most a thousand records, so no working disk takes this long.
     var longestBatch = Duration.seconds(5)
     /// Whether the disk is full or has less free than `Settings.reserveBytes`, while the journal still accepts entries.

@@ -1,3 +1,4 @@
+import KVLimits
 import KVRedisCommands
 import KVSecurity
 
@@ -5,20 +6,19 @@ import KVSecurity
 struct Credentials {
     private let access: AccessControl?
     private let prefix: Bytes
-    private let readers: ReadOnlyConnections
-    private let maximumConnections: Int
+    private let readers: ConnectionLimit
     private var authorization: String?
-    /// The name of the last token if it was read-only. The connection counts for it even after RESET.
-    private(set) var readOnlyToken: String?
+    /// Set if the last token was read-only. The connection counts for it even after RESET.
+    private var place: ConnectionLimit.Place?
     private(set) var grant: Grant?
     private(set) var hasAuthenticated: Bool
 
-    init(access: AccessControl?, prefix: Bytes, readers: ReadOnlyConnections, maximumConnections: Int) {
-        (self.readers, self.maximumConnections) = (readers, maximumConnections)
-        (self.access, self.prefix) = (access, prefix)
+    init(access: AccessControl?, prefix: Bytes, readers: ConnectionLimit, maximumConnections: Int = 0) {
+        (self.access, self.prefix, self.readers) = (access, prefix, readers)
         (grant, hasAuthenticated) = access == nil ? (.everything, true) : (nil, false)
     }
 
+    var readOnlyToken: String? { place?.reader }
     var user: String { authorization == nil ? "default" : grant?.name ?? "default" }
 
     var isRevoked: Bool {
@@ -50,15 +50,16 @@ struct Credentials {
         guard found.covers(prefix) else {
             throw CommandError(code: "NOPERM", "this token does not cover the prefix \(prefix.text)")
         }
-        if case let name = found.rights < .write ? found.name : nil, name != readOnlyToken {
-            if let name { try readers.admit(name, of: maximumConnections) }
-            end()
-            readOnlyToken = name
-        }
+        if found.reader != readOnlyToken { place = try found.reader.map(takePlace) }
         (authorization, grant, hasAuthenticated) = (field, found, true)
     }
 
-    mutating func end() { readOnlyToken.take().map(readers.release) }
+    private func takePlace(for reader: String) throws -> ConnectionLimit.Place {
+        if let place = readers.takePlace(for: reader) { return place }
+        throw CommandError("max number of clients reached for read-only tokens; close some or use another node")
+    }
+
+    mutating func end() { place = nil }
 
     mutating func logOut() {
         if access != nil { (authorization, grant) = (nil, nil) }

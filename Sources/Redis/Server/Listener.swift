@@ -22,7 +22,7 @@ final class Listener: ClientHost {
     let layout: KeyLayout
     let access: AccessControl?
     let metrics: ListenerMetrics
-    let startedAt = Clocks.monotonicMilliseconds()
+    let startedAt: UInt64
     let sender = UInt64.random(in: .min ... .max)
     private(set) lazy var client = DatabaseClient(
         host: self,
@@ -31,10 +31,14 @@ final class Listener: ClientHost {
             timeout: settings.timeoutMilliseconds, valueBytes: settings.valueBytes))
     private(set) var connections: [Int: Connection] = [:]
     private(set) var isStopping = false
+    /// Whether missing links keep this node from serving the database, so that clients should use another listener.
+    private(set) var isCutOff = false
 
     private let node: any ApplicationGateway
     private let loop: any EventLoop
     private let logger: Logger
+    private let clock: () -> UInt64
+    private var isCheckingLinks = false
     private var lastID = 0
     /// The connections up to this ID have authenticated or closed.
     private var checkedID = 0
@@ -47,13 +51,14 @@ final class Listener: ClientHost {
 
     init(
         _ settings: ListenerSettings, node: any ApplicationGateway, access: AccessControl?, metrics: ListenerMetrics,
-        loop: any EventLoop, logger: Logger
+        loop: any EventLoop, logger: Logger, clock: @escaping () -> UInt64 = Clocks.monotonicMilliseconds
     ) throws {
         guard let layout = KeyLayout(database: settings.database) else {
             throw StorageError(.invalid, "a Redis database name must have 1 to 32 of the characters a-z0-9_-")
         }
         (self.settings, self.layout, self.node, self.access) = (settings, layout, node, access)
-        (self.metrics, self.loop, self.logger) = (metrics, loop, logger)
+        (self.metrics, self.loop, self.logger, self.clock) = (metrics, loop, logger, clock)
+        startedAt = clock()
     }
 
     func start() {
@@ -87,7 +92,7 @@ final class Listener: ClientHost {
 
     /// Returns the connection's ID, or `nil` at the limit.
     func admit(_ connection: Connection) -> Int? {
-        if metrics.connections.load(ordering: .relaxed) >= settings.maximumConnections {
+        if isAtConnectionLimit {
             metrics.dropped.count()
             guard closeOldestUnauthenticated() else { return nil }
         }
@@ -95,6 +100,10 @@ final class Listener: ClientHost {
         lastID += 1
         connections[lastID] = connection
         return lastID
+    }
+
+    private var isAtConnectionLimit: Bool {
+        metrics.connections.load(ordering: .relaxed) >= settings.maximumConnections
     }
 
     /// Connections that never authenticate must not lock out those that would. Returns whether there was one.
@@ -120,8 +129,10 @@ final class Listener: ClientHost {
         bufferBytes += bytes
         metrics.bufferBytes.count(bytes)
         guard bytes > 0, bufferBytes > settings.bufferBytes else { return }
-        // Many small buffers of read-only tokens must not get a writer's connection closed.
-        let readers = connections.values.filter { $0.session?.readOnlyToken != nil }
+        // Many small buffers of clients that cannot write must not get a writer's connection closed.
+        let readers = connections.values.filter {
+            $0.session?.readOnlyToken != nil || $0.session?.hasAuthenticated == false
+        }
         let readersGoFirst = readers.reduce(0) { $0 + $1.bufferBytes } > settings.bufferBytes / 4
         let largest = (readersGoFirst ? readers : Array(connections.values)).max { $0.bufferBytes < $1.bufferBytes }
         if let largest { drop(largest, "the listener's buffers are full") }
@@ -155,6 +166,9 @@ final class Listener: ClientHost {
         guard !hasStopped else { return }
         let time = now
         for connection in connections.values { connection.check(now: time) }
+        // The limit is shared with the node's other listeners, which cannot close the connections of this one.
+        if isAtConnectionLimit { while closeOldestUnauthenticated() { metrics.dropped.count() } }
+        checkLinks()
         if traffic != Traffic() { node.count(exchange(&traffic, with: Traffic())) }
         let current = (blocked: client.blockedCount, batches: client.batches, resends: client.resends)
         metrics.blocked.count(current.blocked - reported.blocked)
@@ -162,6 +176,34 @@ final class Listener: ClientHost {
         metrics.resends.count(Int(current.resends - reported.resends))
         reported = current
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Self.sweepMilliseconds)) { [self] in sweep() }
+    }
+
+    /// Failed polls alone prove nothing: they also occur in an election, and behind a large message on a slow link.
+    private func checkLinks() {
+        guard client.listeners.isEmpty else { return note(isCutOff: false) }
+        guard !exchange(&isCheckingLinks, with: true) else { return }
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        node.checkLinks(to: layout.root) { [loop] isCutOff in
+            loop.execute {
+                bound.value.isCheckingLinks = false
+                bound.value.note(isCutOff: isCutOff && bound.value.client.listeners.isEmpty)
+            }
+        }
+    }
+
+    private func note(isCutOff: Bool) {
+        if exchange(&self.isCutOff, with: isCutOff) != isCutOff {
+            logger.notice(
+                isCutOff
+                    ? "Redis listener cannot reach a quorum: closing subscribers and blocked clients"
+                    : "Redis listener recovered",
+                metadata: ["database": "\(settings.database)"])
+        }
+        guard isCutOff else { return }
+        // These clients would wait without an error. A closed connection makes them look for another listener.
+        for connection in connections.values where connection.isBlocked || connection.session?.topics.count ?? 0 > 0 {
+            connection.close()
+        }
     }
 
     /// The number of followers that have a write when it is acknowledged.
@@ -172,7 +214,8 @@ final class Listener: ClientHost {
 
     // MARK: ClientHost
 
-    var now: UInt64 { Clocks.monotonicMilliseconds() }
+    var now: UInt64 { clock() }
+    var level: Int { node.level }
     var wall: UInt64 { Clocks.wallMilliseconds() }
 
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {

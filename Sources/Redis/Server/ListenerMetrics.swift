@@ -1,10 +1,11 @@
+import KVLimits
 package import KVNode
 import Synchronization
 
 /// The totals of a node's listeners, for `/metrics`.
 package final class ListenerMetrics: Sendable {
     let connections = Atomic(0)
-    let readOnlyConnections = ReadOnlyConnections()
+    let readOnlyConnections: ConnectionLimit
     let blocked = Atomic(0)
     let bufferBytes = Atomic(0)
     let commands = Atomic(0)
@@ -15,7 +16,7 @@ package final class ListenerMetrics: Sendable {
     let protocolErrors = Atomic(0)
     let dropped = Atomic(0)
 
-    package init() {}
+    package init(maximumConnections: Int) { readOnlyConnections = ConnectionLimit(maximumConnections) }
 
     package var counters: [NodeStatus.Counter] {
         [

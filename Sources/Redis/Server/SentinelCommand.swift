@@ -10,14 +10,15 @@ enum SentinelCommand {
         let master = known.first(where: \.isAtLeader)?.address ?? own
         let others = known.map(\.address).filter { $0 != own }
         let description = describe(
-            master, name: name, flags: "master",
+            master, name: name, flags: listener.isCutOff ? "master,s_down,disconnected" : "master",
             ["num-other-sentinels": "\(others.count)", "quorum": "1", "num-slaves": "0"])
         let isKnown = arguments.count == 3 && arguments[2].text == name
         switch (arguments[1].keyword, arguments.count) {
         case ("masters", 2): return .array([description])
         case ("myid", 2): return .text(ServerCommands.runID(listener))
         case ("get-master-addr-by-name", 3):
-            return isKnown ? .array([.text(split(master).host), .text(split(master).port)]) : .nullArray
+            return isKnown && !listener.isCutOff
+                ? .array([.text(split(master).host), .text(split(master).port)]) : .nullArray
         case ("master", 3) where isKnown: return description
         case ("replicas", 3) where isKnown, ("slaves", 3) where isKnown: return .array([])
         case ("sentinels", 3) where isKnown:

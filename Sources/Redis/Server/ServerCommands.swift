@@ -4,7 +4,7 @@ import KVRedisExecutor
 import KVSystem
 import Synchronization
 
-/// INFO, CONFIG and WAIT, with the fields that clients check.
+/// INFO, ROLE, CONFIG and WAIT, with the fields that clients check.
 enum ServerCommands {
     /// Clients choose their commands by this, and some reject versions before 7.
     static let redisVersion = "7.2.4"
@@ -44,7 +44,12 @@ enum ServerCommands {
                 "Stats",
                 ["total_commands_processed": listener.metrics.commands.load(ordering: .relaxed), "evicted_keys": 0]
             ),
-            ("Replication", ["role": "master", "connected_slaves": 0, "master_repl_offset": 0]),
+            (
+                "Replication",
+                listener.isCutOff
+                    ? ["role": "slave", "master_link_status": "down", "connected_slaves": 0, "master_repl_offset": 0]
+                    : ["role": "master", "connected_slaves": 0, "master_repl_offset": 0]
+            ),
             ("Cluster", ["cluster_enabled": 0]),
             // Counting keys takes a scan.
             ("Keyspace", [:]),
@@ -54,6 +59,19 @@ enum ServerCommands {
         let text = sections.filter { isAll || wanted.contains($0.0.lowercased()) }
             .map { title, fields in "# \(title)\r\n" + fields.map { "\($0):\($1)\r\n" }.joined() }
         return .verbatim(format: Array("txt".utf8), Array(text.joined(separator: "\r\n").utf8))
+    }
+
+    /// A listener that is cut off looks like a replica without a master, which no health check or client accepts.
+    static func role(_ listener: Listener) -> Reply {
+        guard listener.isCutOff else { return .array([.text("master"), .integer(0), .array([])]) }
+        return .array([.text("slave"), .text(""), .integer(0), .text("connect"), .integer(-1)])
+    }
+
+    /// Fails PING at a listener that is cut off.
+    static func checkLinks(_ listener: Listener) throws(CommandError) {
+        guard listener.isCutOff else { return }
+        throw CommandError(
+            code: "LOADING", "this node cannot reach a quorum of the database's replicas; use another node")
     }
 
     static func config(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {

@@ -21,6 +21,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private static let lastCall = Duration.milliseconds(300)
     /// How long a dismissed connection discards input, unless the client closes it first.
     private static let linger = TimeAmount.milliseconds(500)
+    /// How long a connection may go without a token when the server is short of connections.
+    private static let tokenTimeout = TimeAmount.seconds(1)
 
     private let common: ServerCommons
     private var context: ChannelHandlerContext?
@@ -47,6 +49,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// The written bytes that the operating system had not taken at the last check.
     private var unsent = 0
     private var idleCheck: Scheduled<Void>?
+    /// Set until the connection has authenticated a request, if the server requires that.
+    private var tokenCheck: Scheduled<Void>?
     /// Set while the latest request came from a read-only token.
     private var readerPlace: ConnectionLimit.Place?
 
@@ -58,10 +62,12 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
         checkIdle(after: idleLimit)
+        if common.security.access != nil { scheduleTokenCheck() }
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
         idleCheck?.cancel()
+        tokenCheck.take()?.cancel()
         self.context = nil
         encoder = nil
         readerPlace = nil
@@ -69,6 +75,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Counts the connection and its unread output against the sender's shares. Returns `false` if it has too many.
     func assign(to grant: Grant) -> Bool {
+        tokenCheck.take()?.cancel()
         let reader = grant.reader
         guard reader != readerPlace?.reader else { return true }
         readerPlace = nil
@@ -114,6 +121,25 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             // A request that begins meanwhile has the shorter limit.
             checkIdle(after: min(limit - idle, TimeAmount(common.limits.idleTimeout)))
         }
+    }
+
+    private func scheduleTokenCheck() {
+        tokenCheck = context?.eventLoop.assumeIsolated().scheduleTask(in: Self.tokenTimeout) { [weak self] in
+            self?.checkToken()
+        }
+    }
+
+    /// Connections that never authenticate must not lock out those that would. A request that needs no token, such as
+    /// a probe, still gets its response.
+    private func checkToken() {
+        guard let context, !isEnding else { return }
+        let limit = common.limits.maximumConnections
+        let isSending = unsentBytes(context) > 0
+        guard common.windingDown.openSockets >= limit - limit / 8, isSending || answersOwed <= (isReceiving ? 1 : 0)
+        else { return scheduleTokenCheck() }
+        guard isSending || isReceiving else { return dismiss(.idleTimeout, context) }
+        tellOfCutOff(context)
+        context.close(promise: nil)
     }
 
     private func unsentBytes(_ context: ChannelHandlerContext) -> Int {

@@ -10,6 +10,8 @@ final class WindingDown: Sendable {
 
     func begin() { isBegun.store(true, ordering: .relaxed) }
 
+    var openSockets: Int { sockets.load(ordering: .relaxed) }
+
     func socketOpened() { sockets.add(1, ordering: .relaxed) }
 
     func socketClosed() { sockets.subtract(1, ordering: .relaxed) }

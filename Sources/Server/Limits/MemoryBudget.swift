@@ -24,11 +24,14 @@ package final class MemoryBudget: Sendable {
     package var rejections: Int { rejected.load(ordering: .relaxed) }
 
     fileprivate func add(_ bytes: Int, to own: Int, for reader: String?, isForced: Bool) -> Bool {
-        let isAdmitted = shares.locked { shares in
+        shares.locked { shares in
             guard isForced || shares.admits(reader, holding: own) else { return false }
             shares.add(bytes, for: reader)
             return true
         }
+    }
+
+    fileprivate func countingRejection(_ isAdmitted: Bool) -> Bool {
         if !isAdmitted { rejected.add(1, ordering: .relaxed) }
         return isAdmitted
     }
@@ -46,13 +49,16 @@ public final class MemoryLease: Sendable {
     deinit { settle(at: 0) }
 
     /// Whether a large reservation would succeed now. If not, the caller must reject its request.
-    package func hasRoom() -> Bool { budget.add(0, to: 0, for: reader, isForced: false) }
+    package func hasRoom() -> Bool { budget.countingRejection(budget.add(0, to: 0, for: reader, isForced: false)) }
 
     /// Reserves additional bytes; `false` if the budget is exhausted.
-    package func add(_ bytes: Int) -> Bool { resize(isForced: false) { $0 + bytes } }
+    package func add(_ bytes: Int) -> Bool { budget.countingRejection(resize(isForced: false) { $0 + bytes }) }
 
     /// Reserves at least this many bytes in total; `false` if the budget is exhausted.
-    package func reserve(_ bytes: Int) -> Bool { resize(isForced: false) { max($0, bytes) } }
+    package func reserve(_ bytes: Int) -> Bool { budget.countingRejection(reserveIfFree(bytes)) }
+
+    /// Like `reserve`, for a caller that waits after a failure instead of rejecting its request.
+    package func reserveIfFree(_ bytes: Int) -> Bool { resize(isForced: false) { max($0, bytes) } }
 
     /// Records the size of a response that can no longer be rejected.
     package func settle(at bytes: Int) { _ = resize(isForced: true) { _ in bytes } }

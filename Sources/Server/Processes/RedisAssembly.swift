@@ -37,7 +37,7 @@ struct RedisAssembly {
         logger: Logger
     ) throws {
         guard !configuration.redis.isEmpty else { return }
-        let shared = ListenerMetrics()
+        let shared = ListenerMetrics(maximumConnections: ProcessLimits.redisConnections)
         metrics = { (shared.counters, shared.gauges) }
         listeners = configuration.redis.map { redis in
             let settings = ListenerSettings(

@@ -19,6 +19,14 @@ import Testing
         #expect(WatchCursor(bytes: bytes.dropLast() + [0x7F]) == nil, "a partition beyond the last")
     }
 
+    @Test func readOnlyTokensDoNotEvictTheCheckpointsOfOthers() {
+        var checkpoints = WatchCheckpoints(maximumBytes: 2_000)
+        let id = WatchCheckpoints.newID(isReadOnly: false)
+        checkpoints.save([1], as: id)
+        for _ in 0..<100 { checkpoints.save([2], as: WatchCheckpoints.newID(isReadOnly: true)) }
+        #expect(checkpoints[id] == [1])
+    }
+
     @Test func checkpointsInUseAreNotEvicted() {
         var checkpoints = WatchCheckpoints(maximumBytes: 2_000)
         for id in 1...100 as ClosedRange<UInt64> {

@@ -1,4 +1,5 @@
 import KVOperations
+import KVProtocols
 import KVRedisCommands
 
 @testable import KVRedisExecutor
@@ -36,6 +37,7 @@ final class FakeListener: ClientHost {
     var pollFate = Fate.delivered
     var pingFate = Fate.delivered
     var delayed: [Bytes] = []
+    var level = ClusterLevel.newest
     private(set) var client: DatabaseClient!
     private(set) var batches: [Batch] = []
     private(set) var timeouts: [UInt64] = []

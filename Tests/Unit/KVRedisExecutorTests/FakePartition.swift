@@ -10,6 +10,9 @@ final class FakePartition: LongWorkHost, PartitionReader {
 
     var records: [Key: Record] = [:]
     var isFull = false
+    var acceptsReclaimNotes = false
+    /// Offloaded work is skipped, as if no thread could be started.
+    var hasWorker = true
     /// The replica lacks keys, as after an election: listings are empty, and barriers do not pass.
     var isIncomplete = false
     /// The next transaction that writes takes effect, but has an unknown outcome.
@@ -81,7 +84,9 @@ final class FakePartition: LongWorkHost, PartitionReader {
         guard case .transaction(let transaction) = operation else {
             return isIncomplete ? .refused(.electing) : .passed
         }
-        if isFull, !operation.freesSpace { return .refused(.full) }
+        for case .put(let key, let value, _, _) in transaction.then where isFull {
+            guard acceptsReclaimNotes, ReclaimNote.matches(key, value) else { return .refused(.full) }
+        }
         for key in transaction.keys where volatileKeys.contains(key) { store([49], at: key) }
         let wall = heldWall ?? wall
         for key in transaction.keys where (1...wall).contains(records[key]?.expiresAt ?? 0) { records[key] = nil }
@@ -118,7 +123,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
         -> () -> Void
     {
         job = { [self] in
-            work(self)
+            if hasWorker { work(self) }
             isJobCancelled = false
             completion()
         }

@@ -58,6 +58,29 @@ import Testing
         #expect(result.text == (wasAlive ? "suspected" : "*1 $1 a"))
     }
 
+    @Test(arguments: [8, 9]) func aRequestThatNeedsMuchMemoryIsNotRepeated(level: Int) {
+        var settings = RedisApplication.Settings { nil }
+        settings.limits.memoryBytes = 80_000
+        partition.elect(RedisApplication(host: partition, settings: settings, seed: 99))?.stop()
+        partition.store(Bytes(repeating: 49, count: 20_000), at: FakePartition.key("large"))
+        (listener.level, listener.nextFates) = (level, [.leaderLost])
+        let results = [listener.start("APPEND large 1"), listener.start("INCR count")]
+        partition.run()
+        #expect(results[0].text?.hasPrefix(level == 9 ? "-BUSY " : ":20001") == true && results[1].text == ":1")
+        #expect(listener.run("APPEND large 1") == (level == 9 ? ":20001" : ":20002"))
+    }
+
+    @Test func aLargeBatchHasALongerTimeout() {
+        listener.run("SET a " + String(repeating: "x", count: 100_000))
+        #expect(listener.timeouts.suffix(2) == [5_000, 5_200])
+    }
+
+    @Test func withoutAWorkerThreadLongCommandsAreRejected() {
+        partition.hasWorker = false
+        #expect(listener.run("EVAL return 0") == "unavailable")
+        #expect(listener.run("LLEN list") == ":2")
+    }
+
     private func attempts(of name: String) -> Int {
         listener.batches.flatMap(\.requests).flatMap(\.calls).count { $0.command.name == name }
     }

@@ -18,6 +18,25 @@ import Testing
         try quota.check([extra])
     }
 
+    @Test func theBlockedCommandsOfAReadOnlyTokenAreLimited() throws {
+        let partition = FakePartition()
+        let listener = partition.addListener()
+        let keys = (0..<40).map { Bytes(repeating: 65 + $0, count: 60_000) }
+        let words = ["XREAD", "BLOCK", "0", "STREAMS"].map { Bytes($0.utf8) } + keys + keys.map { _ in [48] }
+        let request = Request(.call(try Request.Call(words)), isWritePermitted: false)
+        var rejected: [String] = []
+        func block(_ token: String) -> DatabaseClient.Handle {
+            defer { partition.run() }
+            return listener.client.submit([request], from: ClientIdentity(token: token)) { _ in rejected.append(token) }
+        }
+        let first = block("a")
+        _ = (block("a"), block("b"))
+        #expect(rejected == ["a"] && listener.client.blockedCount == 2)
+        first.cancel()
+        _ = block("a")
+        #expect(rejected == ["a"] && listener.client.blockedCount == 2)
+    }
+
     @Test func theCostOfMatchingIsLimited() throws {
         let patterns = (0..<17).map { Self.pattern("\($0)*" + String(repeating: "?", count: 250)) }
         let quota = SubscriptionQuota(.readOnly)

@@ -71,8 +71,8 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(ranks.map(later.displaces) == [true, true, false])
         for download in [writer, narrow, reader] { #expect(download.step() == .scanning) }
         for (download, rank) in zip([narrow, reader], ranks) {
-            #expect(script.machines[NodeID(1)]?.lowestBackup == rank)
-            script.machines[NodeID(1)]?.dropLowestBackup()
+            #expect(script.machines[NodeID(1)]?.backupRanks.min() == rank)
+            script.machines[NodeID(1)]?.dropBackup(rank)
             #expect(download.step() == .lost)
         }
         #expect(writer.finish() == original)

@@ -3,6 +3,7 @@ import KVOperations
 import KVProtocols
 import KVSecurity
 import KVService
+import Synchronization
 import Testing
 
 @Suite struct PrefixAndExpiryTests {
@@ -63,6 +64,20 @@ import Testing
             _ = try await fixture.service.scan([], after: nil, pass: .final, .delete, timeout: 60_000, as: .everything)
         }
         #expect(error?.code == .noPartition && error?.message.contains("full disks") == true)
+    }
+
+    @Test func `below level 9 a prefix delete on full disks uses only the cursors of older nodes`() async throws {
+        let records = [key("a"): record(), key("b"): record()]
+        let fixture = Fixture(.init(level: 8, outcomes: [written], records: records, uncommitted: [key("other")]))
+        let resume = {
+            try await fixture.service.scan([], after: key("a"), .delete, timeout: 60_000, as: .everything).0
+        }
+        let progress = try await resume()
+        #expect(progress.count == 1 && !progress.isComplete && progress.pass == .only && progress.after == key("a"))
+        let error = await #expect(throws: ServiceError.self) { _ = try await resume() }
+        #expect(error?.message.contains("full disks") == true)
+        fixture.node.state.withLock { $0.uncommitted = [] }
+        #expect(try await resume().isComplete)
     }
 
     @Test func `a renewal keeps a concurrently written value`() async throws {

@@ -1,8 +1,12 @@
 package import KVProtocols
 package import KVReplication
+import KVTransport
 
 /// Reaches the application of any partition. Safe from any thread.
 package protocol ApplicationGateway: Sendable {
+    /// The cluster level, as far as this node knows.
+    var level: Int { get }
+
     /// Makes one attempt at the leader of the key's partition. `completion` is called once, on any thread, perhaps
     /// before this returns, and must not block. `onLeaderLoss` precedes it if the leader failed without responding.
     func call(
@@ -14,6 +18,10 @@ package protocol ApplicationGateway: Sendable {
 
     /// The partition's number of replicas and write quorum; `nil` without a cluster map.
     func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)?
+
+    /// Reports, on any thread, whether the links to too many replicas of the key's partition have been missing for
+    /// longer than a node takes to start.
+    func checkLinks(to key: Key, completion: @escaping @Sendable (_ isCutOff: Bool) -> Void)
 }
 
 extension Node: ApplicationGateway {
@@ -27,6 +35,19 @@ extension Node: ApplicationGateway {
             core.calls.call(
                 partition, request, timeout: timeoutMilliseconds, completion: completion, onLeaderLoss: onLeaderLoss)
         }
+    }
+
+    package func checkLinks(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
+        if !core.put(.report { [self] in completion(isCutOff($0, from: key)) }) { completion(false) }
+    }
+
+    private func isCutOff(_ report: CoreReport, from key: Key) -> Bool {
+        if isCutOff(report) { return true }
+        guard let map = report.map else { return false }
+        let membership = map.partitions[Int(key.partition(of: settings.partitions).rawValue)]
+        let missing = network.troubles.filter { $0.isLasting && $0.kind == .unreachable }.map(\.peer.node)
+        return !membership.isWriteQuorum(
+            membership.everyone.filter { !missing.contains($0) }, policy: map.unsizedPolicy)
     }
 
     package func count(_ traffic: Traffic) { core.run { $0?.operations.add(traffic) } }

@@ -19,6 +19,11 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
     private let mailbox: ApplicationWorker.Mailbox?
     private var worker: ApplicationWorker?
     private var hasEnded = false
+    private var isWorkerFailureLogged = false
+    /// Tests replace it with one that fails.
+    var makeWorker: (PartitionID, NodeClock, @escaping ApplicationWorker.Mailbox) throws -> ApplicationWorker = {
+        try ApplicationWorker($0, clock: $1, mailbox: $2)
+    }
 
     init(
         _ partition: PartitionID, ballot: Ballot, context: CoreContext, replicas: Replicas, operations: OperationRunner,
@@ -66,27 +71,33 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
 
     // MARK: LongWorkHost
 
+    var acceptsReclaimNotes: Bool { operations.acceptsReclaimNotes }
+
     func holdExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wall) }
     func releaseExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }
 
     func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
         -> () -> Void
     {
-        if worker == nil, !hasEnded, let mailbox {
-            do {
-                worker = try ApplicationWorker(partition, clock: context.clock, mailbox: mailbox)
-            } catch {
-                context.logger.error(
-                    "failed to start a worker thread: long commands block the event loop",
-                    metadata: ["error": "\(error)"])
-            }
-        }
+        if worker == nil, !hasEnded, let mailbox { startWorker(mailbox) }
         guard let worker else {
-            work(self)
+            // Only a simulation has no mailbox. On a server, the work would block the event loop.
+            if mailbox == nil { work(self) }
             completion()
             return {}
         }
         return worker.run(work, then: completion)
+    }
+
+    private func startWorker(_ mailbox: @escaping ApplicationWorker.Mailbox) {
+        do {
+            worker = try makeWorker(partition, context.clock, mailbox)
+        } catch {
+            guard !exchange(&isWorkerFailureLogged, with: true) else { return }
+            context.logger.error(
+                "failed to start a worker thread: long Redis commands are rejected; raise the limit on threads or memory",
+                metadata: ["error": "\(error)"])
+        }
     }
 
     // MARK: PartitionReader

@@ -57,32 +57,41 @@ final class DiskState {
     }
 
     /// Why this node, as the leader, must not propose the write.
-    func refusal(of operation: Operation, in membership: @autoclosure () -> Membership) -> Refusal? {
+    /// - Parameter mayStoreNotes: whether the write comes from an application; see `ReclaimNote`.
+    func refusal(
+        of operation: Operation, in membership: @autoclosure () -> Membership,
+        mayStoreNotes: @autoclosure () -> Bool = false
+    ) -> Refusal? {
+        var areNotes: Bool { mayStoreNotes() && acceptsNotes && operation.storesOnlyNotes }
         if storage.isDamaged { return .failed }
-        if refusesWrites, !(storage.isDiskLow && operation.freesSpace) { return .full }
-        if !fullPeers.isEmpty, lacksSpace(in: membership()), !fullPeersAccept(operation) { return .full }
-        // The sender retries this refusal, so the write waits for the flush.
-        guard storage.isOverLimit else { return storage.isAheadOfFreeSpace && !operation.freesSpace ? .electing : nil }
+        if refusesWrites, !(storage.isDiskLow && (operation.freesSpace || areNotes)) { return .full }
+        if !fullPeers.isEmpty, lacksSpace(in: membership()), !fullPeersAccept(operation), !areNotes { return .full }
         // On a full disk, only deletes can make the space that the write buffer needs for its flush.
-        return refusesWrites && !storage.isFarOverLimit ? nil : .overloaded
+        if storage.isOverLimit { return refusesWrites && !storage.isFarOverLimit ? nil : .overloaded }
+        // The margin keeps a leader from proposing a write that followers with the same free space would drop.
+        return storage.isAheadOfFreeSpace || storage.hasSpace(for: operation.storedBytes * 5 / 4) || areNotes
+            ? nil : .full
     }
 
+    /// Whether a write without a `refusal` has to wait, because the disk may not have space for more unflushed writes.
+    /// On a full disk, such a write frees space.
+    func awaitsFlush(_ operation: Operation) -> Bool {
+        storage.isAheadOfFreeSpace && !operation.freesSpace && !refusesWrites
+    }
+
+    var acceptsNotes: Bool { cluster.level >= ClusterLevel.reclaimNotes }
+
     /// Whether there is no space for the message, which its sender then resends. All records are dropped while the
-    /// write buffer is far over its limit or the backend is corrupt, and values while only deletes fit on the disk.
+    /// write buffer is far over its limit or the backend is corrupt, and values while they do not fit on the disk.
     func isTooFull(for message: Message) -> Bool {
-        var isClosed: Bool { storage.isFarOverLimit || storage.isDamaged }
-        var takesDeletesOnly: Bool { storage.takesDeletesOnly || storage.isFarAheadOfFreeSpace }
-        return switch message {
-        case .accept(_, let record), .copy(_, let record):
-            isClosed || takesDeletesOnly && !record.isTombstone
-        case .copyAll(_, let records):
-            isClosed || takesDeletesOnly && !records.allSatisfy(\.record.isTombstone)
-        case .register(let register):
-            isClosed
-                || takesDeletesOnly
-                    && !register.entries.allSatisfy { $0.writes.allSatisfy(\.record.isTombstone) }
-        default: false
-        }
+        guard let bytes = message.storedBytes else { return false }
+        if storage.isFarOverLimit || storage.isDamaged { return true }
+        guard bytes > 0 else { return false }
+        if storage.takesDeletesOnly || storage.isFarAheadOfFreeSpace { return true }
+        if storage.hasSpace(for: bytes) { return false }
+        // No flush will help, so the leader and the operator must know.
+        if !storage.isAheadOfFreeSpace { storage.noteNoSpace(for: bytes) }
+        return true
     }
 
     /// Older releases drop every transaction on a full disk, which would leave it without an outcome and its keys

@@ -59,6 +59,7 @@ struct CoreReport: Sendable {
     var storageHealth: StorageHealth
     var system: Heartbeat.Leading?
     var latency = StorageLatency()
+    var backupScans = 0
 }
 
 /// Counters since the start of the process.

@@ -32,7 +32,7 @@ final class Replica {
         machine.backUp(request, newScanBytes: newScanBytes, now: now, wall: wall, store: turn.store)
     }
 
-    func dropLowestBackup() { machine.dropLowestBackup() }
+    func dropBackup(_ rank: BackupRank) { machine.dropBackup(rank) }
     func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
     func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
 

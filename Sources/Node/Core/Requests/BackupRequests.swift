@@ -28,12 +28,15 @@ final class BackupRequests {
         guard context.storage.failure == nil, let replica = replicas[partition] else {
             return completion(.backup(BackupReply(.notLeader)))
         }
-        scanned = scanned.filter { activeScans(in: $0) > 0 }
-        let mayBegin = scanned.reduce(0) { $0 + activeScans(in: $1) } < maximumScans
+        scanned = scanned.filter { !ranks(in: $0).isEmpty }
+        let (rank, running) = (BackupRank(request, now: context.now), scanned.sorted().flatMap(ranks))
+        let share = rank.exhaustedShare(of: running, limit: maximumScans)
+        let mayBegin = running.count < maximumScans && share == nil
         scanned.insert(partition)
         var (reply, damaged) = replica.backUp(
             request, newScanBytes: mayBegin ? scanBytes : nil, now: context.now, wall: context.wall)
-        if reply.state == .busy, dropScan(for: BackupRank(request, now: context.now)) {
+        if reply.state == .busy, let lowest = (share ?? running).min(), rank.displaces(lowest) {
+            dropScan(lowest)
             (reply, damaged) = replica.backUp(request, newScanBytes: scanBytes, now: context.now, wall: context.wall)
         }
         // The sender polls, so nothing has to wait for the reads that the step has started.
@@ -57,15 +60,11 @@ final class BackupRequests {
         return .refused(.electing)
     }
 
-    /// Ends the lowest scan if the new one outranks it. Its client is told `.lost`, and starts the partition again.
-    private func dropScan(for rank: BackupRank) -> Bool {
-        let candidates = scanned.sorted().compactMap { partition in
-            replicas[partition]?.machine.lowestBackup.map { (partition: partition, rank: $0) }
-        }
-        guard let lowest = candidates.min(by: { $0.rank < $1.rank }), rank.displaces(lowest.rank) else { return false }
-        replicas[lowest.partition]?.dropLowestBackup()
-        return true
+    /// The scan's client is told `.lost`, and starts the partition again.
+    private func dropScan(_ rank: BackupRank) {
+        guard let partition = scanned.sorted().first(where: { ranks(in: $0).contains(rank) }) else { return }
+        replicas[partition]?.dropBackup(rank)
     }
 
-    private func activeScans(in partition: PartitionID) -> Int { replicas[partition]?.machine.activeBackups ?? 0 }
+    private func ranks(in partition: PartitionID) -> [BackupRank] { replicas[partition]?.machine.backupRanks ?? [] }
 }

@@ -12,6 +12,8 @@ final class OperationRunner {
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
     private static let calmAfter: UInt64 = 500
+    /// An application's other requests, also its deletes, queue behind a write that waits for a flush.
+    private static let applicationFlushMilliseconds: UInt64 = 1_000
 
     private let context: CoreContext
     private let cluster: ClusterState
@@ -43,6 +45,7 @@ final class OperationRunner {
     func note(leader: NodeID?, of partition: PartitionID) { router.note(leader: leader, of: partition) }
     func distrust(_ node: NodeID, _ partition: PartitionID) { router.distrust(node, partition, in: self) }
     func noteClientTraffic() { servedAt = now }
+    var acceptsReclaimNotes: Bool { disk.acceptsNotes }
     func close(with refusal: Refusal) { closure = refusal }
 
     func lacksSpace(in partition: PartitionID) -> Bool {
@@ -66,24 +69,21 @@ final class OperationRunner {
     }
 
     func retryWaiting() {
-        for (id, pending) in router.takeRetries(now: now) { route(id, pending) }
+        for (id, pending) in router.takeRetries(now: now) {
+            if hasLostBallot(pending) { finish(id, .refused(.notLeader(leader: nil))) } else { route(id, pending) }
+        }
     }
 
     func resumePrefetched() {
         guard !prefetch.isEmpty else { return }
         for id in prefetch.takeReady() {
             guard let pending = router[id] else { continue }
-            if case .application(let ballot, _) = pending.origin,
-                replicas[pending.partition]?.machine.leadingBallot != ballot
-            {
+            if hasLostBallot(pending) {
                 finish(id, .refused(.notLeader(leader: nil)))
                 continue
             }
             // The write buffer or the disk may have filled up during the wait.
-            if pending.operation.isWrite, let refusal = writeRefusal(pending.operation, pending.partition) {
-                finish(id, .refused(refusal))
-                continue
-            }
+            if pending.operation.isWrite, !admitWrite(id, pending.operation, in: pending.partition) { continue }
             router.note(id, isPrefetching: false)
             replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: wall(for: id)))
         }
@@ -95,9 +95,28 @@ final class OperationRunner {
         return max(router.count, prefetch.count) >= context.settings.maximumOperations ? .overloaded : nil
     }
 
-    private func writeRefusal(_ operation: Operation, _ partition: PartitionID) -> Refusal? {
-        guard let replica = replicas[partition], replica.machine.isLeading else { return nil }
-        return disk.refusal(of: operation, in: replica.machine.state.membership)
+    /// An application's operation is valid only under the leadership in which it was computed.
+    private func hasLostBallot(_ pending: PendingOperation) -> Bool {
+        guard case .application(let ballot, _) = pending.origin else { return false }
+        return replicas[pending.partition]?.machine.leadingBallot != ballot
+    }
+
+    /// Returns whether the write may be proposed now. Otherwise it has been rejected, or waits for a flush.
+    private func admitWrite(_ id: UInt64, _ operation: Operation, in partition: PartitionID) -> Bool {
+        guard let replica = replicas[partition], replica.machine.isLeading else { return true }
+        var isApplication: Bool { if case .application? = router[id]?.origin { true } else { false } }
+        if let refusal = disk.refusal(of: operation, in: replica.machine.state.membership, mayStoreNotes: isApplication)
+        {
+            finish(id, .refused(refusal))
+            return false
+        }
+        guard disk.awaitsFlush(operation) else { return true }
+        if isApplication, let begunAt = router[id]?.begunAt, now >= begunAt + Self.applicationFlushMilliseconds {
+            finish(id, .refused(.full))
+        } else {
+            router.awaitFlush(id, now: now)
+        }
+        return false
     }
 
     private func route(_ id: UInt64, _ pending: consuming PendingOperation) {
@@ -115,7 +134,7 @@ final class OperationRunner {
 
     private func runHere(_ id: UInt64, _ operation: Operation, in partition: PartitionID) {
         guard let replica = replicas[partition] else { return finish(id, .refused(.notLeader(leader: nil))) }
-        if operation.isWrite, let refusal = writeRefusal(operation, partition) { return finish(id, .refused(refusal)) }
+        if operation.isWrite, !admitWrite(id, operation, in: partition) { return }
         if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
             if context.prefetcher.isBacklogged(.client) { return finish(id, .refused(.overloaded)) }
             let isBackingUp = replica.machine.activeBackups > 0

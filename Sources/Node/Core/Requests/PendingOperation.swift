@@ -47,6 +47,8 @@ struct PendingOperation {
     let origin: Origin
     var stage: Stage
     var lastRefusal: Refusal = .timeout
+    /// Whether it is waiting here, at its leader, for a flush on a nearly full disk.
+    var awaitsFlush = false
     var quorumLostAt: UInt64?
     /// Since when this node has known no leader that it can ask.
     var waitingSince: UInt64?

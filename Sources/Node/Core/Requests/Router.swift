@@ -85,6 +85,7 @@ struct Router {
 
     mutating func route(_ id: UInt64, _ pending: consuming PendingOperation, in view: some RoutingView) -> Route {
         let (partition, now) = (pending.partition, view.now)
+        pending.awaitsFlush = false
         if pending.origin.isForLeader || view.role(in: partition) == .leader {
             pending.stage = .atMachine
             operations[id] = pending
@@ -113,6 +114,12 @@ struct Router {
     /// Records whether an operation that runs here still waits for its records.
     mutating func note(_ id: UInt64, isPrefetching: Bool) {
         operations[id]?.stage = isPrefetching ? .prefetching : .atMachine
+    }
+
+    /// Delays a write that was routed here, but has not been proposed.
+    mutating func awaitFlush(_ id: UInt64, now: UInt64) {
+        operations[id]?.awaitsFlush = true
+        wait(id, now: now)
     }
 
     /// The operations that are due to be routed again.
@@ -158,6 +165,8 @@ struct Router {
     mutating func expire(_ id: UInt64, in view: some RoutingView) -> Ending? {
         guard let operation = operations[id] else { return nil }
         switch operation.stage {
+        case .waiting where operation.awaitsFlush:
+            return abandon(id, .full, in: view)
         case .waiting:
             return abandon(id, Self.missingQuorum(for: operation, in: view) ?? .timeout, in: view)
         case .forwarded where view.now < operation.deadline + Self.graceMilliseconds:

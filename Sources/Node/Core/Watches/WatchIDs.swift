@@ -12,10 +12,11 @@ package struct WatchIDs: Sendable {
     private static let refreshMilliseconds: UInt64 = 5_000
 
     private let node: any NodeService
+    private let isReadOnly: Bool
     private var checkpoint: (id: UInt64, cursor: WatchCursor)?
     private var savedAt: UInt64 = 0
 
-    package init(node: any NodeService) { self.node = node }
+    package init(node: any NodeService, isReadOnly: Bool) { (self.node, self.isReadOnly) = (node, isReadOnly) }
 
     /// Must also be called every few seconds while the cursor is unchanged. O(partitions).
     /// - Returns: bytes for `WatchCursor.init(bytes:)`, and the length of the full cursor as a measure of the work.
@@ -28,7 +29,7 @@ package struct WatchIDs: Sendable {
         var id = cursor.bytes(since: checkpoint)
         let isTooLong = id.count > Self.maximumBytes
         if isTooLong {
-            checkpoint = (UInt64.random(in: 1..<1 << 63), cursor)
+            checkpoint = (WatchCheckpoints.newID(isReadOnly: isReadOnly), cursor)
             id = cursor.bytes(since: checkpoint)
         }
         if let checkpoint, isTooLong || now >= savedAt + Self.refreshMilliseconds {

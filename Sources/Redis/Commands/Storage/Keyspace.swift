@@ -11,6 +11,8 @@ package final class Keyspace {
     package let stamp: UInt64
     /// For a full disk, which accepts only deletes: each request must end with `UnrecordedGarbage(replacingTasksOf:)`.
     package var reclaimsImmediately = false
+    /// Whether a full disk also accepts reclaim tasks and the root, which makes `UnrecordedGarbage` unnecessary.
+    package var storesTasksOnFullDisk = false
     /// The trees that become garbage if this group commit succeeds.
     package var unrecordedGarbage = UnrecordedGarbage()
     /// When the first of the reclaim tasks that were written is due, in milliseconds since 1970.
@@ -173,7 +175,7 @@ package final class Keyspace {
     func schedule(_ task: ReclaimTask) throws {
         try records.put(task.key(in: layout), task.stored)
         earliestTask = min(earliestTask ?? .max, task.due)
-        if reclaimsImmediately, task.kind == .tree, task.due == 0 { newTreeTasks.append(task) }
+        if reclaimsImmediately, !storesTasksOnFullDisk, task.kind == .tree, task.due == 0 { newTreeTasks.append(task) }
     }
 
     /// The due tasks for trees that were scheduled on a full disk since the last call, even if they were rolled back.

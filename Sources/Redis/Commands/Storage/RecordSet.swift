@@ -235,8 +235,10 @@ package final class RecordSet {
     /// Whether anything was written since `beginUnit`.
     package var hasUnitWritten: Bool { !undo.isEmpty }
 
-    /// Whether those writes include more than deletes.
-    package var hasUnitStoredValues: Bool { undo.contains { slots[$0.index].value != nil } }
+    /// Whether those writes include more than deletes and the exempt values.
+    package func hasUnitStoredValues(except isExempt: (Key, Bytes) -> Bool) -> Bool {
+        undo.contains { write in slots[write.index].value.map { !isExempt(keys[write.index], $0.bytes) } ?? false }
+    }
 
     /// How many more records may be written before the next `beginUnit`.
     var remainingWrites: Int { limits.writtenRecords - (usage.written - baseline.written) }

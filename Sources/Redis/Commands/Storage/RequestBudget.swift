@@ -9,7 +9,8 @@ package final class RequestBudget {
 
     private let source: any RecordSource
     private let workLimit: Int
-    private let memoryLimit: Int
+    private let standardMemoryLimit: Int
+    private var memoryLimit: Int
     /// Of the whole group commit.
     package private(set) var work = 0
     private var workBeforeRequest = 0
@@ -19,9 +20,10 @@ package final class RequestBudget {
 
     init(source: any RecordSource, limits: CommandLimits) {
         (self.source, workLimit, memoryLimit) = (source, limits.work, limits.memoryBytes)
+        standardMemoryLimit = limits.memoryBytes
     }
 
-    func beginRequest() { (workBeforeRequest, keptBytes, heldBytes) = (work, 0, 0) }
+    func beginRequest() { (workBeforeRequest, keptBytes, heldBytes, memoryLimit) = (work, 0, 0, standardMemoryLimit) }
     func beginCommand() { heldBytes = 0 }
 
     // MARK: Work
@@ -41,6 +43,9 @@ package final class RequestBudget {
     }
 
     // MARK: Memory
+
+    /// Lowers the limit for the current request.
+    package func limitMemory(to bytes: Int) { memoryLimit = bytes }
 
     /// Charges memory until the next command starts.
     func hold(_ bytes: Int) throws {

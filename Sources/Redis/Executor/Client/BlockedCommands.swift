@@ -6,6 +6,8 @@ final class BlockedCommands {
         var request: Request
         var waiter: Request.Waiter
         var client = ClientIdentity()
+        /// Its part of a read-only token's quota.
+        var chargedBytes = 0
         let completion: (Completion) -> Void
         let startedAt: UInt64
         /// Known once it has blocked.
@@ -23,9 +25,17 @@ final class BlockedCommands {
     /// Milliseconds for which a pop's outcome is pursued. Giving up could lose its element, and clients expect to wait.
     private static let patience: UInt64 = 30_000
 
+    /// The size of one read-only token's commands. The executor tracks each of their keys, and a write repeats all
+    /// commands that wait for it.
+    static let readOnlyBytes: Int = 4 << 20
+    private static let overQuota = CommandError(
+        "the blocked commands of a read-only token are limited to \(readOnlyBytes) bytes at a listener; wait for fewer streams"
+    )
+
     private let courier: Courier
     private let submit: (Submission) -> Void
     private var all: [UInt64: Blocked] = [:]
+    private var chargedBytes: [String: Int] = [:]
     private var lastID: UInt64 = 0
     private var nextExpiry = UInt64.max
     private var session: UInt64 = 0
@@ -46,7 +56,7 @@ final class BlockedCommands {
     }
 
     func cancel(_ id: UInt64) {
-        all.removeValue(forKey: id)?.attempt?.cancel()
+        remove(id)?.attempt?.cancel()
         courier.cancelledWaiters.append(id)
     }
 
@@ -70,7 +80,7 @@ final class BlockedCommands {
     func release() {
         for id in all.filter({ $0.value.attempt == nil }).keys.sorted() {
             courier.cancelledWaiters.append(id)
-            all.removeValue(forKey: id)?.completion(.failed(.unavailable))
+            remove(id)?.completion(.failed(.unavailable))
         }
     }
 
@@ -80,6 +90,23 @@ final class BlockedCommands {
             nextExpiry = all.values.lazy.filter { $0.attempt == nil }.compactMap(\.expiresAt).min() ?? .max
         }
         if nextExpiry != .max { courier.host.schedule(after: nextExpiry - min(now, nextExpiry)) }
+    }
+
+    @discardableResult
+    private func remove(_ id: UInt64) -> Blocked? {
+        guard let blocked = all.removeValue(forKey: id) else { return nil }
+        if blocked.chargedBytes > 0 { chargedBytes[blocked.client.token, default: 0] -= blocked.chargedBytes }
+        return blocked
+    }
+
+    /// Returns `false` if the command would exceed its token's quota.
+    private func charge(_ blocked: Blocked) -> Bool {
+        guard !blocked.request.isWritePermitted else { return true }
+        let (token, bytes) = (blocked.client.token, blocked.request.bytes)
+        guard chargedBytes[token, default: 0] + bytes <= Self.readOnlyBytes else { return false }
+        chargedBytes[token, default: 0] += bytes
+        blocked.chargedBytes = bytes
+        return true
     }
 
     private func retry(where isIncluded: (Blocked) -> Bool) {
@@ -108,6 +135,10 @@ final class BlockedCommands {
         if case .responses(let responses) = completion,
             case .blocked(let session, let ticket, let timeout, let retry)? = responses.first
         {
+            guard blocked.chargedBytes > 0 || charge(blocked) else {
+                cancel(blocked.waiter.id)
+                return blocked.completion(.responses([.reply(Self.overQuota.reply.encoded(as: .resp2))]))
+            }
             if let retry, let call = try? Request.Call(retry) { blocked.request.body = .call(call) }
             let expiresAt = blocked.expiresAt ?? (timeout == 0 ? .max : blocked.startedAt + min(timeout, 1 << 62))
             (blocked.waiter.ticket, blocked.session, blocked.expiresAt) = (ticket, session, expiresAt)
@@ -119,7 +150,7 @@ final class BlockedCommands {
         if completion == .failed(.unavailable), blocked.expiresAt != nil, !blocked.waiter.isLast {
             return attempt(blocked)
         }
-        all[blocked.waiter.id] = nil
+        remove(blocked.waiter.id)
         if case .failed = completion { courier.cancelledWaiters.append(blocked.waiter.id) }
         blocked.completion(completion)
     }

@@ -7,6 +7,8 @@ package protocol ClientHost: AnyObject {
     var now: UInt64 { get }
     /// Milliseconds since 1970.
     var wall: UInt64 { get }
+    /// The cluster level, as far as the node knows.
+    var level: Int { get }
     /// Sends a message to the database's executor. `completion` is called once, after this has returned.
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void)
     /// Calls `DatabaseClient.advance` within this many milliseconds, but not before this has returned.

@@ -148,10 +148,7 @@ final class Lane {
         guard var current = flight else { return }
         current.isOutstanding = true
         flight = current
-        let requests = current.submissions.flatMap { submission in
-            submission.isOpen && !submission.isSuspected
-                ? submission.requests : submission.requests.map { _ in Request(.answered([])) }
-        }
+        let requests = current.submissions.flatMap { $0.requests(atLevel: courier.host.level) }
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt, valueBytes: courier.settings.valueBytes,
             requests: requests)

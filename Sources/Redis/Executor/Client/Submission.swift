@@ -1,3 +1,4 @@
+import KVProtocols
 import KVRedisCommands
 
 /// Who has sent a submission. A lane lets different clients take turns.
@@ -6,6 +7,11 @@ package struct ClientIdentity: Hashable, Sendable {
     let connection: Int
 
     package init(token: String = "", connection: Int = 0) { (self.token, self.connection) = (token, connection) }
+}
+
+extension ClusterLevel {
+    /// The first level at which a batch names the requests under which a leader has failed.
+    static let cautiousResends: Int = 9
 }
 
 /// Requests of one client that run in order.
@@ -50,6 +56,15 @@ final class Submission {
                         || call.arguments.count == 2 && ["lpop", "rpop"].contains(call.command.name)
                 }
         }
+    }
+
+    /// The requests for the next attempt.
+    func requests(atLevel level: @autoclosure () -> Int) -> [Request] {
+        guard isOpen, !isSuspected else { return requests.map { _ in Request(.answered([])) } }
+        guard lostLeaders > 0, level() >= ClusterLevel.cautiousResends else { return requests }
+        var marked = requests
+        for index in marked.indices { marked[index].hasLostLeader = true }
+        return marked
     }
 
     func finish(_ result: Completion) { completion.take()?(result) }

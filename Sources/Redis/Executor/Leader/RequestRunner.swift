@@ -1,3 +1,4 @@
+import KVOperations
 import KVProtocols
 package import KVRedisCommands
 
@@ -5,6 +6,8 @@ package import KVRedisCommands
 struct RequestRunner {
     /// The reply to a request that writes is stored in a deduplication record. A pop of the longest element must fit.
     static let storedReplyBytes = 9 << 20
+    /// A request under which a leader has failed may have exhausted that node's memory, so its budget is divided by this.
+    private static let cautionFactor: Int = 8
 
     let keyspace: Keyspace
     let environment: Environment
@@ -22,6 +25,8 @@ struct RequestRunner {
     mutating func run(_ request: Request, from sender: UInt64, in batch: Batch) throws -> (Response, hasEffect: Bool) {
         let records = keyspace.records
         records.beginUnit()
+        let memory = request.hasLostLeader ? records.limits.memoryBytes / Self.cautionFactor : nil
+        if let memory { records.budget.limitMemory(to: memory) }
         let context = CommandContext(
             keyspace: keyspace, environment: environment, database: request.database, version: request.version)
         context.mayWrite = request.isWritePermitted && batch.mode != .reads
@@ -36,7 +41,7 @@ struct RequestRunner {
             publications += context.publications
             return (response, hasEffect)
         } catch let abort as CommandAbort {
-            failure = abort.error
+            failure = abort == memory.map(CommandAbort.tooMuchMemory) ? .suspected : abort.error
         } catch let error as CommandError {
             failure = error
         } catch is MalformedBytes {
@@ -49,7 +54,8 @@ struct RequestRunner {
     }
 
     private func check(_ response: Response, hasEffect: Bool, mode: Batch.Mode) throws {
-        if mode == .deletes, keyspace.records.hasUnitStoredValues { throw CommandError.diskFull }
+        let fits: (Key, Bytes) -> Bool = { keyspace.storesTasksOnFullDisk && ReclaimNote.matches($0, $1) }
+        if mode == .deletes, keyspace.records.hasUnitStoredValues(except: fits) { throw CommandError.diskFull }
         let limit = hasEffect ? Self.storedReplyBytes : CommandLimits.replyBytes
         guard response.bytes > limit else { return }
         throw CommandAbort.overLimit("\(hasEffect ? "writes and " : "")returns more than \(limit) bytes")
@@ -146,6 +152,11 @@ extension Response {
 }
 
 extension CommandError {
+    fileprivate static let suspected = CommandError(
+        code: "BUSY",
+        "the command was not applied, because it needs much memory and a leader failed while running it; check the nodes' logs before repeating it"
+    )
+
     package static let diskFull = CommandError(
         code: "OOM", "the disk is full and the command was not applied; delete keys with DEL or add disk space")
 }

@@ -148,6 +148,8 @@ extension ListenerMessage {
             bytes.appendCount(batch.valueBytes)
             bytes.appendCount(batch.requests.count)
             for request in batch.requests { request.write(to: &bytes) }
+            // Since level 9.
+            for (index, request) in batch.requests.enumerated() where request.hasLostLeader { bytes.appendCount(index) }
         case .poll(let poll):
             bytes.append(1)
             bytes.appendFixed(poll.session)
@@ -164,10 +166,14 @@ extension ListenerMessage {
         switch try reader.byte() {
         case 0:
             guard let mode = Batch.Mode(rawValue: try reader.byte()) else { throw MalformedBytes() }
-            body = .batch(
-                try Batch(
-                    mode: mode, number: reader.varint(), sentAt: UInt64(reader.count()), valueBytes: reader.count(),
-                    requests: reader.list(Request.init)))
+            var batch = try Batch(
+                mode: mode, number: reader.varint(), sentAt: UInt64(reader.count()), valueBytes: reader.count(),
+                requests: reader.list(Request.init))
+            while reader.remaining > 0 {
+                guard case let index = try reader.count(), index < batch.requests.count else { throw MalformedBytes() }
+                batch.requests[index].hasLostLeader = true
+            }
+            body = .batch(batch)
         case 1: body = .poll(try Poll(session: reader.fixed(), received: reader.varint(), address: reader.sized().text))
         default: throw MalformedBytes()
         }

@@ -60,6 +60,8 @@ package struct Request: Sendable {
     package var isWritePermitted: Bool
     /// Whether the client has turned its replies off. Only the listener uses it.
     package var isSilent = false
+    /// Whether a leader has failed while it had this request. Only from `ClusterLevel.cautiousResends` on.
+    var hasLostLeader = false
     var waiter: Waiter?
     var resumePosition: Bytes?
 

@@ -29,6 +29,7 @@ final class RedisListener: ClientHost, @unchecked Sendable {
 
     var now: UInt64 { process.deadline(after: 0) }
     var wall: UInt64 { time.wallMilliseconds }
+    var level: Int { process.core.cluster.level }
 
     func schedule(after milliseconds: UInt64) {
         let delay = 1_000 * min(milliseconds, 60_000) + 50

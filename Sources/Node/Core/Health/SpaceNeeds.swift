@@ -1,0 +1,44 @@
+import KVProtocols
+import KVReplication
+
+extension Operation {
+    /// About the space that its values take in the journal. Those of a transaction are also in its transaction record.
+    var storedBytes: Int {
+        switch self {
+        case .put(_, let value, _, _): value.count
+        case .transaction(let transaction):
+            2 * max(Self.storedBytes(of: transaction.then), Self.storedBytes(of: transaction.otherwise))
+        case .get, .delete, .increment, .barrier: 0
+        }
+    }
+
+    private static func storedBytes(of operations: [Operation]) -> Int { operations.reduce(0) { $0 + $1.storedBytes } }
+
+    /// Whether it is a transaction that stores nothing but `ReclaimNote`s.
+    var storesOnlyNotes: Bool {
+        guard case .transaction(let transaction) = self, transaction.otherwise.isEmpty else { return false }
+        return transaction.then.allSatisfy { operation in
+            guard case .put(let key, let value, _, _) = operation else { return operation.freesSpace }
+            return ReclaimNote.matches(key, value)
+        }
+    }
+}
+
+extension Message {
+    /// See `Operation.storedBytes`. It is 0 for deletes and `ReclaimNote`s, and `nil` if the message has no records.
+    /// An empty value counts as one byte.
+    var storedBytes: Int? {
+        switch self {
+        case .accept(let key, let record), .copy(let key, let record): Self.storedBytes(key, record)
+        case .copyAll(_, let records): records.reduce(0) { $0 + Self.storedBytes($1.key, $1.record) }
+        case .register(let register):
+            2 * register.entries.lazy.flatMap(\.writes).reduce(0) { $0 + Self.storedBytes($1.key, $1.record) }
+        default: nil
+        }
+    }
+
+    private static func storedBytes(_ key: Key, _ record: Record) -> Int {
+        guard let value = record.value, !ReclaimNote.matches(key, value) else { return 0 }
+        return max(value.count, 1)
+    }
+}

@@ -1,0 +1,17 @@
+package import KVProtocols
+
+/// A small record in which an application notes what it has to delete. A full disk accepts it like a delete, because
+/// the space could not be freed after a failover without it. Its key has `!r` after a leading hash tag.
+package enum ReclaimNote {
+    private static let maximumBytes: Int = 1 << 10
+
+    package static func matches(_ key: Key, _ value: [UInt8]) -> Bool {
+        guard key.bytes.first == UInt8(ascii: "{"), value.count <= maximumBytes else { return false }
+        return key.bytes.drop { $0 != UInt8(ascii: "}") }.starts(with: "}!r".utf8)
+    }
+}
+
+extension ClusterLevel {
+    /// The first level at which followers with a full disk store a `ReclaimNote`.
+    package static let reclaimNotes: Int = 9
+}

@@ -1,0 +1,102 @@
+import KVProtocols
+import KVReplication
+import Testing
+
+@testable import KVNode
+@testable import KVStorage
+
+@Suite struct DiskSpaceTests {
+    private static let full = StorageEvent.flushFailed(StorageError(.full, "the disk is full"))
+
+    private func accept(_ name: String, bytes: Int?) throws -> Message {
+        let (key, version) = (try Key(name), Version(ballot: Ballot(counter: 4, node: NodeID(2)), sequence: 1))
+        return .accept(key, Record(key: key, version: version, value: bytes.map { Array(repeating: 1, count: $0) }))
+    }
+
+    @Test func `a write that the ballast cannot cover needs free space`() throws {
+        let node = try SteppedCore()
+        node.setFreeBytes(1 << 20)
+        #expect(node.outcome(of: .put("a", bytes: 600 << 10)) == .refused(.full))
+        #expect(node.outcome(of: .all(.put("a", bytes: 150 << 10), .put("b", bytes: 150 << 10))) == .refused(.full))
+        node.setFreeBytes(0)
+        #expect(node.outcome(of: .put("a", bytes: 100 << 10))?.isApplied == true)
+        node.setFreeBytes(2 << 20)
+        #expect(node.outcome(of: .put("a", bytes: 600 << 10))?.isApplied == true)
+    }
+
+    @Test func `reusable space helps the backend but not the journal`() throws {
+        let node = try SteppedCore()
+        node.storage.reusableBytes = 8 << 20
+        node.setFreeBytes(500 << 10)
+        #expect(!node.storage.hasSpace(for: 600 << 10))
+        node.setFreeBytes(700 << 10)
+        #expect(node.storage.hasSpace(for: 600 << 10))
+    }
+
+    @Test func `a follower drops a value that does not fit, and reports its disk`() throws {
+        let node = try SteppedCore()
+        node.setFreeBytes(1 << 20)
+        #expect(!node.core.disk.isTooFull(for: try accept("a", bytes: 100 << 10)) && !node.core.disk.refusesWrites)
+        #expect(node.core.disk.isTooFull(for: try accept("a", bytes: 600 << 10)))
+        #expect(node.storage.degradation?.description.contains("600 KiB does not fit") == true)
+        #expect(node.outcome(of: .delete(try Key("a"), .none))?.isApplied == true)
+        node.skip(5_000)
+        #expect(node.storage.degradation == nil)
+    }
+
+    @Test func `a write waits for a flush, and its timeout names the disk`() throws {
+        let node = try SteppedCore()
+        node.setFreeBytes(0)
+        #expect(node.outcome(of: .put("a", bytes: 150 << 10))?.isApplied == true)
+        let (hasty, patient) = (
+            node.begin(.put("b", bytes: 1), timeout: 200), node.begin(.put("c", bytes: 1), timeout: 9_000)
+        )
+        var fromApplication: Outcome?
+        node.makeHost().submit(.all(.put("d", bytes: 1))) { fromApplication = $0 }
+        #expect(node.outcome(of: .delete(try Key("e"), .none))?.isApplied == true)
+        #expect(hasty() == nil && fromApplication == nil)
+        node.run(for: 1_000)
+        #expect(hasty() == .refused(.full) && fromApplication == .refused(.full) && patient() == nil)
+        #expect(node.core.checkInvariants() == [])
+        node.flush()
+        #expect(patient()?.isApplied == true)
+        #expect(node.outcome(of: .get(try Key("b"))) == .absent)
+    }
+
+    @Test func `on a full disk, deletes pass a full write buffer`() throws {
+        let node = try SteppedCore(overlayBytes: 100 << 10)
+        let delete = Operation.delete(try Key("b"), .none)
+        #expect(node.outcome(of: .put("a", bytes: 110 << 10))?.isApplied == true)
+        #expect(node.outcome(of: delete) == .refused(.overloaded))
+        node.core.turn([.storage(Self.full)])
+        #expect(node.outcome(of: .put("c", bytes: 1)) == .refused(.full))
+        #expect(node.outcome(of: delete)?.isApplied == true)
+    }
+
+    @Test(arguments: [8, 9]) func `a full disk accepts the reclaim notes of an application`(level: Int) throws {
+        let node = try SteppedCore(level: level)
+        node.core.turn([.storage(Self.full)])
+        let (host, note) = (node.makeHost(), Operation.put("{db}!r/1", bytes: 100))
+        func isApplied(_ operation: Operation) -> Bool? {
+            var outcome: Outcome?
+            host.submit(operation) { outcome = $0 }
+            node.run()
+            return outcome?.isApplied
+        }
+        #expect(host.acceptsReclaimNotes == (level == 9))
+        #expect(isApplied(.all(.delete(try Key("{db}0/a"), .none), note)) == (level == 9))
+        #expect(isApplied(.all(note, .put("{db}0/a", bytes: 1))) == false)
+        #expect(isApplied(.all(.put("{db}!r/2", bytes: 2_000))) == false)
+        #expect(node.outcome(of: .all(note)) == .refused(.full))
+    }
+
+    @Test func `a follower that takes only deletes also takes reclaim notes`() throws {
+        let node = try SteppedCore()
+        node.setFreeBytes(0)
+        for (name, bytes) in [("a", 100 << 10), ("b", 200 << 10)] {
+            #expect(node.outcome(of: .put(name, bytes: bytes))?.isApplied == true)
+        }
+        let messages = [try accept("a", bytes: 0), try accept("a", bytes: nil), try accept("{db}!root", bytes: 100)]
+        #expect(messages.map(node.core.disk.isTooFull) == [true, false, false])
+    }
+}

@@ -1,0 +1,115 @@
+import Foundation
+import KVNode
+import KVOperations
+import KVProtocols
+import KVSecurity
+import Logging
+import NIOCore
+import NIOEmbedded
+import Synchronization
+
+@testable import KVRedisExecutor
+@testable import KVRedisServer
+
+/// Listeners of one node with the tokens `reader`, `other` and `writer`, on an embedded loop.
+final class ListenerFixture {
+    /// Holds each call until the test ends it.
+    final class Gateway: ApplicationGateway {
+        struct Call {
+            let message: [UInt8]
+            let onLeaderLoss: @Sendable () -> Void
+            let completion: @Sendable (ApplicationReply) -> Void
+
+            var isPoll: Bool { if case .poll? = try? ListenerMessage(decoding: message).body { true } else { false } }
+        }
+
+        let level = ClusterLevel.newest
+        let isCutOff = Atomic(false)
+        private let calls = Mutex<[Call]>([])
+
+        func take(polls: Bool) -> [Call] {
+            calls.withLock { calls in
+                defer { calls.removeAll { $0.isPoll == polls } }
+                return calls.filter { $0.isPoll == polls }
+            }
+        }
+
+        func call(
+            at key: Key, _ request: [UInt8], timeoutMilliseconds: UInt64, onLeaderLoss: @escaping @Sendable () -> Void,
+            completion: @escaping @Sendable (ApplicationReply) -> Void
+        ) {
+            calls.withLock { $0.append(Call(message: request, onLeaderLoss: onLeaderLoss, completion: completion)) }
+        }
+
+        func count(_ traffic: Traffic) {}
+        func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)? { nil }
+        func checkLinks(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
+            completion(isCutOff.load(ordering: .relaxed))
+        }
+    }
+
+    let node = Gateway()
+    private let loop = EmbeddedEventLoop()
+    private let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-listener-\(UUID())")
+    private var listeners: [Listener] = []
+    private var channels: [EmbeddedChannel] = []
+    private var tokens: [String: String] = [:]
+
+    init(maximumConnections: Int = 100, bufferBytes: Int = 1 << 20) throws {
+        try folder.create()
+        var file = TokenFile()
+        for (name, rights) in [("reader", Grant.Rights.read), ("other", .read), ("writer", .write)] {
+            let token = AccessToken(name: name)
+            tokens[name] = token.text
+            file.set(.init(token, name: name, rights: rights, prefix: nil))
+        }
+        try file.write(to: folder.tokens)
+        let (access, metrics) = (
+            try AccessControl(path: folder.tokens), ListenerMetrics(maximumConnections: maximumConnections)
+        )
+        for port in [1, 2] {
+            let settings = ListenerSettings(
+                host: "host", port: port, address: "host:\(port)", database: "jobs", timeoutMilliseconds: 1_500,
+                valueBytes: 1 << 20, maximumConnections: maximumConnections, bufferBytes: bufferBytes)
+            let listener = try Listener(
+                settings, node: node, access: access, metrics: metrics, loop: loop,
+                logger: Logger(label: "listener") { _ in SwiftLogNoOpLogHandler() }
+            ) { [loop] in loop.now.uptimeNanoseconds / 1_000_000 }
+            listener.start()
+            listeners.append(listener)
+        }
+    }
+
+    /// Timers that are left on an embedded loop would trap.
+    func end() {
+        for channel in channels { channel.close(promise: nil) }
+        for listener in listeners { _ = listener.stop() }
+        run(for: 6_000)
+        try? FileManager.default.removeItem(atPath: folder.path)
+    }
+
+    func run(for milliseconds: Int64) { loop.advanceTime(by: .milliseconds(milliseconds)) }
+
+    func connect(as token: String? = nil, to listener: Int = 0) throws -> EmbeddedChannel {
+        let channel = EmbeddedChannel(handler: Connection(listeners[listener]), loop: loop)
+        channels.append(channel)
+        try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
+        if let token, channel.isActive { try authenticate(channel, as: token) }
+        return channel
+    }
+
+    @discardableResult
+    func authenticate(_ channel: EmbeddedChannel, as token: String) throws -> String {
+        try send("AUTH \(tokens[token]!)\r\n", to: channel)
+    }
+
+    /// Returns the output so far.
+    @discardableResult
+    func send(_ text: String, to channel: EmbeddedChannel) throws -> String {
+        if !text.isEmpty { try channel.writeInbound(ByteBuffer(string: text)) }
+        loop.run()
+        var output = ""
+        while let buffer = try channel.readOutbound(as: ByteBuffer.self) { output += String(buffer: buffer) }
+        return output
+    }
+}
