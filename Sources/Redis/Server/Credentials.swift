@@ -13,7 +13,7 @@ struct Credentials {
     private(set) var grant: Grant?
     private(set) var hasAuthenticated: Bool
 
-    init(access: AccessControl?, prefix: Bytes, readers: ConnectionLimit, maximumConnections: Int = 0) {
+    init(access: AccessControl?, prefix: Bytes, readers: ConnectionLimit) {
         (self.access, self.prefix, self.readers) = (access, prefix, readers)
         (grant, hasAuthenticated) = access == nil ? (.everything, true) : (nil, false)
     }

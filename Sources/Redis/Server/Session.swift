@@ -26,8 +26,7 @@ final class Session {
     init(id: Int, listener: Listener, connection: Connection) {
         (self.id, self.listener, createdAt) = (id, listener, listener.now)
         credentials = Credentials(
-            access: listener.access, prefix: listener.layout.prefix, readers: listener.metrics.readOnlyConnections,
-            maximumConnections: listener.settings.maximumConnections)
+            access: listener.access, prefix: listener.layout.prefix, readers: listener.metrics.readOnlyConnections)
         topics = SubscriptionState(client: listener.client, subscriber: connection)
     }
 
@@ -196,7 +195,7 @@ final class Session {
         case "command": try CommandInfo.run(call.arguments)
         case "config": try ServerCommands.config(call.arguments, listener)
         case "info": ServerCommands.info(call.arguments, listener)
-        case "role": .array([.text("master"), .integer(0), .array([])])
+        case "role": ServerCommands.role(listener)
         case "sentinel": try SentinelCommand.run(call.arguments, listener)
         case "unwatch": .ok
         default: throw CommandError("Command not allowed inside a transaction")
@@ -216,6 +215,7 @@ final class Session {
 
     private func ping(_ arguments: [Bytes]) throws -> Reply {
         guard arguments.count <= 2 else { throw CommandError.arity("ping") }
+        try ServerCommands.checkLinks(listener)
         let text = arguments.count == 2 ? arguments[1] : nil
         if version == .resp2, topics.count > 0 { return .array([.text("pong"), .bulk(text ?? [])]) }
         return text.map(Reply.bulk) ?? .simple("PONG")
@@ -254,7 +254,7 @@ final class Session {
         return .map([
             .text("server"), .text("redis"), .text("version"), .text(ServerCommands.redisVersion),
             .text("proto"), .count(Int(version.rawValue)), .text("id"), .count(id), .text("mode"), .text("standalone"),
-            .text("role"), .text("master"), .text("modules"), .array([]),
+            .text("role"), .text(listener.isCutOff ? "replica" : "master"), .text("modules"), .array([]),
         ])
     }
 }

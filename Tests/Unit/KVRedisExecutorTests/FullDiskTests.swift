@@ -41,6 +41,17 @@ import Testing
         #expect(garbage == [])
     }
 
+    @Test(arguments: ["DEL list", "UNLINK list", "FLUSHDB", "FLUSHALL"])
+    func withReclaimNotesAFailoverLeavesNoGarbage(command: String) {
+        (partition.isFull, partition.acceptsReclaimNotes) = (true, true)
+        #expect(listener.run("SET other 1")?.hasPrefix("-OOM ") == true)
+        #expect(listener.run(command) == (command.hasPrefix("FLUSH") ? "+OK" : ":1"))
+        #expect(!garbage.isEmpty)
+        partition.failOver()
+        partition.run(for: 5_000)
+        #expect(garbage + partition.stored("0/") == [])
+    }
+
     @Test func aRejectedReplacementLeavesTheCollectionWhole() {
         let pages = garbage
         partition.isFull = true

@@ -70,7 +70,7 @@ import Testing
         func probe() throws -> [Bool] {
             let checks = [
                 ("INFO replication", "role:master"), ("SENTINEL get-master-addr-by-name jobs", "host"),
-                ("SENTINEL masters", "\nmaster\r"),
+                ("SENTINEL masters", "\nmaster\r"), ("PING", "+PONG"), ("ROLE", "master"), ("HELLO 2", "master"),
             ]
             return try checks.map { try fixture.send($0 + "\r\n", to: channels[0]).utf8.firstRange(of: $1.utf8) != nil }
         }

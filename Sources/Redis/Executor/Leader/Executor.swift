@@ -140,7 +140,9 @@ final class Executor {
             incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed
         let source = WatchedSource(LeaderSource(host.reader, scans: scans))
         let records = RecordSet(source: source, now: host.wall, limits: limits)
-        return (Keyspace(records: records, layout: layout, seed: random.next()), source)
+        let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
+        keyspace.storesTasksOnFullDisk = longWorkHost?.acceptsReclaimNotes == true
+        return (keyspace, source)
     }
 
     /// Runs `work` on the worker thread, and then `completion` here unless the executor has stopped.
