@@ -118,7 +118,7 @@ struct NodeCaller: Sendable {
                 try await writer.write(part)
             }
         }
-        response.headers = headers
+        for field in headers { response.headers[field.name] = field.value }
         return response
     }
 

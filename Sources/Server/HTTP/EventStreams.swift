@@ -53,8 +53,11 @@ package final class EventStreams: Sendable {
     package static func response(
         _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
     ) -> Response {
-        Response(
-            status: .ok, headers: [.contentType: HTTPField.eventStream.value],
+        var headers: HTTPFields = [.contentType: HTTPField.eventStream.value]
+        // By default, nginx holds back the response until it has filled a buffer.
+        if let name = HTTPField.Name("X-Accel-Buffering") { headers[name] = "no" }
+        return Response(
+            status: .ok, headers: headers,
             body: ResponseBody { writer in
                 try await body(&writer)
                 try await writer.finish(nil)

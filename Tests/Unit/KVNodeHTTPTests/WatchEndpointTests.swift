@@ -32,6 +32,7 @@ import Testing
             }
             let answer = try await http("GET", "/watch?prefix=a%2F")
             #expect(answer.status == 200 && answer.headers["content-type"] == "text/event-stream")
+            #expect(answer.headers["x-accel-buffering"] == "no")
             let id = String(decoding: Base64.encodeURLSafe(first.bytes), as: UTF8.self)
             #expect(answer.body.contains("id: \(id)\nevent: reset\ndata: {}\n\n"), "\(answer.body)")
             #expect(
