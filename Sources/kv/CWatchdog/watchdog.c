@@ -166,6 +166,27 @@ static void supervise(supervision *state, int64_t grace_ms) {
     }
 }
 
+/// The bytes that /proc shows as the command line.
+static char *command_line, *command_line_end;
+
+/// glibc calls constructors, before main, with its arguments.
+__attribute__((constructor)) static void find_command_line(int count, char **arguments) {
+    if (count < 1) return;
+    command_line = command_line_end = arguments[0];
+    for (int index = 0; index < count && arguments[index] == command_line_end; index++) {
+        command_line_end += strlen(arguments[index]) + 1;
+    }
+}
+
+/// Killing kv by its name or command line must not also kill its watchdog.
+static void rename_process(const char *name) {
+    prctl(PR_SET_NAME, name);
+    if (!command_line) return;
+    size_t size = (size_t)(command_line_end - command_line);
+    memset(command_line, 0, size);
+    snprintf(command_line, size, "%s", name);
+}
+
 static void interrupt_wait(int number) {}
 
 static void run_watchdog(int socket, char *const *command, int64_t grace_ms) {
@@ -173,8 +194,7 @@ static void run_watchdog(int socket, char *const *command, int64_t grace_ms) {
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
     sigaction(SIGCHLD, &(struct sigaction){.sa_handler = interrupt_wait}, NULL);
-    // Killing kv by name must not also kill its watchdog.
-    prctl(PR_SET_NAME, "lock-watchdog");
+    rename_process("lock-watchdog");
     kv_descendants_adopt();
     int gate = -1;
     pid_t child = prepare(socket, command, &gate);

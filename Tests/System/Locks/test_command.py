@@ -78,6 +78,8 @@ class CommandTests(LockCase):
     def test_descendants_stop_if_the_watchdog_is_killed(self):
         holder = self.cli(f"echo $PPID; {DETACHED}; cat")
         watchdog, orphan = self.line(holder), self.line(holder)
+        with open(f"/proc/{watchdog}/cmdline", "rb") as command_line:
+            self.assertEqual(command_line.read().rstrip(b"\0"), b"lock-watchdog")
         os.kill(int(watchdog), signal.SIGKILL)
         self.assertIn("watchdog", self.exits(holder, 1))
         self.assertFalse(exists(orphan))
