@@ -45,6 +45,9 @@ static const unsigned char conversions_js[] = {
 static const unsigned char crumbs_js[] = {
 #embed "../Controller/WebUI/Assets/crumbs.js"
 };
+static const unsigned char databases_js[] = {
+#embed "../Controller/WebUI/Assets/databases.js"
+};
 static const unsigned char details_css[] = {
 #embed "../Controller/WebUI/Assets/details.css"
 };
@@ -71,6 +74,9 @@ static const unsigned char icon_svg[] = {
 };
 static const unsigned char incidents_js[] = {
 #embed "../Controller/WebUI/Assets/incidents.js"
+};
+static const unsigned char internals_js[] = {
+#embed "../Controller/WebUI/Assets/internals.js"
 };
 static const unsigned char key_js[] = {
 #embed "../Controller/WebUI/Assets/key.js"
@@ -174,6 +180,7 @@ static const kv_asset assets[] = {
     ASSET(connection, js),
     ASSET(conversions, js),
     ASSET(crumbs, js),
+    ASSET(databases, js),
     ASSET(details, css),
     ASSET(dialog, js),
     ASSET(dom, js),
@@ -183,6 +190,7 @@ static const kv_asset assets[] = {
     ASSET(history, js),
     ASSET(icon, svg),
     ASSET(incidents, js),
+    ASSET(internals, js),
     ASSET(key, js),
     ASSET(keys, js),
     ASSET(keystate, js),

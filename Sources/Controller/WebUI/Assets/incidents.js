@@ -69,8 +69,9 @@ const tell = {
   },
   start({ events, nodes }) {
     const created = events.some((event) => event.kind === "cluster_created");
+    const place = events.map(({ message }) => / started( on \S+) at map epoch/.exec(message)?.[1]).findLast(Boolean);
     return [
-      created ? "Cluster created" : "Controller started",
+      created ? "Cluster created" : `Controller started${place ?? ""}`,
       nodes.length && `${plural(new Set(nodes).size, "node")} ${created ? "joined" : "connected"}`,
     ];
   },

@@ -93,8 +93,8 @@ function summary(rows, prefix, hasMore, isPartial) {
   return prefix ? `No key starts with “${visible(prefix)}”.` : "There are no keys yet.";
 }
 
-/** The listing of one prefix. It loads its first page immediately. */
-function keyList(prefix, flat, signal) {
+/** The listing of one prefix. It loads its first page immediately. A flat list shows its keys without `base`. */
+export function keyList(prefix, flat, signal, base = "") {
   const rows = el("tbody");
   const titles = ["Key", "Value", "Size", "Expires"].map((title, index) =>
     el("th", { scope: "col", className: index > 1 ? "number" : "", textContent: title }),
@@ -114,10 +114,10 @@ function keyList(prefix, flat, signal) {
       const found = await nextPage({ prefix, delimiter: flat ? null : "/" }, cursor, signal);
       cursor = found.cursor;
       for (const partition of found.missing) missing.add(partition);
-      rows.append(...found.entries.map((entry) => row(entry, flat ? "" : folderOf(prefix))));
+      rows.append(...found.entries.map((entry) => row(entry, flat ? base : folderOf(prefix))));
       table.hidden = rows.childElementCount === 0;
       more.hidden = !cursor;
-      setText(shown, summary(rows, prefix, Boolean(cursor), missing.size > 0));
+      setText(shown, summary(rows, prefix.slice(base.length), Boolean(cursor), missing.size > 0));
       if (missing.size) {
         const detail = `${plural(missing.size, "partition")} did not respond: ${ranges(missing)}.`;
         showNotice(warning, { tone: "warn", title: "Keys are missing from this list", detail });

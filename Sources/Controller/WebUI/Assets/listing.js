@@ -1,6 +1,7 @@
 // Asks for the folders and keys below a prefix, page by page.
 
 import { call, withQuery } from "./api.js";
+import { withoutInternalRecords } from "./internals.js";
 import { describeEntries } from "./redis.js";
 
 const pageSize = 200;
@@ -14,7 +15,7 @@ async function page(query, cursor, signal) {
     try {
       const preview = hasPreviews ? previewBytes : null;
       const { body } = await call(withQuery("keys", { ...query, limit: pageSize, cursor, preview }), { signal });
-      return body;
+      return await withoutInternalRecords(body, query.prefix, signal);
     } catch (error) {
       if (error.code !== "unknown_parameter" || !hasPreviews) throw error;
       hasPreviews = false;
@@ -51,7 +52,8 @@ export async function nextPage(query, cursor, signal) {
 export async function* countKeys(prefix, signal) {
   let [count, cursor, complete] = [0, null, true];
   do {
-    const { body } = await call(withQuery("keys", { prefix, limit: 1000, cursor }), { signal });
+    const answer = await call(withQuery("keys", { prefix, limit: 1000, cursor }), { signal });
+    const body = await withoutInternalRecords(answer.body, prefix, signal);
     count += body.keys.length;
     cursor = body.next_cursor;
     complete &&= !body.incomplete?.length;

@@ -16,11 +16,12 @@ const views = {
   all: () => import("./keys.js"),
   keys: () => import("./keys.js"),
   key: () => import("./key.js"),
+  redis: () => import("./databases.js"),
   nodes: () => import("./nodes.js"),
   node: () => import("./node.js"),
   events: () => import("./events.js"),
 };
-const titles = { overview: "Overview", all: "Keys", keys: "Keys", nodes: "Nodes", events: "Events" };
+const titles = { overview: "Overview", all: "Keys", keys: "Keys", redis: "Redis", nodes: "Nodes", events: "Events" };
 const connections = {
   connecting: "connecting",
   live: "live",

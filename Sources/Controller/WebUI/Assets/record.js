@@ -1,6 +1,7 @@
 // Reads and writes one key by way of the nodes that hold it.
 
 import { call, keyPath, Problem, withQuery } from "./api.js";
+import { databaseOf, hasInternalRecords, isInternal } from "./internals.js";
 import { described } from "./redis.js";
 
 /** How long the first node may be silent until a second one is asked as well. */
@@ -126,6 +127,14 @@ export async function replicasOf(key, place, signal) {
   }
 }
 
+async function rejectInternalRecord(key) {
+  // The root does not exist until the first flush, so its database is recognized by its other records.
+  const isRoot = key === `${databaseOf(key)}!root` && (await hasInternalRecords(key.slice(0, -4)));
+  if (!isRoot && !(await isInternal(key))) return;
+  const detail = "Changing it would corrupt the database. Use a Redis client.";
+  throw new Problem({ title: "This is an internal record of a Redis database", detail, outcome: "not_applied" });
+}
+
 /** Condition for a change: the version that was seen, or that there was none. */
 const condition = (version) => (version ? { "If-Match": `"${version}"` } : { "If-None-Match": "*" });
 
@@ -135,6 +144,7 @@ const condition = (version) => (version ? { "If-Match": `"${version}"` } : { "If
  * request can be sent again without.
  */
 export async function write(key, { value, version, expiry, expiresAt, leader }) {
+  await rejectInternalRecord(key);
   const json = { value };
   if (expiry === "keep") json.keep_ttl = true;
   else if (expiry) json.ttl = expiry;
@@ -159,4 +169,7 @@ export async function write(key, { value, version, expiry, expiresAt, leader }) 
 }
 
 /** Deletes a key if it still has `version`. */
-export const remove = (key, version) => call(keyPath(key), { method: "DELETE", headers: condition(version) });
+export async function remove(key, version) {
+  await rejectInternalRecord(key);
+  return call(keyPath(key), { method: "DELETE", headers: condition(version) });
+}

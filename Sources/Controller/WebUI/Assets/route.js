@@ -15,6 +15,7 @@ const safely = (make) => {
 export const toFolder = (prefix) => safely(() => `#/keys/${path(prefix)}`);
 export const toFlatList = (prefix) => safely(() => `#/all/${path(prefix)}`);
 export const toKey = (key) => safely(() => `#/key/${encodeURIComponent(key)}`);
+export const toRedis = (name) => `#/redis/${path(name)}`;
 export const toNode = (name) => `#/nodes/${encodeURIComponent(name)}`;
 
 /** What an address shows: {view, name}; an address that is none shows the overview. */
@@ -28,5 +29,5 @@ export function parse(hash) {
   }
   if (view === "key" && name) return { view: "key", name };
   if (view === "nodes" && name) return { view: "node", name };
-  return { view: ["all", "keys", "nodes", "events"].includes(view) ? view : "overview", name };
+  return { view: ["all", "keys", "redis", "nodes", "events"].includes(view) ? view : "overview", name };
 }

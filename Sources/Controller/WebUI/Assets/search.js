@@ -3,13 +3,15 @@
 import { call, withQuery } from "./api.js";
 import { byId, el, reconcile } from "./dom.js";
 import { visible } from "./format.js";
+import { withoutInternalRecords } from "./internals.js";
 import { toFolder, toKey } from "./route.js";
 
 const pause = 120;
 
 /** A few keys and folders that start with what is typed. */
 export async function suggest(prefix, signal) {
-  const { body } = await call(withQuery("keys", { prefix, delimiter: "/", limit: 8 }), { signal });
+  const answer = await call(withQuery("keys", { prefix, delimiter: "/", limit: 8 }), { signal });
+  const body = await withoutInternalRecords(answer.body, prefix, signal);
   return [...body.prefixes, ...body.keys.map((entry) => entry.key)].sort().slice(0, 8);
 }
 
