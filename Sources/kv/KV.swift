@@ -53,8 +53,10 @@ struct KV: AsyncParsableCommand {
         // `kv backend verify` starts this program again, to run an engine in a process that it can observe and kill.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
         CompareWorker.runIfAsked(RawArguments.all)
+        var running: (any ParsableCommand.Type)?
         do {
             var command = try Invocation.parse(Array(RawArguments.all.dropFirst()))
+            running = type(of: command)
             try RawArguments.check(command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
@@ -62,17 +64,18 @@ struct KV: AsyncParsableCommand {
                 try command.run()
             }
         } catch {
-            end(with: error)
+            end(with: error, in: running)
         }
     }
 
     /// Prints the error, once and without a trace, and ends the process.
-    private static func end(with error: any Error) -> Never {
+    private static func end(with error: any Error, in command: (any ParsableCommand.Type)?) -> Never {
         guard let failure = CommandFailure(error) else {
             guard exitCode(for: error) == .validationFailure else { exit(withError: error) }
             if let hint = RawArguments.hint(for: RawArguments.all) { Terminal.complain(hint) }
             // The parser quotes arguments without escaping them.
-            Output.note(RawArguments.hidingPasswords(in: fullMessage(for: error)))
+            let message: String = command.flatMap { Invocation.message(for: error, in: $0) } ?? fullMessage(for: error)
+            Output.note(RawArguments.hidingPasswords(in: message))
             exit(withError: ExitCode.validationFailure)
         }
         if !failure.message.isEmpty { Terminal.complain(RawArguments.hidingPasswords(in: failure.message)) }

@@ -30,7 +30,7 @@ final class PageSpool {
         }
     }
 
-    private func replay(_ body: ([UInt8]) throws -> Void) throws {
+    func replay(_ body: ([UInt8]) throws -> Void) throws {
         for page in pages { try body(page) }
         guard let file else { return }
         try file.seek(toOffset: 0)

@@ -9,6 +9,9 @@ struct TargetOptions: ParsableArguments {
     static let standardURL = "http://127.0.0.1:8000"
     /// The nodes of the built-in configuration.
     static let standardNodes = (8001...8004).map { "http://127.0.0.1:\($0)" }
+    /// The control port of each of these nodes after `kv init --embedded-controller`.
+    static let standardControlPorts: [String: String] = Dictionary(
+        uniqueKeysWithValues: standardNodes.enumerated().map { ($1, "http://127.0.0.1:\(8000 + 100 * $0)") })
     private static let maximumEndpoints = 64
 
     @Option(
@@ -53,7 +56,7 @@ struct TargetOptions: ParsableArguments {
 
     private func client(to destination: EndpointProbe.Destination) -> CommandClient {
         // The built-in cluster has no tokens, and a token must not go to a guessed port.
-        let triesNodes = destination != .controller && Self.variable("KV_TOKEN") == nil
+        let triesNodes = Self.variable("KV_TOKEN") == nil
         let defaults = [Self.standardURL] + (triesNodes ? Self.standardNodes : [])
         // The client's timeout is a little longer than the server's, which knows better how an operation ended.
         let endpoints = (urls ?? defaults).map { Endpoint(url: $0, timeout: .milliseconds(timeout + 3_000)) }

@@ -1,13 +1,15 @@
 import Foundation
 import KVClient
 import KVDocuments
+import KVSystem
 
 /// Converts failed answers to errors and exit codes for scripts.
 extension Endpoint {
     /// The error when there is no answer.
-    func failure(_ silence: Silence, isWrite: Bool) -> CommandFailure {
+    /// - Parameter expiry: describes the expired certificate that made the handshake fail.
+    func failure(_ silence: Silence, isWrite: Bool, expiry: String? = nil) -> CommandFailure {
         var message = "no response from \(url): \(silence.reason)"
-        if silence.isUntrusted { message += "; set KV_CA to the cluster's ca.crt" }
+        if silence.isUntrusted { message += "; " + (expiry ?? "set KV_CA to the cluster's ca.crt") }
         if silence.isHungUp, url.hasPrefix("http://") {
             message += " (if the cluster uses TLS, use an https:// URL)"
         }
@@ -32,7 +34,8 @@ extension Endpoint {
     }
 
     static func failure(status: Int, _ problem: ProblemDocument, isWrite: Bool) -> CommandFailure {
-        let message = problem.summary
+        // The details can quote a key, which must not start a line of its own.
+        let message = Terminal.printable(problem.summary)
         if problem.outcome == "unknown", isWrite { return CommandFailure(.outcomeUnknown, message, isTransient: true) }
         switch status {
         case 401: return CommandFailure(.error, "\(message) (set KV_TOKEN)")

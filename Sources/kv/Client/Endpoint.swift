@@ -71,8 +71,13 @@ struct Endpoint: Sendable {
                 method, target, to: address, headers: headers + Transport.headers(clusterID: clusterID), body: body,
                 within: timeout)
         } catch {
-            throw failure(error, isWrite: method != .get)
+            throw failure(error, isWrite: method != .get, expiry: await expiredCertificate(after: error))
         }
+    }
+
+    private func expiredCertificate(after silence: Silence) async -> String? {
+        guard silence.isUntrusted else { return nil }
+        return await CertificateDates.problem(at: url, authority: TargetOptions.variable("KV_CA"))
     }
 
     /// As `send`, but requires a status below 300.
@@ -98,7 +103,7 @@ struct Endpoint: Sendable {
             answer = try await transport.events(
                 target, from: address, headers: Transport.headers(clusterID: clusterID), after: id, within: timeout)
         } catch {
-            throw failure(error, isWrite: false)
+            throw failure(error, isWrite: false, expiry: await expiredCertificate(after: error))
         }
         switch answer {
         case .events(let events): return events

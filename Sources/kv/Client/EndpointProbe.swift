@@ -48,13 +48,34 @@ struct EndpointProbe: Sendable {
             if !hasAlternatives, answer.status < 500, ProblemDocument(answer.body)?.code == nil { return endpoint }
             throw endpoint.failure(answer, isWrite: false)
         }
-        if isGuess(endpoint), identity.controller != defaultController {
+        if isGuess(endpoint), identity.controller != defaultController,
+            try await !isInDefaultEmbeddedCluster(endpoint, identity)
+        {
             throw CommandFailure(.error, "\(endpoint.url) is not a node of the default cluster")
         }
         guard let node = identity.node, destination != .node(node) else { return endpoint }
         guard destination == .anyServer else { return try await controller(of: node, identity, at: endpoint) }
         if answer.status != 200 || identity.isInMinority, hasAlternatives { await Race.pause(Self.notReadyDelay) }
         return endpoint
+    }
+
+    /// With an embedded controller, each node names its own control port.
+    private func isInDefaultEmbeddedCluster(
+        _ endpoint: Endpoint, _ identity: ServerHealth
+    ) async throws(CommandFailure) -> Bool {
+        guard let url = identity.controller, url == TargetOptions.standardControlPorts[endpoint.url] else {
+            return false
+        }
+        let port: Endpoint = endpoint.sibling(at: url)
+        let answer: ServerAnswer = try await port.send(
+            .get, "/health", headers: [("accept", "application/json"), (ServerHealth.probeHeader, "true")])
+        return try port.decode(EmbeddedHealth.self, from: answer).controllerNodes != nil
+    }
+
+    private struct EmbeddedHealth: Decodable {
+        let controllerNodes: [String]?
+
+        private enum CodingKeys: String, CodingKey { case controllerNodes = "controller_nodes" }
     }
 
     private func controller(

@@ -2,25 +2,35 @@ import KVClient
 
 /// Counts or deletes the keys with a prefix, in as many requests as that takes.
 struct PrefixRequest {
-    let target: TargetOptions
-    let node: String?
+    let reader: KeyReader
     let prefix: String?
 
     func count() async throws(CommandFailure) -> Int { try await run(.get, "/count", [], deletes: false) }
 
-    func delete(all: Bool, dryRun: Bool) async throws(CommandFailure) -> Int {
-        try await run(.delete, "/keys", [("all", String(all)), ("dry_run", String(dryRun))], deletes: !dryRun)
+    /// - Parameter start: keys up to this one are kept.
+    func delete(all: Bool, dryRun: Bool, after start: String? = nil) async throws(CommandFailure) -> Int {
+        try await run(
+            .delete, "/keys", [("all", String(all)), ("dry_run", String(dryRun))], deletes: !dryRun, after: start)
+    }
+
+    /// The other exit codes promise that nothing was written.
+    static func stopped(after total: Int, by failure: CommandFailure) -> CommandFailure {
+        CommandFailure(
+            .outcomeUnknown,
+            "stopped after deleting at least \(counted(total, "key")): \(failure.message)\n"
+                + "Run the command again to delete the rest.")
     }
 
     private func run(
-        _ method: Transport.Method, _ path: String, _ options: [(String, String?)], deletes: Bool
+        _ method: Transport.Method, _ path: String, _ options: [(String, String?)], deletes: Bool,
+        after start: String? = nil
     ) async throws(CommandFailure) -> Int {
-        let client = target.client(node: node)
+        let (client, target, node) = (reader.client, reader.target, reader.node)
         let parameters = options + [("prefix", prefix), ("node", node), ("timeout", String(target.timeout))]
         let progress = ProgressBar()
         defer { progress.end() }
         var total = 0
-        var cursor: String?
+        var cursor: String? = start.map(KeyReader.cursor)
         repeat {
             do throws(CommandFailure) {
                 let answer = try await client.request(method, target.query(path, parameters + [("cursor", cursor)]))
@@ -28,12 +38,7 @@ struct PrefixRequest {
                 total += Int(page.count)
                 cursor = page.nextCursor
             } catch {
-                // The other exit codes promise that nothing was written.
-                guard deletes, total > 0 else { throw error }
-                throw CommandFailure(
-                    .outcomeUnknown,
-                    "stopped after deleting at least \(counted(total, "key")): \(error.message)\n"
-                        + "Run the command again to delete the rest.")
+                throw deletes && total > 0 ? Self.stopped(after: total, by: error) : error
             }
             progress.show(deletes ? "deleted" : "counted", UInt64(total), of: 0)
         } while cursor != nil

@@ -74,7 +74,12 @@ struct CompareBackends: AsyncParsableCommand {
         let selected = try CompareSelection.backends(types: backends, plugins: plugin, options: option)
         let directory = try CompareDirectory(path)
         for file in [html, svg].compactMap(\.self) { try CompareBackends.checkWritable(file) }
-        let data = try from.map(sample) ?? generate()
+        let data: CompareData
+        do {
+            data = try from.map(sample) ?? generate()
+        } catch let error as SnapshotError {
+            throw CommandFailure(.error, "cannot read \(from == "-" ? "standard input" : from ?? ""): \(error)")
+        }
         try directory.checkSpace(for: data, selected.map { try $0.candidate }, plan)
         var warnings = directory.warning.map { [$0] } ?? []
         if data.count < CompareBackends.fewKeys {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KVDocuments
 
 /// `kv count`
 struct Count: AsyncParsableCommand {
@@ -8,6 +9,7 @@ struct Count: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Option(help: "Send the request to this node.")
     var node: String?
@@ -16,7 +18,7 @@ struct Count: AsyncParsableCommand {
     var prefix: String?
 
     func run() async throws {
-        let count = try await PrefixRequest(target: target, node: node, prefix: prefix).count()
+        let count: Int = try await count(KeyReader(target, node: node))
         switch output.output ?? .raw {
         case .raw: Output.line(String(count))
         case .json: Output.line("{\"count\":\(count)}")
@@ -25,5 +27,16 @@ struct Count: AsyncParsableCommand {
             table.add(prefix ?? "", String(count))
             table.print()
         }
+    }
+
+    private func count(_ reader: KeyReader) async throws -> Int {
+        var mayHaveRedis: Bool = records.hides(under: prefix)
+        if mayHaveRedis, prefix?.isEmpty ?? true {
+            // The server counts faster, and most clusters have no key with a leading hash tag.
+            let page: KeysDocument = try await reader.list("{", cursor: nil, limit: 1).page
+            mayHaveRedis = !page.keys.isEmpty || page.nextCursor != nil
+        }
+        guard mayHaveRedis else { return try await PrefixRequest(reader: reader, prefix: prefix).count() }
+        return try await InternalRecordFilter(reader: reader).count(prefix)
     }
 }

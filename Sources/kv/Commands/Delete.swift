@@ -11,11 +11,15 @@ struct Delete: AsyncParsableCommand {
             With --prefix or --all, prints the number of deleted keys. They are not deleted atomically, and keys that \
             are written at the same time may remain. If the command fails partway, it exits with status 6; run it \
             again to delete the rest.
+
+            The internal records of a Redis database are deleted only with their collection or the whole database, \
+            and are not counted.
             """,
         aliases: ["delete", "rm"]
     )
 
     @OptionGroup var target: TargetOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Option(help: ArgumentHelp("Delete only if the key has this version.", valueName: "version"))
     var ifVersion: String?
@@ -45,15 +49,23 @@ struct Delete: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let reader: KeyReader = KeyReader(target, node: node)
         guard let key else {
-            let count = try await PrefixRequest(target: target, node: node, prefix: prefix).delete(
-                all: all, dryRun: dryRun)
+            var deletion: PrefixDeletion = PrefixDeletion(reader, prefix: prefix ?? "")
+            let count: Int =
+                records.isRaw
+                ? try await PrefixRequest(reader: reader, prefix: prefix).delete(all: all, dryRun: dryRun)
+                : try await deletion.run(isDryRun: dryRun)
             Output.line(String(count))
             if dryRun { Output.note("dry run: no keys were deleted") }
             return
         }
-        let client = target.client(node: node)
+        if !records.isRaw {
+            let redis: RedisWriteGuard = RedisWriteGuard(reader: reader)
+            try await redis.rejectInternalRecord(key)
+            if try await redis.deleteLargeCollection(key, ifVersion: ifVersion) { return }
+        }
         let headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
-        _ = try await client.request(.delete, try target.target(key, [("node", node)]), headers: headers)
+        _ = try await reader.client.request(.delete, try target.target(key, [("node", node)]), headers: headers)
     }
 }

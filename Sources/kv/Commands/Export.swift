@@ -1,6 +1,7 @@
 import ArgumentParser
 import KVClient
 import KVHTTP
+import KVProtocols
 import KVSystem
 
 /// `kv export`
@@ -11,13 +12,15 @@ struct Export: AsyncParsableCommand {
             Writes one object per key, in key order, for `kv import` or other tools. Its fields are "key", "value", \
             "encoding" if the value is in base64, and "expires_at" in milliseconds since 1970 if the key expires.
 
-            An export is not a point-in-time copy. For backups, use `kv snapshot save`.
+            An export is not a point-in-time copy. For backups, use `kv snapshot save`. The exception is a Redis \
+            database: it is read as of one moment, with the internal records that an import needs.
             """)
 
     /// JSON escapes could make longer text exceed the entry limit of `kv import`.
     private static let maximumTextLength = 16 << 20
 
     @OptionGroup var target: TargetOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Option(help: "Export only keys with this prefix.")
     var prefix: String?
@@ -49,23 +52,31 @@ struct Export: AsyncParsableCommand {
         defer { bar.end() }
         var count: UInt64 = 0
         var pending: [UInt8] = []
-        for try await entry in try await target.client().store().entries(prefix ?? "") {
+        func add(_ entry: ImportEntry) throws {
             pending += Output.json(Self.line(entry), isTerminal: isTerminal)
             count += 1
-            guard pending.count >= 64 << 10 else { continue }
+            guard pending.count >= 64 << 10 else { return }
             try output.write(pending)
             pending.removeAll(keepingCapacity: true)
             if !isTerminal { bar.show("exporting", count, of: 0) }
+        }
+        let reader: KeyReader = KeyReader(target)
+        var redis: RedisRecordExport = RedisRecordExport(
+            reader, prefix: prefix ?? "", temporaryDirectory: output.temporaryDirectory)
+        for try await listed in try await reader.client.store().entries(prefix ?? "") {
+            let entry: ImportEntry = ImportEntry(
+                key: Key(unchecked: Array(listed.key.utf8)), value: listed.value, expiresAt: listed.expiresAt ?? 0)
+            if records.isRaw { try add(entry) } else { try await redis.export(entry, to: add) }
         }
         try output.write(pending)
         return count
     }
 
-    private static func line(_ entry: Entry) -> [UInt8] {
+    private static func line(_ entry: ImportEntry) -> [UInt8] {
         var json = JSONWriter()
         json.beginObject()
         json.name("key")
-        json.string(entry.key)
+        json.string(utf8: entry.key.bytes)
         if entry.value.count > maximumTextLength {
             json.value(Base64.encode(entry.value))
             json.name("encoding")
@@ -73,9 +84,9 @@ struct Export: AsyncParsableCommand {
         } else {
             json.value(entry.value)
         }
-        if let expiresAt = entry.expiresAt {
+        if entry.expiresAt != 0 {
             json.name("expires_at")
-            json.integer(expiresAt)
+            json.integer(entry.expiresAt)
         }
         json.endObject()
         return json.finishBytes()

@@ -22,12 +22,16 @@ struct Import: AsyncParsableCommand {
             """)
 
     @OptionGroup var target: TargetOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Flag(help: "Replace the values and expiry times of existing keys.")
     var overwrite = false
 
     @Flag(help: "Check the source and compare it with the cluster, without writing.")
     var dryRun = false
+
+    @Flag(help: "Accept an input without any text, which `kv export` writes if it finds no keys.")
+    var allowEmpty: Bool = false
 
     @Option(
         name: .customLong("lease-ttl"),
@@ -53,17 +57,36 @@ struct Import: AsyncParsableCommand {
         if RedisImportOptions.isURL(file) {
             return try await redis.run(from: file, overwrites: overwrite, isDryRun: dryRun)
         }
-        let text = try TextInput(read: SnapshotInput(file).read)
+        let name: String = file == "-" ? "standard input" : file
         var source = ExportReader(
-            JSONStream(text, name: file == "-" ? "standard input" : file),
+            JSONStream(try TextInput(read: input().read), name: name),
             leaseMilliseconds: leaseTTL.map { UInt64($0.milliseconds) })
-        let client = target.client()
+        let reader: KeyReader = KeyReader(target)
+        let client: CommandClient = reader.client
         // A wrong address must not be retried like an outage.
         _ = try await client.request(.get, "/whoami")
         let writer = ImportWriter(store: try await client.store(), overwrites: overwrite, isDryRun: dryRun)
         let report = ImportReport(isDryRun: dryRun)
         defer { report.printTotals() }
-        try await Importer.run(&source, writer, report)
+        if records.isRaw {
+            try await Importer.run(&source, writer, report)
+        } else {
+            var screened: RedisRecordScreen = RedisRecordScreen(source, reader, report, overwrites: overwrite)
+            try await Importer.run(&screened, writer, report)
+            for database in screened.deferred { try await database.write(reader, writer, report) }
+            source = screened.source
+        }
+        guard allowEmpty || !source.isBlank else {
+            throw CommandFailure(
+                .error, "\(name) is empty; check that the export succeeded, or add --allow-empty if it had no keys")
+        }
         try report.requireComplete(ifEmpty: "the input has no entries; check that the export succeeded")
+    }
+
+    private func input() throws -> SnapshotInput {
+        do { return try SnapshotInput(file) } catch var failure {
+            if file.hasPrefix("@") { failure.message += "; unlike consul, kv import takes the file name without @" }
+            throw failure
+        }
     }
 }

@@ -10,6 +10,7 @@ struct Increment: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Option(help: .duration("The time to live, if this increment creates the key."))
     var ttl: DurationArgument<Seconds>?
@@ -22,7 +23,9 @@ struct Increment: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.client()
+        let reader: KeyReader = KeyReader(target)
+        let client: CommandClient = reader.client
+        if !records.isRaw { try await RedisWriteGuard(reader: reader).rejectInternalRecord(key) }
         let expiry = ttl.map { ",\"ttl\":\($0.seconds)" } ?? ""
         let answer = try await client.request(
             .post, try target.target(key, suffix: "/increment"), headers: [("content-type", "application/json")],

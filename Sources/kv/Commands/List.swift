@@ -1,4 +1,5 @@
 import ArgumentParser
+import Foundation
 import KVClient
 import KVDocuments
 import KVServer
@@ -13,6 +14,7 @@ struct List: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Option(help: "The maximum number of keys.")
     var limit: Int?
@@ -31,22 +33,18 @@ struct List: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.client(node: node)
+        let reader: KeyReader = KeyReader(target, node: node)
         var left = limit ?? Int.max
         var cursor: String?
         var incomplete: Set<Int> = []
         var table = values ? Table("key", "value", "version") : Table("key", "version")
         repeat {
-            let path = target.query(
-                "/keys",
-                [
-                    ("prefix", prefix), ("limit", String(min(left, List.pageLength))), ("cursor", cursor),
-                    ("values", values ? "true" : nil), ("node", node),
-                ])
-            let answer = try await client.request(.get, path)
-            let page = try client.decode(KeysDocument.self, from: answer)
+            let (stored, answer) = try await reader.list(
+                prefix, cursor: cursor, limit: min(left, List.pageLength), [("values", values ? "true" : nil)])
+            let page: KeysDocument =
+                records.hides(under: prefix) ? try await InternalRecordFilter(reader: reader).apply(to: stored) : stored
             switch output.output ?? .raw {
-            case .json: answer.printJSON()
+            case .json: if page.keys.count == stored.keys.count { answer.printJSON() } else { try printJSON(page) }
             case .raw: printRaw(page)
             case .table:
                 for entry in page.keys {
@@ -71,6 +69,14 @@ struct List: AsyncParsableCommand {
                 missing; run `kv status` for details
                 """)
         }
+    }
+
+    /// Omits a page that had only internal records, so that a short listing stays one document.
+    private func printJSON(_ page: KeysDocument) throws {
+        guard !page.keys.isEmpty || page.nextCursor == nil || !page.incomplete.isEmpty else { return }
+        let encoder: JSONEncoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        Terminal.write(Output.json(Array(try encoder.encode(page))))
     }
 
     /// Prints a key per line, or a key, a tabulator and its value. On a terminal control characters are escaped.

@@ -78,7 +78,7 @@ struct Lock: AsyncParsableCommand {
         let wait = wait.map { Duration.milliseconds($0.milliseconds) }
         let waiting = Task(executorPreference: Self.executor) { [name, lifetime, label] in
             try await client.store().acquireLock(name, ttl: lifetime, wait: wait, label: label) {
-                if Terminal.Stream.error.isTerminal { Output.note("waiting for the lock \(name)") }
+                if Terminal.Stream.error.isTerminal { Output.note("waiting for the lock \(Terminal.printable(name))") }
             }
         }
         child.onInterruption { waiting.cancel() }

@@ -19,6 +19,7 @@ struct Put: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Option(help: .duration("The time to live, after which the key expires."))
     var ttl: DurationArgument<Seconds>?
@@ -48,12 +49,16 @@ struct Put: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.client(node: node)
+        let reader: KeyReader = KeyReader(target, node: node)
+        let client: CommandClient = reader.client
         var headers = [("content-type", keepTTL ? "application/json" : "application/octet-stream")]
         if ifAbsent { headers.append(("if-none-match", "*")) }
         if let ifVersion { headers.append(("if-match", "\"\(ifVersion)\"")) }
         let path = try target.target(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
         var body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.omitted()
+        if !records.isRaw {
+            try await RedisWriteGuard(reader: reader).checkWrite(key, value: body, replaces: !ifAbsent)
+        }
         if keepTTL {
             body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(Data(body).base64EncodedString())"}"#.utf8)
         }

@@ -20,7 +20,8 @@ struct Replicas: AsyncParsableCommand {
         var table = Table("node", "role", "state", "agrees", "version", "size", "hash")
         for replica in document.replicas {
             table.add(
-                replica.node, replica.role, replica.deleted == true ? "deleted" : replica.state,
+                replica.node, replica.role == "member" ? "follower" : replica.role,
+                replica.deleted == true ? "deleted" : replica.state,
                 replica.agrees ? "yes" : "no", replica.version ?? "-", replica.size.map(String.init) ?? "-",
                 replica.hash ?? "-")
         }

@@ -14,6 +14,7 @@ struct TimeToLive: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Flag(help: "Remove the TTL, so that the key does not expire.")
     var remove = false
@@ -39,7 +40,11 @@ struct TimeToLive: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.client(node: node)
+        let reader: KeyReader = KeyReader(target, node: node)
+        let client: CommandClient = reader.client
+        if !records.isRaw, duration != nil || remove {
+            try await RedisWriteGuard(reader: reader).checkWrite(key, replaces: !remove)
+        }
         let path = target.query("/ttl/\(key.percentEncoded)", [("timeout", String(target.timeout)), ("node", node)])
         var headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         if duration != nil { headers.append(("content-type", "application/json")) }

@@ -28,6 +28,7 @@ struct Transact: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Option(name: .customLong("if"), help: ArgumentHelp("Require the key to have this value.", valueName: "key=value"))
     var ifValue: [String] = []
@@ -70,11 +71,13 @@ struct Transact: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.client()
+        let reader: KeyReader = KeyReader(target)
+        let client: CommandClient = reader.client
         let body =
             if let file { try ValueSource(file == "-" ? file : "@" + file).bytes() } else {
                 Array(try JSONEncoder().encode(try document(adding: try filePuts())))
             }
+        if !records.isRaw { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
         let answer = try await client.request(
             .post, target.query("/txn", [("timeout", String(target.timeout))]),
             headers: [("content-type", "application/json")], body: body)
@@ -86,6 +89,15 @@ struct Transact: AsyncParsableCommand {
         }
     }
 
+    private func checkWrites(in body: [UInt8], _ redis: RedisWriteGuard) async throws {
+        // The server rejects an invalid document with a better message.
+        guard let document = try? JSONDecoder().decode(TransactionDocument.self, from: Data(body)) else { return }
+        for write in (document.then ?? []) + (document.otherwise ?? []) where write.op != "get" {
+            let binary: Data? = write.encoding == nil ? nil : write.value.flatMap { Data(base64Encoded: $0) }
+            try await redis.checkWrite(write.key, value: Array(binary ?? Data()), replaces: write.op != "increment")
+        }
+    }
+
     private func show(_ transacted: TransactedDocument, _ answer: ServerAnswer) {
         switch output.output ?? .raw {
         case .json: answer.printJSON()
@@ -93,7 +105,7 @@ struct Transact: AsyncParsableCommand {
             for result in transacted.results {
                 let value = Output.field(Transact.bytes(of: result), of: result.key)
                 Terminal.write(Output.row([Array(result.key.utf8), value]))
-                if result.status == 404 { Output.note("\(result.key) does not exist") }
+                if result.status == 404 { Output.note("\(Terminal.printable(result.key)) does not exist") }
             }
         case .table:
             var table = Table("op", "key", "value", "version")

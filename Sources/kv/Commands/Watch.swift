@@ -21,6 +21,7 @@ struct Watch: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var records: InternalRecordOptions
 
     @Option(help: "Exit after this many changes.")
     var count: Int?
@@ -44,7 +45,9 @@ struct Watch: AsyncParsableCommand {
 
     func run() async throws {
         let path = target.query("/watch", [("prefix", prefix), ("key", key), ("node", node)])
-        var watching = Watching(left: count ?? .max, format: output.output ?? .raw)
+        var watching = Watching(
+            left: count ?? .max, format: output.output ?? .raw,
+            hidesInternal: key == nil && records.hides(under: prefix))
         let client = target.client(node: node)
         while true {
             // Leaders keep only recent changes, so a stream that has been open for a while resumes without a pause.
@@ -69,12 +72,14 @@ struct Watch: AsyncParsableCommand {
 private struct Watching {
     var left: Int
     let format: OutputFormat
+    let hidesInternal: Bool
     /// The position from which the next connection continues.
     private(set) var id: String?
     private(set) var hasBegun = false
     private var isInterrupted = false
 
-    init(left: Int, format: OutputFormat) {
+    init(left: Int, format: OutputFormat, hidesInternal: Bool) {
+        self.hidesInternal = hidesInternal
         self.left = left
         self.format = format
     }
@@ -89,7 +94,9 @@ private struct Watching {
             Output.note(hasBegun ? "some change events were lost; run `kv ls` to read the current keys" : "watching")
             hasBegun = true
         case "put", "delete", "expire":
-            show(event)
+            let change: Change? = Change(event)
+            if hidesInternal, let change, InternalRecordFilter.hides(change.key, value: change.value) { break }
+            show(event, change)
             left -= 1
         default: break
         }
@@ -101,13 +108,13 @@ private struct Watching {
         isInterrupted = true
     }
 
-    private func show(_ event: EventParser.Event) {
+    private func show(_ event: EventParser.Event, _ change: Change?) {
         guard format == .raw else {
             // The event's name becomes a member of the document.
             let rest = event.data.dropFirst()
             return Terminal.write(Output.json(Array("{\"event\":\"\(event.name)\",".utf8) + rest))
         }
-        guard let change = Change(event) else {
+        guard let change else {
             return Terminal.complain("cannot parse a change event; check that the server version is compatible")
         }
         let value = change.value.map { Output.field($0, of: change.key) }

@@ -12,6 +12,8 @@ struct ExportReader: ImportSource {
     private var place = Place.topLevel
     private var needsComma = false
     private var count = 0
+    /// Whether nothing but whitespace has been read.
+    private(set) var isBlank: Bool = true
 
     /// - Parameter leaseMilliseconds: the TTL for keys with an etcd lease.
     init(_ json: JSONStream, leaseMilliseconds: UInt64?) {
@@ -23,6 +25,7 @@ struct ExportReader: ImportSource {
             switch place {
             case .topLevel:
                 guard let first = try json.peek() else { return nil }
+                isBlank = false
                 guard first == "[" || first == "{" else { throw unknownFormat }
                 if first == "{", !Self.etcdFields.contains(try json.peekFieldName()) { return try entry(assuming: .kv) }
                 try open(first, first == "[" ? .array : .etcdResponse)

@@ -1,9 +1,13 @@
 import KVHTTP
 import KVProtocols
+import KVSystem
 
 /// One entry of an export file. Its fields identify its format, so entries that were extracted with jq also work.
 struct ExportRecord {
     enum Format { case kv, etcd, consul }
+
+    /// The longest TTL that the HTTP API accepts, less a day for differences between clocks.
+    private static let longestTTLMilliseconds: UInt64 = (100 * 365 - 1) * 86_400_000
 
     private var format: Format?
     private var key: [UInt8]?
@@ -12,6 +16,8 @@ struct ExportRecord {
     private var expiresAt: UInt64 = 0
     private var hasFlags = false
     private var hasLease = false
+    /// Consul Enterprise's namespace and partition, unless they are the defaults.
+    private var scopes: [String] = []
     private var problem: String?
 
     var hasKey: Bool { key != nil }
@@ -51,12 +57,20 @@ struct ExportRecord {
         guard let bytes = format == .kv && encoding == nil ? value : Base64.decode(value ?? []) else {
             return failure("the value is not valid base64")
         }
-        var warning = hasFlags ? "its Consul flags are not imported" : nil
-        if hasLease, leaseExpiry == 0 { warning = "it had an etcd lease, but will not expire without --lease-ttl" }
+        var warnings: [String] = scopes.map { "its Consul \($0) is not imported" }
+        if hasFlags { warnings.append("its Consul flags are not imported") }
+        if hasLease, leaseExpiry == 0 {
+            warnings.append("it had an etcd lease, but will not expire without --lease-ttl")
+        }
+        let (expiry, latest) = (
+            hasLease ? leaseExpiry : expiresAt, Clocks.wallMilliseconds() + Self.longestTTLMilliseconds
+        )
+        if expiry > latest { warnings.append("its TTL is shortened to the limit of 100 years") }
         do throws(KeyError) {
             let key = try Key(validating: decodedKey)
             return .entry(
-                ImportEntry(key: key, value: bytes, expiresAt: hasLease ? leaseExpiry : expiresAt), warning: warning)
+                ImportEntry(key: key, value: bytes, expiresAt: min(expiry, latest)),
+                warning: warnings.isEmpty ? nil : warnings.joined(separator: "; "))
         } catch {
             return failure(error.description)
         }
@@ -73,6 +87,9 @@ struct ExportRecord {
             guard time >= 100_000_000_000 else { throw json.error("expected milliseconds since 1970") }
             expiresAt = UInt64(time)
         case "flags": hasFlags = try json.double() != 0
+        case "namespace", "partition":
+            let scope: [UInt8] = try json.string()
+            if !scope.isEmpty, scope != Array("default".utf8) { scopes.append("\(name) \(ImportReport.quoted(scope))") }
         case "lease": hasLease = try json.double() != 0
         case "create_revision", "mod_revision":
             format = .etcd

@@ -12,8 +12,8 @@ final class ImportReport {
     private var written = 0
     private var present = 0
     private var expired = 0
-    private var different = 0
-    private var failed = 0
+    private(set) var different = 0
+    private(set) var failed = 0
 
     private var total: Int { written + present + expired + different + failed }
 

@@ -6,6 +6,7 @@ import KVHTTP
 import KVProtocols
 import KVSecurity
 import KVSnapshot
+import KVSystem
 import KVTransport
 
 /// Why a command failed, for people and for scripts.
@@ -79,7 +80,7 @@ struct CommandFailure: Error, Hashable {
             default: .error
             }
         self.init(
-            code, error.message,
+            code, Terminal.printable(error.message),
             isTransient: [.notApplied, .unavailable, .outcomeUnknown].contains(error.kind) && !error.isCancelled)
     }
 

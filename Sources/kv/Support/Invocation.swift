@@ -52,6 +52,21 @@ enum Invocation {
         return path + options + rest
     }
 
+    /// The message for a usage error that a command found while running. The parser would add the usage of `kv` itself.
+    static func message(for error: any Error, in command: any ParsableCommand.Type) -> String? {
+        guard let error = error as? ValidationError, let path = path(to: command, from: KV.self) else { return nil }
+        return """
+            Error: \(error.message)
+            Usage: \(KV.usageString(for: command))
+              See '\(path.joined(separator: " ")) --help' for more information.
+            """
+    }
+
+    private static func path(to command: any ParsableCommand.Type, from parent: any ParsableCommand.Type) -> [String]? {
+        guard parent != command else { return [parent.spelling] }
+        return parent.children.lazy.compactMap { path(to: command, from: $0) }.first.map { [parent.spelling] + $0 }
+    }
+
     private static func unknown(_ word: String, in command: any ParsableCommand.Type, path: [String]) -> ValidationError
     {
         let parent = (["kv"] + path).joined(separator: " ")

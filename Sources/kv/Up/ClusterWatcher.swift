@@ -76,6 +76,10 @@ final class ClusterWatcher: Sendable {
         guard !healthy.exchange(true, ordering: .relaxed) else { return }
         Output.note("open \(cluster.consoleURLs[0]) in a browser; Ctrl-C stops the cluster")
         for node in cluster.nodes { Output.note("  \(node.name): \(node.publicURL)") }
+        if cluster.consoleURLs.count > 1 {
+            Output.note("for the CLI to fail over between the nodes, run:")
+            Output.note("  export KV_URL=\(cluster.consoleURLs.joined(separator: ","))")
+        }
         for line in RedisHints.lines(of: cluster) { Output.note(line) }
     }
 

@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import tempfile
+import time
 import unittest
 
 import kvstore
@@ -72,8 +73,28 @@ class MigrationTests(unittest.TestCase):
             self.assertEqual(self.store.get(key).value.decode(), "🙂" * 40_000 + '\\"' * 20_000)
 
     def test_empty_exports(self):
-        for data in (fixture("etcd-empty"), fixture("consul-empty"), self.kv("export").stdout):
+        for data in (fixture("etcd-empty"), fixture("consul-empty")):
             self.assertIn("no entries", self.load(data))
+        for data in (self.kv("export").stdout, b" \n"):
+            self.assertIn("standard input is empty", self.load(data, status=1))
+            self.assertIn("no entries", self.load(data, "--allow-empty"))
+        self.assertIn(b"without @", self.kv("import", "@export.json", status=1).stderr)
+
+    def test_consul_namespaces_and_distant_expiry_times(self):
+        entries = [
+            {"key": "a", "flags": 0, "value": "", "namespace": "default", "partition": "default"},
+            {"key": "b", "flags": 0, "value": "", "namespace": "team"},
+            {"key": "c", "value": "", "expires_at": (1 << 63) - 1},
+        ]
+        self.assertEqual(
+            self.load("\n".join(map(json.dumps, entries)).encode()).splitlines(),
+            [
+                'warning: "b": its Consul namespace "team" is not imported',
+                'warning: "c": its TTL is shortened to the limit of 100 years',
+                "3 written, 0 already present",
+            ],
+        )
+        self.assertAlmostEqual(self.store.get("c").expires_at / 1000 - time.time(), 100 * 365 * 86_400, delta=200_000)
 
     def test_leases_and_flags(self):
         self.assertIn(f'"{SPECIAL}": its Consul flags', self.load(fixture("consul")))
@@ -107,7 +128,7 @@ class MigrationTests(unittest.TestCase):
             {"key": "missing"},
             {"key": "typo", "value": "", "expires": 1},
             {"key": "seconds", "value": "", "expires_at": 1_900_000_000},
-            {"key": "{odd/valid}distant", "value": "", "expires_at": (1 << 63) - 1},
+            {"key": "{odd/valid}large", "value": "x" * ((1 << 20) + 1)},
             {"key": "base64", "value": "!", "encoding": "base64"},
         ]
         data = fixture("etcd-odd") + "\n".join(map(json.dumps, bad)).encode() + b'[{"key":"ambiguous","value":"shop"}]'

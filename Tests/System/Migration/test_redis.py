@@ -231,8 +231,8 @@ class RedisImportTests(unittest.TestCase):
 
         def failing(command, forward):
             number = next(numbers) if command[0] == b"EXEC" else 0
-            reply = forward("DISCARD") if number in (1, 4) else forward(*command)
-            code = {1: "LOADING", 3: "UNCERTAIN", 4: "UNCERTAIN"}.get(number)
+            reply = forward("DISCARD") if number in (1, 4, 6) else forward(*command)
+            code = {1: "LOADING", 3: "UNCERTAIN", 4: "UNCERTAIN", 6: "ABORTED"}.get(number)
             return resp.Error(f"{code} injected") if code else reply
 
         with proxy(self.cluster.redis(), failing) as address:
@@ -274,6 +274,30 @@ class RedisImportTests(unittest.TestCase):
             )
         remaining = [b"%d" % number for number in range(10, 600)]
         self.assertEqual(contents(self.target), {b"taken": (b"new", False), b"shrinking": (remaining, False)})
+
+    def test_a_capped_list_is_copied_as_of_one_moment(self):
+        self.fill([("RPUSH", "log", *range(1200))])
+        numbers = itertools.count(1200)
+
+        def trimming(command, forward):
+            if command[0] == b"LRANGE":
+                forward("RPUSH", "log", next(numbers))
+                forward("LPOP", "log")
+            return forward(*command)
+
+        with proxy(self.redis.address, trimming) as address:
+            self.assertIn("1 written", self.load(source=url(address)))
+        self.assert_copied()
+
+    def test_databases_are_found_without_keyspace_lines(self):
+        self.fill([("SELECT", 3), ("SET", "key", "a")])
+
+        def silent(command, forward):
+            return b"# Keyspace\r\n" if command[0] == b"INFO" else forward(*command)
+
+        with proxy(self.redis.address, silent) as address:
+            self.assertIn("1 written", self.load(source=url(address)))
+        self.assertEqual(self.target.pipeline([("SELECT", 3), ("GET", "key")])[1], b"a")
 
     def test_passwords_work_and_are_never_printed(self):
         address = self.redis.address

@@ -9,7 +9,7 @@ from .ports import LOOPBACK
 
 
 class Interceptor(http.server.ThreadingHTTPServer):
-    """Calls `on_write(body, send)` for each POST and PUT. `send()` forwards the request, now or later, and returns the
+    """Calls `on_write(body, send)` for POST, PUT and DELETE. `send()` forwards the request, now or later, and returns the
     response. The hook returns that response, or None to close the connection. `hidden` paths return 404."""
 
     request_queue_size = 128
@@ -62,4 +62,4 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass
 
-    do_GET = do_POST = do_PUT = forward  # noqa: N815
+    do_GET = do_POST = do_PUT = do_DELETE = forward  # noqa: N815

@@ -27,6 +27,7 @@ struct RedisConnection: Sendable {
     }
 
     private static let retryTimeout = Duration.seconds(30)
+    private static let notApplied: [String?] = ["LOADING", "ABORTED"]
 
     let url: RedisURL
     private let channel: any Channel
@@ -79,7 +80,8 @@ struct RedisConnection: Sendable {
         return results
     }
 
-    /// Returns a reply for each command. Repeats them after `LOADING`, which means that they were not applied.
+    /// Returns a reply for each command. Repeats them after `LOADING` or `ABORTED`, which mean that they were not
+    /// applied. The commands must therefore be one write, one transaction or only reads.
     /// - Parameter budget: the size in bytes over which a reply becomes `RedisReplyParser.oversized`.
     func call(_ commands: [RedisCommand], budget: Int = 1 << 20) async throws -> [Reply] {
         let deadline = ContinuousClock.now + Self.retryTimeout
@@ -88,11 +90,13 @@ struct RedisConnection: Sendable {
             if replies.contains(where: { $0.errorCode == "UNCERTAIN" }) { throw OutcomeUnknown() }
             for case .error(let text) in replies {
                 let code = Reply.error(text).errorCode
-                if code == "OOM" || code == "NOAUTH" || code == "LOADING" && ContinuousClock.now >= deadline {
+                if code == "OOM" || code == "NOAUTH"
+                    || Self.notApplied.contains(code) && ContinuousClock.now >= deadline
+                {
                     throw CommandFailure(.error, "\(url) replied: \(text.text)")
                 }
             }
-            guard replies.contains(where: { $0.errorCode == "LOADING" }) else { return replies }
+            guard replies.contains(where: { Self.notApplied.contains($0.errorCode) }) else { return replies }
             try await Task.sleep(for: .milliseconds(200))
         }
     }

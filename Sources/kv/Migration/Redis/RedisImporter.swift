@@ -56,7 +56,23 @@ struct RedisImporter {
             throw CommandFailure(
                 .error, "cannot list the databases because \(source.url) rejects INFO; add one to the URL, such as /0")
         }
-        return lines.filter { $0.hasPrefix("db") }.compactMap { Int($0.dropFirst(2).prefix { $0 != ":" }) }
+        let listed: [Int] = lines.filter { $0.hasPrefix("db") }.compactMap { Int($0.dropFirst(2).prefix { $0 != ":" }) }
+        return try await (listed + databasesWithKeys(except: listed)).sorted()
+    }
+
+    /// A listener of this store, and other servers for which counting is expensive, may omit databases from INFO.
+    private func databasesWithKeys(except listed: [Int]) async throws -> [Int] {
+        var found: [Int] = []
+        for database in 0..<CommandLimits.databases where !listed.contains(database) {
+            let selected: Reply = try await source.call(RedisCommand("SELECT", Bytes(decimal: database)))
+            // A server can have fewer databases, but always has the first.
+            if database > 0, selected.errorCode != nil { break }
+            try selected.requireSuccess()
+            let scan: RedisCommand = RedisCommand("SCAN", Bytes("0"), Bytes("COUNT"), Bytes("1"))
+            let (cursor, keys) = try await source.call(scan, budget: RedisValueReader.Budget.large.rawValue).pair()
+            if try cursor.bytes() != Bytes("0") || !keys.items().isEmpty { found.append(database) }
+        }
+        return found
     }
 
     private func copy(database: Int) async throws {

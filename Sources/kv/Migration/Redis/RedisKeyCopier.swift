@@ -28,9 +28,14 @@ struct RedisKeyCopier: Sendable {
     }
 
     /// Another client changed the key on either side.
-    private struct Changed: Error {}
+    private struct Changed: Error {
+        /// Whether it is a list that one command can read without stalling the source.
+        var isShortList: Bool = false
+    }
 
     private static let attempts = 5
+    private static let shortListElements: Int = 200_000
+    private static let shortListBytes: Int = 16 << 20
     /// The temporary keys of an interrupted import expire after this long.
     static let temporarySeconds = Bytes("3600")
     /// Latency shifts expiry times slightly.
@@ -54,11 +59,12 @@ struct RedisKeyCopier: Sendable {
         guard key.count <= CommandLimits.keyBytes else {
             return Result(status: .failed("the key exceeds the limit of \(CommandLimits.keyBytes) bytes"))
         }
+        var readsWholeList: Bool = false
         for attempt in 1...Self.attempts {
             do {
-                return try await copyOnce(key, budget: budget)
-            } catch is Changed {
-                continue
+                return try await copyOnce(key, budget: budget, readsWholeList: readsWholeList)
+            } catch let changed as Changed {
+                readsWholeList = changed.isShortList
             } catch is RedisConnection.OutcomeUnknown where attempt < Self.attempts {
                 continue
             } catch let rejection as RedisConnection.Rejection {
@@ -70,7 +76,7 @@ struct RedisKeyCopier: Sendable {
         return Result(status: .failed("another client keeps changing it"))
     }
 
-    private func copyOnce(_ key: Bytes, budget: RedisValueReader.Budget) async throws -> Result {
+    private func copyOnce(_ key: Bytes, budget: RedisValueReader.Budget, readsWholeList: Bool) async throws -> Result {
         let replies = try await source.call([RedisCommand("TYPE", key), RedisCommand("PTTL", key)])
         let (name, ttl) = (try replies[0].bytes(), try replies[1].integer())
         guard name != Bytes("none"), ttl != -2 else { return Result(status: .expired) }
@@ -78,10 +84,15 @@ struct RedisKeyCopier: Sendable {
             return Result(status: .failed("the type \(name.excerpt) is not supported"))
         }
         let (sum, overflows) = now.addingReportingOverflow(ttl)
+        var reader = RedisValueReader(source, key: key, type: type, budget: budget, valueLimit: valueLimit)
+        let length: Int64 =
+            if readsWholeList, type == .list, try await reader.readWholeList() {
+                Int64(reader.offset)
+            } else {
+                type == .string ? 1 : try await source.call(type.length(of: key)).integer()
+            }
         let original = Original(
-            key: key, type: type, expiresAt: ttl < 0 ? nil : overflows ? .max : sum,
-            length: type == .string ? 1 : try await source.call(type.length(of: key)).integer(),
-            reader: RedisValueReader(source, key: key, type: type, budget: budget, valueLimit: valueLimit))
+            key: key, type: type, expiresAt: ttl < 0 ? nil : overflows ? .max : sum, length: length, reader: reader)
         var warning: String?
         if type == .stream {
             guard original.length > 0 else {
@@ -148,8 +159,7 @@ struct RedisKeyCopier: Sendable {
     private func writeCollection(_ original: Original) async throws -> Result.Status {
         let temporary = Self.temporaryKey()
         do {
-            // The lengths differ if the source changed, or if the temporary key expired or was deleted.
-            guard try await fill(temporary, from: original) == original.length else { throw Changed() }
+            try await fill(temporary, from: original)
             return try await publish(temporary, as: original)
         } catch  where !(error is CommandFailure) {
             try await target.call(RedisCommand("DEL", temporary)).requireSuccess()
@@ -157,8 +167,7 @@ struct RedisKeyCopier: Sendable {
         }
     }
 
-    /// Returns the resulting number of elements.
-    private func fill(_ temporary: Bytes, from original: Original) async throws -> Int64 {
+    private func fill(_ temporary: Bytes, from original: Original) async throws {
         var reader = original.reader
         var length: Int64 = 0
         while let chunk = try await reader.next() {
@@ -169,7 +178,12 @@ struct RedisKeyCopier: Sendable {
             for reply in replies { try reply.requireSuccess() }
             length = try replies[replies.count - 1].integer()
         }
-        return length
+        // The lengths differ if the source changed, or if the temporary key expired or was deleted.
+        guard length == original.length, try await reader.isUnshifted() else {
+            throw Changed(
+                isShortList: original.type == .list && reader.offset <= Self.shortListElements
+                    && reader.size <= Self.shortListBytes)
+        }
     }
 
     private func publish(_ temporary: Bytes, as original: Original) async throws -> Result.Status {

@@ -20,13 +20,41 @@ struct RedisValueReader {
     private var pageLength: Int
     /// A scan cursor or the next stream ID; `nil` at the end.
     private var cursor: Bytes? = Bytes("0")
-    private var offset = 0
+    /// The number of elements that were read, and their size in bytes.
+    private(set) var offset = 0
+    private(set) var size: Int = 0
+    private var replies: Int = 0
+    private var digest: Hasher = Hasher()
     private var chunks: [RedisElements] = []
 
     /// - Parameter valueLimit: the longest string or element that the target accepts, in bytes.
     init(_ source: RedisConnection, key: Bytes, type: ValueType, budget: Budget, valueLimit: Int) {
         (self.source, self.key, self.type, self.budget, self.valueLimit) = (source, key, type, budget, valueLimit)
         pageLength = budget == .small ? RedisElements.maximumCount : 8
+    }
+
+    /// Reads the whole list with one command, and therefore as of one moment. Call it before `next`.
+    /// - Returns: `false` if the list is too large for that.
+    mutating func readWholeList() async throws -> Bool {
+        let command: RedisCommand = RedisCommand("LRANGE", key, Bytes("0"), Bytes("-1"))
+        let reply: Reply = try await source.call(command, budget: budget.rawValue)
+        guard reply != RedisReplyParser.oversized else {
+            guard budget == .large else { throw OverBudget() }
+            return false
+        }
+        try add(try reply.items().map { [try $0.bytes()] })
+        cursor = nil
+        return true
+    }
+
+    /// Whether the elements that were read are still the source's. Lists are read by index, so a concurrent pop or trim
+    /// shifts elements from a later page to an earlier one without changing the length.
+    func isUnshifted() async throws -> Bool {
+        guard type == .list, replies > 1 else { return true }
+        var again: RedisValueReader = RedisValueReader(
+            source, key: key, type: type, budget: budget, valueLimit: valueLimit)
+        while try await again.next() != nil {}
+        return again.digest.finalize() == digest.finalize()
     }
 
     /// The next chunk, which is not empty. A scan may return an element twice.
@@ -39,14 +67,24 @@ struct RedisValueReader {
                 pageLength = max(1, pageLength / 8)
                 continue
             }
-            let page = RedisElements(type: type, elements: try elements(in: reply), offset: offset)
-            guard page.elements.joined().allSatisfy({ $0.count <= valueLimit }) else { throw tooLong }
-            offset += page.elements.count
-            chunks = page.chunks.reversed()
-            let fitting = RedisElements.maximumBytes * page.elements.count / max(1, page.size)
-            pageLength = max(1, min(fitting, 8 * pageLength, RedisElements.maximumCount))
+            try add(try elements(in: reply))
         }
         return chunks.popLast()
+    }
+
+    private mutating func add(_ elements: [[Bytes]]) throws {
+        let page = RedisElements(type: type, elements: elements, offset: offset)
+        guard page.elements.joined().allSatisfy({ $0.count <= valueLimit }) else { throw tooLong }
+        (offset, size, replies) = (offset + elements.count, size + page.size, replies + 1)
+        if type == .list {
+            for element in elements.joined() {
+                digest.combine(element.count)
+                element.withUnsafeBytes { digest.combine(bytes: $0) }
+            }
+        }
+        chunks = page.chunks.reversed()
+        let fitting = RedisElements.maximumBytes * page.elements.count / max(1, page.size)
+        pageLength = max(1, min(fitting, 8 * pageLength, RedisElements.maximumCount))
     }
 
     private var tooLong: RedisConnection.Rejection {

@@ -1,0 +1,59 @@
+package import KVProtocols
+
+/// The references between stored records, for tools that copy or delete records without a listener.
+package enum StoredLinks {
+    /// The tree ID of a collection that has pages; `nil` for any other value. The start of the value is enough, unless
+    /// its key was cut.
+    package static func tree(ofHead value: Bytes) -> UInt64? {
+        guard Envelope.isPresent(in: value), let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
+        return head.pageCount > 0 ? head.tree : nil
+    }
+
+    /// The record to write in the transaction that deletes a head, so that the leader reclaims its pages.
+    package static func reclaimTask(tree: UInt64, head: Key, in layout: KeyLayout) -> (key: Key, value: Bytes) {
+        let task: ReclaimTask = ReclaimTask(.tree, id: tree, owner: head.bytes)
+        return (task.key(in: layout), task.stored.bytes)
+    }
+
+    /// The key prefixes of the numbered databases; `nil` if the root is invalid.
+    package static func spaces(root: Bytes?, in layout: KeyLayout) -> [Bytes]? {
+        (try? Root(stored: root))?.spaces.map(layout.space)
+    }
+
+    /// The share of a head in its tree's balance. The shares of the head and all pages add up to 0 if every page is the
+    /// one that its parent refers to. `nil` if the head is invalid.
+    package static func balance(ofHead value: Bytes) -> UInt64? {
+        guard let head = try? Entry(stored: RecordSet.Value(value)) else { return nil }
+        var reader: ByteReader = ByteReader(head.payload)
+        guard (try? reader.count()) != nil, (try? reader.sized()) != nil,
+            let roots = try? reader.list({ try TreeNode(decoding: try $0.sized(), from: 0) })
+        else { return nil }
+        return roots.reduce(0) { $0 &+ references(of: $1) }
+    }
+
+    /// The share of a page in its tree's balance; `nil` if the page is invalid.
+    package static func balance(ofPage number: Int, _ value: Bytes) -> UInt64? {
+        guard var reader = try? Envelope.open(value, as: .page), let stamp = try? reader.fixed() else { return nil }
+        let body: Int = value.count - reader.remaining
+        if (try? reader.byte()) == 0xFF { return 0 &- digest(number, stamp) }
+        return (try? TreeNode(decoding: value, from: body)).map { references(of: $0) &- digest(number, stamp) }
+    }
+
+    private static func references(of node: TreeNode) -> UInt64 {
+        var sum: UInt64 = 0
+        for index in 0..<node.cellCount {
+            for field in [node.key(at: index)] + (node.isLeaf ? [node.value(at: index)] : []) where field.page != 0 {
+                sum &+= digest(field.page, field.stamp)
+            }
+            guard !node.isLeaf else { continue }
+            let link: (count: Int, page: Int, stamp: UInt64) = node.link(at: index)
+            sum &+= digest(link.page, link.stamp)
+        }
+        return sum
+    }
+
+    private static func digest(_ page: Int, _ stamp: UInt64) -> UInt64 {
+        var mixer: SplitMix64 = SplitMix64(seed: stamp ^ UInt64(truncatingIfNeeded: page))
+        return mixer.next()
+    }
+}

@@ -1,0 +1,65 @@
+import KVClient
+import KVDocuments
+import KVHTTP
+
+/// Reads keys and listings for a command.
+struct KeyReader: Sendable {
+    let client: CommandClient
+    let target: TargetOptions
+    let node: String?
+
+    init(_ target: TargetOptions, node: String? = nil) {
+        (client, self.target, self.node) = (target.client(node: node), target, node)
+    }
+
+    /// The cursor of a listing or prefix request that continues after `key`.
+    static func cursor(after key: String) -> String {
+        String(decoding: Base64.encodeURLSafe(Array(key.utf8)), as: UTF8.self)
+    }
+
+    static func key(of cursor: String) -> [UInt8]? { Base64.decodeURLSafe(Array(cursor.utf8)) }
+
+    /// `nil` if the key does not exist.
+    func get(_ key: String) async throws -> EntryDocument? {
+        do {
+            let answer: ServerAnswer = try await client.request(
+                .get, try target.target(key, [("node", node)]), headers: [("accept", "application/json")])
+            return try client.decode(EntryDocument.self, from: answer)
+        } catch let failure as CommandFailure where failure.code == .notFound {
+            return nil
+        }
+    }
+
+    /// One page of a listing, which may be incomplete.
+    func list(
+        _ prefix: String?, cursor: String?, limit: Int = List.pageLength, _ options: [(String, String?)] = []
+    ) async throws -> (page: KeysDocument, answer: ServerAnswer) {
+        let parameters: [(String, String?)] = [("prefix", prefix), ("limit", String(limit)), ("cursor", cursor)]
+        let answer: ServerAnswer = try await client.request(
+            .get, target.query("/keys", parameters + options + [("node", node)]))
+        return (try client.decode(KeysDocument.self, from: answer), answer)
+    }
+
+    /// Visits the pages of a listing until `body` returns `false`.
+    /// - Throws: `CommandFailure` with the code `noQuorum` after it has visited an incomplete page.
+    func scan(
+        _ prefix: String, after start: String? = nil, limit: Int = List.pageLength,
+        _ options: [(String, String?)] = [], _ body: (KeysDocument) async throws -> Bool
+    ) async throws {
+        var cursor: String? = start.map(Self.cursor)
+        repeat {
+            let page: KeysDocument = try await list(prefix, cursor: cursor, limit: limit, options).page
+            guard try await body(page) else { return }
+            try Self.requireComplete(page)
+            cursor = page.nextCursor
+        } while cursor != nil
+    }
+
+    static func requireComplete(_ page: KeysDocument) throws(CommandFailure) {
+        guard !page.incomplete.isEmpty else { return }
+        throw CommandFailure(
+            .noQuorum,
+            "cannot find all keys with the prefix (unavailable partitions: \(page.incomplete.count)); run `kv status` "
+                + "for details", isTransient: true)
+    }
+}

@@ -1,0 +1,58 @@
+import ArgumentParser
+import KVClient
+import KVDocuments
+
+struct InternalRecordOptions: ParsableArguments {
+    @Flag(
+        name: .customLong("internal"),
+        help: "Treat the internal records of Redis databases as ordinary keys. Changing them can corrupt a database.")
+    var isRaw: Bool = false
+
+    /// Whether a command that reads the prefix omits internal records. A prefix such as `{jobs}!p/` asks for them.
+    func hides(under prefix: String?) -> Bool { !isRaw && RedisRecordName.mayCoverDatabases(prefix ?? "") }
+}
+
+/// Removes the internal records of Redis databases from what a command shows.
+struct InternalRecordFilter: Sendable {
+    let reader: KeyReader
+
+    static func hides(_ key: String, value: [UInt8]?) -> Bool {
+        guard let name = RedisRecordName(key) else { return false }
+        return name.section == .root ? RedisRecordValue.hasEnvelope(value ?? []) : name.isGenerated
+    }
+
+    /// Moves a cursor that is among internal records past their section, which may have millions of them.
+    static func skipping(_ cursor: String) -> String {
+        guard let name = KeyReader.key(of: cursor).flatMap({ RedisRecordName($0) }), name.isGenerated,
+            let section = name.section
+        else { return cursor }
+        // Generated names start with a hexadecimal digit.
+        return KeyReader.cursor(after: name.database + section.rawValue + "g")
+    }
+
+    func apply(to page: KeysDocument) async throws -> KeysDocument {
+        var visible: KeysDocument = page
+        visible.keys = []
+        for entry in page.keys {
+            var value: [UInt8]?
+            if RedisRecordName(entry.key)?.section == .root { value = try await reader.get(entry.key)?.bytes }
+            if !Self.hides(entry.key, value: value) { visible.keys.append(entry) }
+        }
+        visible.nextCursor = page.nextCursor.map(Self.skipping)
+        return visible
+    }
+
+    /// Counts by listing, because the server's count cannot skip a range.
+    func count(_ prefix: String?) async throws -> Int {
+        let progress: ProgressBar = ProgressBar()
+        defer { progress.end() }
+        var (total, cursor): (Int, String?) = (0, nil)
+        repeat {
+            let page: KeysDocument = try await apply(to: reader.list(prefix, cursor: cursor).page)
+            try KeyReader.requireComplete(page)
+            (total, cursor) = (total + page.keys.count, page.nextCursor)
+            progress.show("counted", UInt64(total), of: 0)
+        } while cursor != nil
+        return total
+    }
+}

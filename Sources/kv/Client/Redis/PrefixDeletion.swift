@@ -1,0 +1,88 @@
+import KVDocuments
+
+/// Deletes the keys with a prefix, without leaving part of a Redis collection behind or counting internal records.
+struct PrefixDeletion {
+    private let reader: KeyReader
+    private let databases: RedisDatabases
+    private let prefix: String
+    private var deleted: Int = 0
+
+    init(_ reader: KeyReader, prefix: String) {
+        (self.reader, databases, self.prefix) = (reader, RedisDatabases(reader: reader), prefix)
+    }
+
+    /// Returns the number of keys that were deleted, or would be.
+    mutating func run(isDryRun: Bool) async throws -> Int {
+        let name: RedisRecordName? = RedisRecordName(prefix)
+        if let name, name.selectsInternalRecords,
+            try await unlessUnlisted({ try await databases.exists(name.database) }) == true
+        {
+            throw RedisWriteGuard.internalRecords(prefix, of: name.database)
+        }
+        let covered: [String] = try await unlessUnlisted { try await databases.covered(by: prefix) } ?? []
+        if isDryRun { return try await count(hasDatabases: !covered.isEmpty) }
+        do {
+            if let name, name.selectsValues { try await deleteLargeCollections(of: name.database) }
+            for database in covered { try await delete(database: database) }
+            deleted += try await request(prefix).delete(all: prefix.isEmpty, dryRun: false)
+            for database in covered { try await requireNoCollections(in: database) }
+        } catch let failure as CommandFailure where deleted > 0 && failure.code != .outcomeUnknown {
+            throw PrefixRequest.stopped(after: deleted, by: failure)
+        }
+        return deleted
+    }
+
+    private func request(_ prefix: String) -> PrefixRequest { PrefixRequest(reader: reader, prefix: prefix) }
+
+    /// Full disks can make partitions impossible to list, and a prefix delete is then the way to free space. After any
+    /// other loss of a partition, the delete itself fails.
+    private func unlessUnlisted<Value>(_ body: () async throws -> Value) async throws -> Value? {
+        do { return try await body() } catch let failure as CommandFailure where failure.code == .noQuorum {
+            return nil
+        }
+    }
+
+    private func count(hasDatabases: Bool) async throws -> Int {
+        guard hasDatabases else { return try await request(prefix).delete(all: prefix.isEmpty, dryRun: true) }
+        // This request finds nothing, but checks the token's permissions.
+        _ = try await request(prefix + "\u{10FFFF}").delete(all: false, dryRun: true)
+        return try await InternalRecordFilter(reader: reader).count(prefix)
+    }
+
+    private mutating func deleteLargeCollections(of database: String) async throws {
+        do {
+            guard try await unlessUnlisted({ try await databases.hasPages(database) }) == true else { return }
+        } catch let failure as CommandFailure where failure.status == 403 {
+            // The token does not cover the pages, so only the values can show whether there are any.
+        }
+        var count: Int = 0
+        defer { deleted += count }
+        try await databases.largeCollections(prefix) { [reader] key in
+            if try await RedisWriteGuard(reader: reader).deleteLargeCollection(key) { count += 1 }
+            return true
+        }
+    }
+
+    /// The Redis keys go first, so that an interruption leaves no collection without its pages.
+    private mutating func delete(database: String) async throws {
+        deleted += try await request(database).delete(
+            all: false, dryRun: false, after: RedisDatabases.endOfInternalRecords(database))
+        for section in RedisRecordName.Section.allCases {
+            _ = try await request(database + section.rawValue).delete(all: false, dryRun: false)
+        }
+    }
+
+    /// A collection that was written during the delete may have lost its pages or its head.
+    private func requireNoCollections(in database: String) async throws {
+        var remains: Bool = try await databases.hasPages(database)
+        try await databases.largeCollections(database, after: RedisDatabases.endOfInternalRecords(database)) { _ in
+            remains = true
+            return false
+        }
+        guard remains else { return }
+        throw CommandFailure(
+            .outcomeUnknown,
+            "clients wrote to the Redis database \(database) while it was deleted, so its remaining collections may be "
+                + "corrupt. Stop them and run the command again. To empty a database that is in use, run FLUSHALL")
+    }
+}

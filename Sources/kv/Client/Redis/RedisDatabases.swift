@@ -1,0 +1,70 @@
+import KVClient
+import KVDocuments
+
+/// Finds Redis databases by their records, because the HTTP API does not know them.
+struct RedisDatabases: Sendable {
+    /// Enough for the header of a head whose key was not cut.
+    private static let previewBytes: Int = 64
+
+    let reader: KeyReader
+
+    /// A key that sorts after the internal records of a database, and before its Redis keys.
+    static func endOfInternalRecords(_ database: String) -> String { database + "!\u{10FFFF}" }
+
+    /// Whether there are internal records under the hash tag.
+    func exists(_ database: String) async throws -> Bool {
+        var isFound: Bool = false
+        try await reader.scan(database + "!", limit: 100) { page in
+            for name in page.keys.compactMap({ RedisRecordName($0.key) }) where !isFound {
+                isFound = name.section == .root ? try await root(of: database) != nil : name.isGenerated
+            }
+            return !isFound
+        }
+        return isFound
+    }
+
+    func root(of database: String) async throws -> [UInt8]? {
+        let value: [UInt8]? = try await reader.get(database + RedisRecordName.Section.root.rawValue)?.bytes
+        return value.flatMap { RedisRecordValue.hasEnvelope($0) ? $0 : nil }
+    }
+
+    func hasPages(_ database: String) async throws -> Bool {
+        var isFound: Bool = false
+        try await reader.scan(database + RedisRecordName.Section.pages.rawValue, limit: 100) { page in
+            isFound = page.keys.contains { RedisRecordName($0.key)?.isGenerated == true }
+            return !isFound
+        }
+        return isFound
+    }
+
+    /// The databases that start with the prefix.
+    func covered(by prefix: String) async throws -> [String] {
+        guard RedisRecordName.mayCoverDatabases(prefix) else { return [] }
+        if RedisRecordName(prefix) != nil { return try await exists(prefix) ? [prefix] : [] }
+        var found: [String] = []
+        // The server skips over a group, so this does not read the internal records.
+        try await reader.scan(prefix.isEmpty ? "{" : prefix, [("delimiter", "}!")]) { page in
+            for group in page.prefixes {
+                guard let database = RedisRecordName(group)?.database, group == database + "!" else { continue }
+                if try await exists(database) { found.append(database) }
+            }
+            return true
+        }
+        return found
+    }
+
+    /// Visits the keys of the collections that have pages, until `body` returns `false`.
+    func largeCollections(_ prefix: String, after start: String? = nil, _ body: (String) async throws -> Bool)
+        async throws
+    {
+        try await reader.scan(prefix, after: start, [("preview", String(Self.previewBytes))]) { page in
+            for entry in page.keys where RedisRecordName(entry.key)?.space != nil {
+                guard var value = entry.bytes, RedisRecordValue.hasEnvelope(value) else { continue }
+                // The value of a cut key starts with the whole key.
+                if entry.key.utf8.contains(UInt8(ascii: "#")) { value = try await reader.get(entry.key)?.bytes ?? [] }
+                if RedisRecordValue.tree(ofHead: value) != nil, try await !body(entry.key) { return false }
+            }
+            return true
+        }
+    }
+}

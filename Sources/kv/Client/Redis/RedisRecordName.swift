@@ -1,0 +1,94 @@
+/// A key or prefix that starts like the records of a Redis database, as docs/redis-internals.md specifies them.
+/// Applications may use such hash tags too, so most names do not prove that there is a database.
+struct RedisRecordName: Hashable, Sendable {
+    enum Section: String, CaseIterable, Sendable {
+        case deduplication = "!d/"
+        case pages = "!p/"
+        case tasks = "!r/"
+        case root = "!root"
+        case scripts = "!s/"
+    }
+
+    private static let maximumNameLength: Int = 32
+
+    /// `{NAME}`
+    let database: String
+    private let rest: ArraySlice<UInt8>
+
+    init?(_ key: String) {
+        guard key.utf8.first == UInt8(ascii: "{") else { return nil }
+        self.init(Array(key.utf8))
+    }
+
+    init?(_ key: [UInt8]) {
+        let name: ArraySlice<UInt8> = key.dropFirst().prefix(while: Self.isInName)
+        guard key.first == UInt8(ascii: "{"), 1...Self.maximumNameLength ~= name.count,
+            key.dropFirst(name.endIndex).first == UInt8(ascii: "}")
+        else { return nil }
+        database = String(decoding: key[...name.endIndex], as: UTF8.self)
+        rest = key[(name.endIndex + 1)...]
+    }
+
+    /// Whether whole databases can start with the prefix.
+    static func mayCoverDatabases(_ prefix: String) -> Bool {
+        if let name = RedisRecordName(prefix) { return name.rest.isEmpty }
+        return prefix.isEmpty || prefix.utf8.first == UInt8(ascii: "{") && prefix.utf8.dropFirst().allSatisfy(isInName)
+    }
+
+    var section: Section? {
+        guard rest.first == UInt8(ascii: "!") else { return nil }
+        return Section.allCases.first {
+            $0 == .root ? rest.elementsEqual($0.rawValue.utf8) : rest.starts(with: $0.rawValue.utf8)
+        }
+    }
+
+    /// Whether the name has the random numbers of an internal record, which no application would choose.
+    var isGenerated: Bool {
+        let lengths: [ClosedRange<Int>] =
+            switch section {
+            case .deduplication: [9...16, 1...4]
+            case .pages: [16...16, 1...16]
+            case .tasks: [16...16, 1...1, 1...16]
+            case .scripts: [1...16, 40...40]
+            case .root, nil: []
+            }
+        guard !lengths.isEmpty else { return false }
+        let numbers: [ArraySlice<UInt8>] = numbers
+        return numbers.count == lengths.count
+            && zip(numbers, lengths).allSatisfy { $1 ~= $0.count && $0.allSatisfy(Self.isHexadecimal) }
+    }
+
+    /// The tree ID and number of a page.
+    var page: (tree: UInt64, number: Int)? {
+        guard section == .pages, isGenerated else { return nil }
+        let texts: [String] = numbers.map { String(decoding: $0, as: UTF8.self) }
+        guard let tree = UInt64(texts[0], radix: 16), let number = Int(texts[1], radix: 16) else { return nil }
+        return (tree, number)
+    }
+
+    /// `{NAME}SPACE/`, if the name has the form of a Redis key.
+    var space: String? {
+        let digits: ArraySlice<UInt8> = rest.prefix(while: Self.isHexadecimal)
+        guard rest.dropFirst(digits.count).first == UInt8(ascii: "/") else { return nil }
+        let text: String = String(decoding: digits, as: UTF8.self)
+        return digits.count == 16 || UInt8(text).map({ $0 < 16 }) == true ? "\(database)\(text)/" : nil
+    }
+
+    /// As a prefix: whether it can match internal records, but no Redis keys.
+    var selectsInternalRecords: Bool {
+        !rest.isEmpty && (section != nil || Section.allCases.contains { $0.rawValue.utf8.starts(with: rest) })
+    }
+
+    /// As a prefix: whether it can match Redis keys, but no internal records.
+    var selectsValues: Bool { space != nil || 1...16 ~= rest.count && rest.allSatisfy(Self.isHexadecimal) }
+
+    private var numbers: [ArraySlice<UInt8>] {
+        rest.dropFirst(3).split(omittingEmptySubsequences: false) { $0 == UInt8(ascii: "/") || $0 == UInt8(ascii: "-") }
+    }
+
+    private static func isHexadecimal(_ byte: UInt8) -> Bool { byte &- 0x30 < 10 || byte &- 0x61 < 6 }
+
+    private static func isInName(_ byte: UInt8) -> Bool {
+        byte &- 0x30 < 10 || byte &- 0x61 < 26 || byte == UInt8(ascii: "_") || byte == UInt8(ascii: "-")
+    }
+}

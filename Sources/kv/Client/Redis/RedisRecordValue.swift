@@ -1,0 +1,50 @@
+import KVProtocols
+
+#if Redis
+import KVRedisCommands
+#endif
+
+/// Decodes the values of Redis databases. A binary without the Redis trait finds no collections in them.
+enum RedisRecordValue {
+    /// Whether the value has the header of a collection or an internal record.
+    static func hasEnvelope(_ value: [UInt8]) -> Bool {
+        value.first == 0xFF && value[1...].starts(with: "kvredis".utf8)
+    }
+
+    #if Redis
+    /// The ID of a collection's pages, if it has any.
+    static func tree(ofHead value: [UInt8]) -> UInt64? { StoredLinks.tree(ofHead: value) }
+
+    static func reclaimTask(tree: UInt64, head: String) -> (key: Key, value: [UInt8])? {
+        guard let layout = RedisRecordName(head).flatMap(layout) else { return nil }
+        return StoredLinks.reclaimTask(tree: tree, head: Key(unchecked: Array(head.utf8)), in: layout)
+    }
+
+    /// Whether a root is corrupt, or marks a restore that is in progress.
+    static func isUnusableRoot(_ root: [UInt8], of name: RedisRecordName) -> Bool {
+        layout(name).flatMap { StoredLinks.spaces(root: root, in: $0) } == nil
+    }
+
+    /// Whether Redis clients see a key in a database with this root.
+    static func isVisible(_ name: RedisRecordName, root: [UInt8]?) -> Bool {
+        layout(name).flatMap { StoredLinks.spaces(root: root, in: $0) }?.contains(Array((name.space ?? "").utf8))
+            == true
+    }
+
+    /// The share of a head or page in the balance of its tree, which is 0 for a complete tree.
+    static func balance(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? {
+        if let page = name.page { return (page.tree, StoredLinks.balance(ofPage: page.number, value) ?? 1) }
+        return tree(ofHead: value).map { ($0, StoredLinks.balance(ofHead: value) ?? 1) }
+    }
+
+    private static func layout(_ name: RedisRecordName) -> KeyLayout? {
+        KeyLayout(database: String(name.database.dropFirst().dropLast()))
+    }
+    #else
+    static func tree(ofHead value: [UInt8]) -> UInt64? { nil }
+    static func reclaimTask(tree: UInt64, head: String) -> (key: Key, value: [UInt8])? { nil }
+    static func isUnusableRoot(_ root: [UInt8], of name: RedisRecordName) -> Bool { false }
+    static func isVisible(_ name: RedisRecordName, root: [UInt8]?) -> Bool { true }
+    static func balance(_ name: RedisRecordName, _ value: [UInt8]) -> (tree: UInt64, share: UInt64)? { nil }
+    #endif
+}

@@ -1,0 +1,89 @@
+import Foundation
+import KVClient
+import KVDocuments
+import KVProtocols
+
+/// Keeps the writes of key commands from corrupting a Redis database, or leaking the pages of a collection. It sends
+/// requests only for keys that are named like the records of a database.
+struct RedisWriteGuard: Sendable {
+    let reader: KeyReader
+
+    static func internalRecords(_ subject: String, of database: String) -> CommandFailure {
+        CommandFailure(
+            .error,
+            "cannot change \(ImportReport.quoted(Array(subject.utf8))): it names internal records of the Redis "
+                + "database \(database), which would become corrupt. Use a Redis client, or delete the whole database "
+                + "with `kv del --prefix '\(database)'`. To change them anyway, add --internal")
+    }
+
+    func rejectInternalRecord(_ key: String) async throws {
+        guard let name = RedisRecordName(key), name.section != nil else { return }
+        guard !name.isGenerated, try await !RedisDatabases(reader: reader).exists(name.database) else {
+            throw Self.internalRecords(key, of: name.database)
+        }
+    }
+
+    /// - Parameters:
+    ///   - value: the new value. A copy of a head would share its pages with the original.
+    ///   - replaces: whether the write can replace or delete the current value, or make it expire.
+    func checkWrite(_ key: String, value: [UInt8] = [], replaces: Bool = true) async throws {
+        try await rejectInternalRecord(key)
+        guard RedisRecordName(key)?.space != nil else { return }
+        let isCopy: Bool = RedisRecordValue.tree(ofHead: value) != nil
+        guard isCopy || replaces else { return }
+        guard !isCopy, try await head(key) == nil else {
+            throw CommandFailure(
+                .error,
+                "cannot write \(ImportReport.quoted(Array(key.utf8))): \(isCopy ? "the value" : "it") is a large Redis "
+                    + "collection, whose elements are in other records. Use a Redis client. To write only this "
+                    + "record anyway, add --internal")
+        }
+    }
+
+    /// Deletes a collection that has pages, and leaves a task for its database's leader to reclaim them.
+    /// - Returns: `false` if the key is anything else or has another version, in which case nothing was deleted.
+    func deleteLargeCollection(_ key: String, ifVersion version: String? = nil) async throws -> Bool {
+        guard RedisRecordName(key)?.space != nil else { return false }
+        let deadline: ContinuousClock.Instant = .now + .milliseconds(reader.target.timeout)
+        while let head = try await head(key), let task = RedisRecordValue.reclaimTask(tree: head.tree, head: key) {
+            if let version, version != head.version { return false }
+            if try await commit(deleting: key, version: head.version, task) { return true }
+            guard ContinuousClock.now < deadline else {
+                throw CommandFailure(
+                    .error,
+                    "cannot delete \(ImportReport.quoted(Array(key.utf8))): Redis clients keep changing it. Use DEL "
+                        + "in a Redis client")
+            }
+        }
+        return false
+    }
+
+    private func head(_ key: String) async throws -> (tree: UInt64, version: String)? {
+        guard let entry = try await reader.get(key) else { return nil }
+        return entry.bytes.flatMap(RedisRecordValue.tree).map { ($0, entry.version) }
+    }
+
+    /// The comparison matters: after a RENAME, the task would free the pages of the renamed collection.
+    private func commit(deleting key: String, version: String, _ task: (key: Key, value: [UInt8])) async throws -> Bool
+    {
+        let transaction: TransactionDocument = TransactionDocument(
+            comparisons: [.init(key: key, version: version)],
+            then: [
+                .init(op: "delete", key: key),
+                .init(
+                    op: "put", key: task.key.description, value: Data(task.value).base64EncodedString(),
+                    encoding: "base64"),
+            ])
+        let path: String = reader.target.query(
+            "/txn", [("timeout", String(reader.target.timeout)), ("node", reader.node)])
+        do {
+            let answer: ServerAnswer = try await reader.client.request(
+                .post, path, headers: [("content-type", "application/json")],
+                body: Array(try JSONEncoder().encode(transaction)))
+            return try reader.client.decode(TransactedDocument.self, from: answer).committed
+        } catch var failure as CommandFailure where failure.status == 403 || failure.status == 507 {
+            failure.message += ". The key is a large Redis collection; use DEL in a Redis client"
+            throw failure
+        }
+    }
+}

@@ -1,0 +1,77 @@
+import KVClient
+import KVDocuments
+import KVProtocols
+
+/// The records of one Redis database in an export. They refer to each other, so they are written only if they are
+/// complete, and only into a database that has no other records.
+final class RedisDatabaseImport {
+    private let database: String
+    private let structure: EntrySpool = EntrySpool()
+    private let values: EntrySpool = EntrySpool()
+    private let tasks: EntrySpool = EntrySpool()
+    private var digests: Set<Int> = []
+    private var balances: [UInt64: UInt64] = [:]
+    private var heads: [UInt64: Key] = [:]
+
+    init(_ database: String) { self.database = database }
+
+    func add(_ entry: ImportEntry, named name: RedisRecordName) throws {
+        let spool: EntrySpool = name.section == nil ? values : name.section == .tasks ? tasks : structure
+        try spool.append(entry)
+        guard digests.insert(Self.digest(entry.key.bytes, entry.value)).inserted else { return }
+        guard let (tree, share) = RedisRecordValue.balance(name, entry.value) else { return }
+        balances[tree, default: 0] &+= share
+        if name.section == nil { heads[tree] = entry.key }
+    }
+
+    /// The first collection whose pages are missing, or were exported at another time than its head.
+    var incompleteCollection: Key? { heads.filter { balances[$0.key] != 0 }.values.min() }
+
+    func write(_ reader: KeyReader, _ writer: ImportWriter, _ report: ImportReport) async throws {
+        func reject(_ cause: String) { report.fail("the Redis database \(database): \(cause)") }
+        if let key = incompleteCollection {
+            return reject(
+                "the input lacks the matching pages of \(ImportReport.quoted(key.bytes)). Export the whole database "
+                    + "again with this release")
+        }
+        if let key = try await foreignRecord(reader) {
+            return reject(
+                "the cluster has other data in it, such as \(ImportReport.quoted(Array(key.utf8))). To replace the "
+                    + "database, stop its clients and run `kv del --prefix '\(database)'` first. To merge two "
+                    + "databases, import from a redis:// URL")
+        }
+        let problems: Int = report.failed + report.different
+        // In this order, clients never see a head without its pages, and no task precedes its owner.
+        for var spool in [structure, values, tasks] {
+            try await Importer.run(&spool, writer, report)
+            guard spool !== structure || report.failed + report.different == problems else {
+                return reject("its keys were not written, because the internal records above were not")
+            }
+        }
+    }
+
+    /// A stored record that the input does not have. An interrupted import leaves none, so it can be resumed.
+    private func foreignRecord(_ reader: KeyReader) async throws -> String? {
+        try await Retry(for: .seconds(30)).run(explanation: { $0 }) {
+            var found: String?
+            try await reader.scan(database, [("values", "true")]) { page in
+                found = page.keys.first(where: isForeign)?.key
+                return found == nil
+            }
+            return found
+        }
+    }
+
+    private func isForeign(_ stored: EntryDocument) -> Bool {
+        guard let name = RedisRecordName(stored.key), name.space != nil || name.section != nil else { return false }
+        if name.section == .deduplication || name.section == .scripts { return false }
+        return !digests.contains(Self.digest(Array(stored.key.utf8), stored.bytes ?? []))
+    }
+
+    private static func digest(_ key: [UInt8], _ value: [UInt8]) -> Int {
+        var hasher: Hasher = Hasher()
+        hasher.combine(key)
+        value.withUnsafeBytes { hasher.combine(bytes: $0) }
+        return hasher.finalize()
+    }
+}

@@ -1,0 +1,74 @@
+import KVProtocols
+import KVSnapshot
+
+/// Replaces the listed records of a Redis database with a point-in-time scan. A listing reads the pages of a collection
+/// long before its head, so the two would not match if a client wrote in between.
+struct RedisRecordExport {
+    private let reader: KeyReader
+    private let prefix: String
+    private let temporaryDirectory: String
+    private var lastListed: Key?
+    /// The database whose records have been exported, so that the rest of its listing is dropped.
+    private var scanned: String?
+
+    init(_ reader: KeyReader, prefix: String, temporaryDirectory: String) {
+        (self.reader, self.prefix, self.temporaryDirectory) = (reader, prefix, temporaryDirectory)
+    }
+
+    /// - Parameter entry: the next of the listing, in which a database's internal records precede its values.
+    mutating func export(_ entry: ImportEntry, to add: (ImportEntry) throws -> Void) async throws {
+        guard let name = RedisRecordName(entry.key.bytes) else { return try add(entry) }
+        guard name.database != scanned else { return }
+        let isCovered: Bool = name.database.utf8.starts(with: prefix.utf8)
+        if isCovered, InternalRecordFilter.hides(entry.key.description, value: entry.value) {
+            scanned = name.database
+            return try await scan(name, to: add)
+        }
+        if name.space != nil, RedisRecordValue.tree(ofHead: entry.value) != nil {
+            let cause: String =
+                isCovered
+                ? "became a large Redis collection during the export. Run the command again"
+                : "is a large Redis collection, whose elements are outside the prefix. Export the whole database "
+                    + "with --prefix '\(name.database)'"
+            throw CommandFailure(.error, "cannot export \(ImportReport.quoted(entry.key.bytes)): it \(cause)")
+        }
+        lastListed = entry.key
+        try add(entry)
+    }
+
+    private func scan(_ name: RedisRecordName, to add: (ImportEntry) throws -> Void) async throws {
+        guard let support = try await BackupSupport.fetch(from: reader.client) else {
+            throw CommandFailure(
+                .error,
+                "cannot export the Redis database \(name.database) as of one moment; run `kv upgrade finish` first")
+        }
+        let download: PartitionDownload = PartitionDownload(
+            client: reader.client, target: reader.target, prefix: name.database,
+            temporaryDirectory: temporaryDirectory, retry: Retry(for: .seconds(30)))
+        let partition: PartitionID = Key(unchecked: Array(name.database.utf8)).partition(of: support.partitions)
+        let pages: PageSpool = try await download.fetch(Int(partition.rawValue)) { _ in }.pages
+        // Concurrent writes change the order of a scan, and an import must see the internal records first.
+        let internalPrefix: [UInt8] = Array((name.database + "!").utf8)
+        for isInternal in [true, false] {
+            try pages.replay { page in
+                for stored in try BackupPage(page).records() where stored.key.hasPrefix(internalPrefix) == isInternal {
+                    if let entry = try entry(of: stored) { try add(entry) }
+                }
+            }
+        }
+    }
+
+    /// `nil` for a record that was already exported, or that a copy does not need.
+    private func entry(of stored: SnapshotRecord) throws -> ImportEntry? {
+        guard let value = stored.record.value, let name = RedisRecordName(stored.key.bytes) else { return nil }
+        if name.section == .deduplication, name.isGenerated { return nil }
+        if let lastListed, stored.key <= lastListed, !name.isGenerated { return nil }
+        if name.section == .root, RedisRecordValue.isUnusableRoot(value, of: name) {
+            throw CommandFailure(
+                .error,
+                "cannot export the Redis database \(name.database): it is being restored, or its root record is "
+                    + "corrupt. Finish the restore first")
+        }
+        return ImportEntry(key: stored.key, value: value, expiresAt: stored.record.expiresAt)
+    }
+}
