@@ -1,9 +1,5 @@
 import ArgumentParser
-import Foundation
-import KVClient
-import KVDocuments
 import KVProtocols
-import KVServer
 import KVSnapshot
 
 /// `kv snapshot restore`
@@ -11,30 +7,48 @@ struct RestoreSnapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Restore a snapshot into a running cluster of any size or backend.",
         discussion: """
-            Existing keys keep their values unless --overwrite is set. If any differ from the snapshot, the \
-            command reports them and exits with status 4. To resume an interrupted restore, run the same command \
-            again. It skips keys that are already present, unless --overwrite is set.
+            Existing keys keep their values unless --overwrite or --replace is set. If any differ from the snapshot, \
+            the command reports them and exits with status 4. --replace also deletes the keys that the snapshot does \
+            not have. It prints the changes, and --yes applies them. To resume an interrupted restore, run the same \
+            command again.
 
-            Writes are conditional, and are retried if their outcome is unknown. If another client has changed the \
-            key in the meantime, its value is kept and reported, even with --overwrite. Only a corrupt key is \
-            overwritten unconditionally; if that outcome is unknown, the command exits with status 6.
+            Writes are conditional, and are retried if their outcome is unknown. If another client changes a key \
+            during the restore, the command reports it and exits with status 4. Only a corrupt key is overwritten \
+            unconditionally; if that outcome is unknown, the command exits with status 6. Keys that the cluster \
+            rejects are listed, the others are restored, and the status is 1.
 
             Restored keys keep their expiry times and get new versions, higher than those of the original cluster. \
-            The whole snapshot is verified before the first write, unless it is read from a pipe. Transactions \
-            are complete only when the restore has finished.
+            The whole snapshot is verified before the first write, unless it is read from a pipe without --replace. \
+            Transactions are complete only when the restore has finished. Until then, its Redis databases return \
+            LOADING.
             """)
 
-    /// The number of concurrent requests.
-    private static let concurrency = 32
     @OptionGroup var target: TargetOptions
 
     @Flag(help: "Overwrite existing keys, possibly including concurrent writes by other clients.")
     var overwrite = false
 
+    @Flag(help: "Make the cluster, or the prefix, equal to the snapshot: overwrite its keys and delete all others.")
+    var replace = false
+
+    @Flag(help: "Apply the changes of --replace.")
+    var yes = false
+
+    @Flag(help: "Check the restore and print its changes without applying them.")
+    var dryRun = false
+
+    @Option(help: "Restore only keys with this prefix. Defaults to the prefix that the snapshot was saved with.")
+    var prefix: String?
+
     @Option(
         help: ArgumentHelp(
             "Also raise versions above those of the cluster that issued this version.", valueName: "version"))
     var above: String?
+
+    @Option(
+        help: ArgumentHelp("Where to buffer a pipe, if that is needed. Defaults to TMPDIR.", valueName: "dir"),
+        completion: .directory)
+    var tempDir: String?
 
     @Argument(help: "The snapshot file, or - for standard input.", completion: .file()) var file: String
 
@@ -42,99 +56,41 @@ struct RestoreSnapshot: AsyncParsableCommand {
         if let above, KVProtocols.Version(above) == nil {
             throw ValidationError("--above needs a version, such as 2.3.4")
         }
+        // An unset variable in a script must not widen a restore to the whole cluster.
+        guard prefix != "" else { throw ValidationError("the prefix is empty; to restore every key, omit --prefix") }
+        guard replace || !yes else { throw ValidationError("--yes applies only to --replace") }
     }
 
     func run() async throws {
-        let client = target.client()
         let input = try SnapshotInput(file)
-        let (total, highest) = try verify(input)
-        // A wrong address must not look like a temporarily busy cluster.
-        _ = try await client.document("/health", as: ClusterNameDocument.self)
-        var reader = try SnapshotReader(read: input.read)
-        var floor = try await RestoreFloor(client: client, isRequired: above != nil)
-        let named = above.flatMap { KVProtocols.Version($0) }?.ballot.counter ?? 0
-        // A pipe from an older release reveals its versions only as it is read.
-        var counter = max(highest, named, reader.head.counter ?? 0)
-        let writer = ImportWriter(
-            store: try await client.store(), overwrites: overwrite, isDryRun: false, purpose: .restoring)
-        let bar = ProgressBar()
-        defer { bar.end() }
-        var counts = RestoreCounts()
-        while let records = try RestoreSnapshot.next(from: &reader, written: counts.written) {
-            counter = max(counter, RestoreSnapshot.highestCounter(in: records))
-            try await floor?.raise(above: counter)
-            let now = WallClock.milliseconds()
-            let live = records.filter {
-                !$0.record.isTombstone && ($0.record.expiresAt == 0 || $0.record.expiresAt > now)
-            }
-            counts.gone += records.count - live.count
-            try await RestoreSnapshot.restore(live, writer, &counts)
-            bar.show("restoring", UInt64(counts.all), of: total)
+        let cluster = try await RestoreTarget(target)
+        let source = try RestoreSource(input, temporaryDirectory: tempDir ?? TargetOptions.variable("TMPDIR") ?? "/tmp")
+        let restore = Restore(
+            source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep,
+            prefix: try scope(of: source.head))
+        guard dryRun || replace && !yes else {
+            return try await restore.run(above: above.flatMap { KVProtocols.Version($0) }?.ballot.counter)
         }
-        // The snapshot may be empty.
-        try await floor?.raise(above: counter)
-        bar.end()
-        Output.note(
-            "\(counts.written) written, \(counts.present) already present"
-                + (counts.gone == 0 ? "" : ", \(counts.gone) skipped (deleted or expired)"))
-        guard counts.different == 0 else {
-            var examples = counts.examples.joined(separator: ", ")
-            if counts.different > counts.examples.count { examples += ", ..." }
-            let remedy =
-                overwrite
-                ? "another client changed them during the restore; run it again to replace them"
-                : "use --overwrite to replace existing values"
-            throw CommandFailure(
-                .preconditionFailed,
-                "skipped \(counted(counts.different, "existing key")) with a different value: \(examples); \(remedy)")
-        }
+        let failure: CommandFailure? = try await restore.preview()
+        if dryRun { Output.note("dry run: nothing was changed") }
+        if let failure { throw failure }
+        // A script must not take the plan for a restore.
+        guard dryRun else { throw CommandFailure(.error, "nothing was changed; to apply these changes, add --yes") }
     }
 
-    /// Reads a file to its end before anything is written. Returns zeros for a pipe, which can be read only once.
-    private func verify(_ input: SnapshotInput) throws -> (records: UInt64, highestCounter: UInt64) {
-        guard input.canRewind else { return (0, 0) }
-        var reader = try SnapshotReader(read: input.read)
-        var highest: UInt64 = 0
-        while let records = try reader.next() { highest = max(highest, RestoreSnapshot.highestCounter(in: records)) }
-        try input.rewind()
-        return (reader.end?.records ?? 0, highest)
-    }
-
-    private static func highestCounter(in records: [SnapshotRecord]) -> UInt64 {
-        records.reduce(0) { max($0, $1.record.version.ballot.counter) }
-    }
-
-    private static func next(from reader: inout SnapshotReader, written: Int) throws -> [SnapshotRecord]? {
-        do {
-            return try reader.next()
-        } catch let error as SnapshotError where written > 0 {
+    /// The prefix of the keys to restore. It is never wider than the snapshot's, which says nothing about other keys.
+    private func scope(of head: SnapshotHead) throws(CommandFailure) -> [UInt8] {
+        guard !replace || head.source == .cluster else {
             throw CommandFailure(
                 .error,
-                "\(error.description). The restore stopped after \(counted(written, "key")), so transactions may be "
-                    + "incomplete until you restore an intact copy")
+                "cannot use --replace with a snapshot of one node, because it would delete the keys of other nodes; "
+                    + "use --overwrite, or restore into a new cluster")
         }
-    }
-
-    /// Writes each key separately, because transactions have lower limits, and older clusters have none.
-    private static func restore(
-        _ records: [SnapshotRecord], _ writer: ImportWriter, _ counts: inout RestoreCounts
-    ) async throws {
-        try await withThrowingTaskGroup(of: (Key, ImportOutcome).self) { group in
-            var next = 0
-            func start() {
-                let (key, record) = (records[next].key, records[next].record)
-                let entry = ImportEntry(key: key, value: record.value ?? [], expiresAt: record.expiresAt)
-                next += 1
-                group.addTask { (key, try await writer.write([entry])) }
-            }
-            while next < min(concurrency, records.count) { start() }
-            while let (key, outcome) = try await group.next() {
-                if let failure = outcome.failures.first {
-                    throw CommandFailure(.error, "cannot restore \(failure). Run the same command again to resume")
-                }
-                counts.add(key, outcome)
-                if next < records.count { start() }
-            }
-        }
+        let (saved, wanted): ([UInt8], [UInt8]) = (Array(head.prefix.utf8), Array((prefix ?? "").utf8))
+        if saved.starts(with: wanted) { return saved }
+        if wanted.starts(with: saved) { return wanted }
+        throw CommandFailure(
+            .error,
+            "the snapshot has only keys with the prefix \(ImportReport.quoted(saved)); change or omit --prefix")
     }
 }

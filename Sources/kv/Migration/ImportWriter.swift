@@ -33,11 +33,21 @@ struct ImportWriter: Sendable {
 
     /// Expiry times are sent as TTLs, so latency shifts them slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
+    /// A hundred years in milliseconds, the longest TTL that servers accept.
+    static let longestTTL: UInt64 = 3_153_600_000_000
 
     let store: StoreClient
     let overwrites: Bool
     let isDryRun: Bool
     var purpose = WritePurpose.importing
+    /// Whether single entries are sent with their expiry times instead of TTLs.
+    var isExpiryExact = false
+
+    /// Whether a stored expiry time is the one that a restore has written or would write. A TTL is shifted by the
+    /// difference between the clocks, so then only its presence is compared.
+    static func isRestored(_ saved: UInt64, as stored: UInt64, isExact: Bool) -> Bool {
+        isExact ? max(saved, stored) - min(saved, stored) <= expiryToleranceMilliseconds : (saved == 0) == (stored == 0)
+    }
 
     private var rewrites: Bool { overwrites && purpose == .restoring }
 
@@ -87,7 +97,7 @@ struct ImportWriter: Sendable {
             if needsRead { writes = try await compare(writes, &outcome) }
             return try await commit(writes) ? .done : .conflict
         } catch {
-            if error.kind == .invalid, purpose == .importing { return .rejected(error.message) }
+            if error.kind == .invalid { return .rejected(error.message) }
             if error.mayHaveHappened { for index in writes.indices { writes[index].isInDoubt = true } }
             let isUnreadable = error.kind == .unavailable && error.code == "storage_failed"
             guard isUnreadable, rewrites, writes.count == 1, !writes[0].isInDoubt else { throw CommandFailure(error) }
@@ -100,13 +110,13 @@ struct ImportWriter: Sendable {
     /// write is not retried after an unknown outcome.
     private func replaceUnreadable(_ entry: ImportEntry) async throws(CommandFailure) {
         do throws(StoreError) {
-            try await store.put(entry.key.description, entry.value, ttl: Self.ttl(of: entry))
+            try await put(entry, .always)
         } catch {
             guard error.kind == .outcomeUnknown else { throw CommandFailure(error) }
             throw CommandFailure(
                 .outcomeUnknown,
-                "the write that replaces the unreadable key \(entry.key) may still take effect: \(error.message). "
-                    + "Run the same command again to resume")
+                "the write that replaces the unreadable key \(ImportReport.quoted(entry.key.bytes)) may still take "
+                    + "effect: \(error.message). Run the same command again to resume")
         }
     }
 
@@ -151,6 +161,10 @@ struct ImportWriter: Sendable {
 
     private func matches(_ stored: Entry, _ entry: ImportEntry) -> Bool {
         let expiresAt = stored.expiresAt ?? 0
+        if purpose == .restoring {
+            return stored.value == entry.value
+                && Self.isRestored(entry.expiresAt, as: expiresAt, isExact: isExpiryExact)
+        }
         let shift = max(expiresAt, entry.expiresAt) - min(expiresAt, entry.expiresAt)
         return stored.value == entry.value && (!overwrites || shift <= Self.expiryToleranceMilliseconds)
     }
@@ -160,14 +174,19 @@ struct ImportWriter: Sendable {
         guard let first = writes.first, !isDryRun else { return true }
         if writes.count > 1 { return try await store.commit(json: Self.transaction(writes), near: first.entry.key) }
         do throws(StoreError) {
-            try await store.put(
-                first.entry.key.description, first.entry.value, ttl: Self.ttl(of: first.entry),
-                first.replacing.map { .ifVersion($0.version) } ?? .ifAbsent)
+            try await put(first.entry, first.replacing.map { .ifVersion($0.version) } ?? .ifAbsent)
             return true
         } catch {
             guard error.kind == .conflict else { throw error }
             return false
         }
+    }
+
+    private func put(_ entry: ImportEntry, _ condition: StoreClient.Condition) async throws(StoreError) {
+        if isExpiryExact { return try await store.put(entry.key, entry.value, expiresAt: entry.expiresAt, condition) }
+        var ttl: Duration? = Self.ttl(of: entry)
+        if purpose == .restoring { ttl = ttl.map { min($0, .milliseconds(Self.longestTTL)) } }
+        try await store.put(entry.key.description, entry.value, ttl: ttl, condition)
     }
 
     private static func ttl(of entry: ImportEntry) -> Duration? {

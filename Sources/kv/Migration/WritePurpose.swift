@@ -2,9 +2,8 @@ import KVProtocols
 
 /// The command that an `ImportWriter` serves.
 enum WritePurpose {
-    /// Rejected entries are reported, and the others are still written.
     case importing
-    /// A rejected entry stops the command. Overwriting also rewrites equal values, which gives them new versions.
+    /// Overwriting also rewrites equal values, which gives them new versions.
     case restoring
 
     var retryTimeout: Duration { self == .importing ? .seconds(30) : .seconds(60) }
@@ -14,7 +13,9 @@ enum WritePurpose {
     func run<Answer>(at key: Key, _ retry: Retry, _ attempt: () async throws -> Answer) async throws -> Answer {
         if self == .restoring {
             return try await retry.run(
-                explanation: { "\(key) could not be written: \($0). Run the same command again to resume" }, attempt)
+                explanation: {
+                    "\(ImportReport.quoted(key.bytes)) could not be written: \($0). Run the same command again to resume"
+                }, attempt)
         }
         do {
             return try await retry.run(explanation: { $0 }, attempt)

@@ -9,35 +9,38 @@ struct RestoreFloor {
     private static let concurrency = 16
 
     private let client: CommandClient
-    private let partitions: Int
+    /// `nil` if the cluster has no floors.
+    private let support: BackupSupport?
+    private let minimum: UInt64
     private let startedAt = WallClock.milliseconds()
     private var floor: UInt64 = 0
 
-    /// `nil` if the versions cannot be raised, which is a warning unless `isRequired` is set.
-    init?(client: CommandClient, isRequired: Bool) async throws {
-        let support = try await BackupSupport.fetch(from: client)
-        guard let support, support.mayRaiseVersions else {
-            let message =
-                "cannot raise versions above those of the original cluster, so old ETags and fencing tokens are unsafe; "
-                + (support == nil
-                    ? "upgrade this cluster and run `kv upgrade finish` before restoring"
-                    : "restore with a token that has write permission for all keys")
-            if isRequired { throw CommandFailure(.error, message) }
-            Output.note("warning: \(message)")
-            return nil
-        }
-        (self.client, partitions) = (client, support.partitions)
+    /// If the versions cannot be raised, that is a warning unless `isRequired` is set.
+    /// - Parameter minimum: a counter of the original that the snapshot's records may not show.
+    init(_ target: RestoreTarget, above minimum: UInt64, isRequired: Bool) throws(CommandFailure) {
+        (client, support, self.minimum) = (target.client, target.support, minimum)
+        guard support?.mayRaiseVersions != true else { return }
+        let message =
+            "cannot raise versions above those of the original cluster, so old ETags and fencing tokens are unsafe; "
+            + (support == nil
+                ? "upgrade this cluster and run `kv upgrade finish` before restoring"
+                : "restore with a token that has write permission for all keys")
+        if isRequired { throw CommandFailure(.error, message) }
+        Output.note("warning: \(message)")
     }
 
     /// Covers all partitions, because keys that are not in the snapshot, such as released locks, also had versions.
-    mutating func raise(above counter: UInt64) async throws {
+    mutating func raise(above highest: UInt64) async throws {
+        guard let support else { return }
+        guard support.mayRaiseVersions else { return await announce() }
+        let (counter, partitions): (UInt64, Int) = (max(highest, minimum), support.partitions)
         guard let wanted = VersionFloor.above(counter, now: startedAt) else {
             throw CommandFailure(.error, "cannot raise versions above \(counter): the limit is about 2^61")
         }
         guard wanted > floor else { return }
         // Snapshot headers record the counter of partition 0, so it must not lag after an interrupted restore.
         try await Self.raise(0, to: wanted, client)
-        try await withThrowingTaskGroup(of: Void.self) { [client, partitions] group in
+        try await withThrowingTaskGroup(of: Void.self) { [client] group in
             for partition in 1..<partitions {
                 if partition > Self.concurrency { try await group.next() }
                 group.addTask { try await Self.raise(partition, to: wanted, client) }
@@ -45,6 +48,13 @@ struct RestoreFloor {
             try await group.waitForAll()
         }
         floor = wanted
+    }
+
+    /// Servers recognize the start of a restore by its request for partition 0, even if they reject that request.
+    private mutating func announce() async {
+        guard floor == 0 else { return }
+        floor = 1
+        _ = try? await client.request(.post, "/restore/floor?partition=0&counter=1")
     }
 
     /// The request is idempotent, so an unknown outcome can be retried.

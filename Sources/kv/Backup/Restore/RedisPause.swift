@@ -1,0 +1,54 @@
+import KVClient
+import KVProtocols
+
+/// Replaces the root of a Redis database with a marker, which stops its commands and its reclaimer.
+struct RedisPause: Sendable {
+    let target: RestoreTarget
+    let marker: [UInt8]
+
+    /// Returns the root that was replaced.
+    func begin(_ database: String) async throws -> ImportEntry? {
+        let key: Key = RedisRecord.root(of: database)
+        var replaced: ImportEntry?
+        try await target.retrying(key) {
+            let root: Entry? = try await target.store.get(key.description)
+            if root?.value == marker { return }
+            replaced = root.map { ImportEntry(key: key, value: $0.value, expiresAt: $0.expiresAt ?? 0) }
+            try await Self.retryingConflicts {
+                try await target.store.put(key.description, marker, root.map { .ifVersion($0.version) } ?? .ifAbsent)
+            }
+        }
+        return replaced
+    }
+
+    /// Replaces the marker with `root`, or deletes it.
+    /// - Returns: `false` if another client has removed the marker, so that the database was not paused throughout.
+    func end(_ database: String, root: ImportEntry?) async throws -> Bool {
+        let key: Key = RedisRecord.root(of: database)
+        var isInDoubt = false
+        return try await target.retrying(key) {
+            let current: Entry? = try await target.store.get(key.description)
+            guard let current, current.value == marker else {
+                return isInDoubt && current.flatMap { RedisRecord.job(inRoot: $0.value) } == nil
+            }
+            try await Self.retryingConflicts {
+                do throws(StoreError) {
+                    guard let root else {
+                        return try await target.store.delete(key.description, ifVersion: current.version)
+                    }
+                    try await target.store.put(key, root.value, expiresAt: root.expiresAt, .ifVersion(current.version))
+                } catch {
+                    isInDoubt = isInDoubt || error.mayHaveHappened
+                    throw error
+                }
+            }
+            return true
+        }
+    }
+
+    private static func retryingConflicts(_ write: () async throws -> Void) async throws {
+        do { try await write() } catch let error as StoreError where error.kind == .conflict {
+            throw CommandFailure(.preconditionFailed, "another client keeps changing it", isTransient: true)
+        }
+    }
+}

@@ -1,0 +1,142 @@
+import KVClient
+import KVProtocols
+import KVSnapshot
+
+/// Keeps a restore from leaving a Redis database unusable, and its clients from seeing a part of it.
+final class RedisRestore {
+    private let target: RestoreTarget
+    private let survey: SnapshotSurvey
+    private let mode: RestoreMode
+    private let job: UInt64
+    private let pause: RedisPause
+    /// Those of the snapshot, and with `--replace` also those of the target.
+    private var databases: [String: SnapshotSurvey.Database]
+    private(set) var paused: Set<String> = []
+
+    /// - Parameter snapshot: identifies the snapshot, so that a restore recognizes its own interrupted run.
+    init(_ target: RestoreTarget, _ survey: SnapshotSurvey, mode: RestoreMode, snapshot: UInt64) {
+        (self.target, self.survey, self.mode, databases) = (target, survey, mode, survey.databases)
+        job = snapshot << 1 | (mode == .replace ? 1 : 0)
+        pause = RedisPause(target: target, marker: RedisRecord.marker(job: job, run: .random(in: 0...UInt64.max)))
+    }
+
+    static func title(_ database: String) -> String { "the Redis database \(database.dropFirst().dropLast())" }
+
+    /// Call for each record of the target that `--replace` covers.
+    func add(stored record: RedisRecord) { databases[record.database, default: .init()].add(record) }
+
+    /// Whether the reclaimer or a client may change the record while the restore runs.
+    func isUnprotected(_ record: RedisRecord) -> Bool {
+        databases[record.database]?.isCertain == true && !paused.contains(record.database) && isWhole(record.database)
+    }
+
+    /// Throws if the restore would leave a database unusable. It changes nothing.
+    func check() async throws {
+        let names: [String] = databases.keys.sorted()
+        let roots: [ImportEntry?] = try await RestoreTarget.map(names) { [target] in try await Self.root($0, target) }
+        for (name, root) in zip(names, roots) {
+            if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
+            guard let database = databases[name] else { continue }
+            guard isWhole(name) else {
+                guard database.hasDependentRecords else { continue }
+                throw Self.refusal(
+                    name, "the prefix covers only a part of it, and its records depend on each other",
+                    "Save and restore the whole prefix '\(name)'")
+            }
+            guard database.isCertain else { continue }
+            if mode != .replace {
+                if let conflict = try await conflict(in: name, root: root) { throw conflict }
+            } else if !target.hasFullLevel {
+                throw Self.refusal(
+                    name, "replacing it needs cluster level \(RestoreTarget.fullLevel)",
+                    "Upgrade all nodes and run `kv upgrade finish`")
+            }
+            if let size = database.largestStructure, let reason = try await target.rejection(of: size) {
+                throw Self.refusal(
+                    name,
+                    "the cluster rejects a part of a collection, \(ImportReport.quoted(size.key.bytes)): \(reason)",
+                    "Raise limits.max_value_bytes to at least \(size.length)")
+            }
+        }
+    }
+
+    func pauseAll() async throws {
+        guard target.hasFullLevel else { return }
+        let names: [String] = databases.filter { isWhole($0) && ($1.isCertain || mode == .replace) }.keys.sorted()
+        for name in names where databases[name]?.isCertain == true {
+            Output.note("\(Self.title(name)) returns LOADING until the restore has finished; if it stops, run it again")
+        }
+        let roots: [ImportEntry?] = try await RestoreTarget.map(names) { [pause] in try await pause.begin($0) }
+        paused = Set(names)
+        guard mode != .replace else { return }
+        // Clients may have written since the check.
+        for (name, root) in zip(names, roots) {
+            guard let conflict = try await conflict(in: name, root: root) else { continue }
+            for (name, root) in zip(names, roots) { _ = try await pause.end(name, root: root) }
+            throw conflict
+        }
+    }
+
+    /// Gives the databases the snapshot's roots, except for those that are `damaged`.
+    /// - Returns: a message for each database that is not restored.
+    func resumeAll(except damaged: Set<String>) async throws -> [String] {
+        // Keys of HTTP clients that only look like a database must not keep a marker.
+        let held: Set<String> = paused.filter { damaged.contains($0) && databases[$0]?.isCertain == true }
+        let names: [String] = paused.subtracting(held).sorted()
+        let ended: [Bool] = try await RestoreTarget.map(names) { [pause, databases] in
+            try await pause.end($0, root: databases[$0]?.root)
+        }
+        let cure: String = "run the restore again with --replace"
+        return held.sorted().map { "\(Self.title($0)) is incomplete and still returns LOADING; \(cure)" }
+            + zip(names, ended).filter { !$1 }.map {
+                "\(Self.title($0.0)) may be corrupt, because another restore or client changed its root; \(cure)"
+            }
+    }
+
+    private func isWhole(_ database: String) -> Bool { database.utf8.starts(with: survey.scope) }
+
+    /// Keys that are one record can be merged like any others. Everything else must be absent or equal.
+    private func conflict(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
+        let cure: String =
+            "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"
+        let interrupted: UInt64? = root.flatMap { RedisRecord.job(inRoot: $0.value) }
+        if let interrupted, interrupted != job {
+            return Self.refusal(name, "another restore of it is running or was interrupted", cure)
+        }
+        let hasOtherRoot: Bool = interrupted == nil && root?.value != databases[name]?.root?.value
+        var isMixed: Bool = hasOtherRoot && root != nil
+        if !isMixed {
+            try await target.scan(Array(name.utf8)) { page in
+                for entry in page.map(\.entry) {
+                    guard let record = RedisRecord(entry), record.role == .structure || record.role == .value,
+                        survey.index.compare(entry) != .same
+                    else { continue }
+                    if hasOtherRoot || record.role == .structure || survey.index.isStructure(entry.key) {
+                        isMixed = true
+                    }
+                }
+            }
+        }
+        guard isMixed else { return nil }
+        return Self.refusal(
+            name, "it has changed since the snapshot, and mixing the two states would hide keys or corrupt collections",
+            target.hasFullLevel ? cure : "Stop its clients and run `kv del --prefix '\(name)'` first")
+    }
+
+    private static func root(_ database: String, _ target: RestoreTarget) async throws -> ImportEntry? {
+        let key: Key = RedisRecord.root(of: database)
+        return try await target.retrying(key) {
+            do throws(StoreError) {
+                return try await target.store.get(key.description).map { ImportEntry(key: key, value: $0.value) }
+            } catch {
+                // The token's prefix is narrower than a database, so these are keys of an HTTP client.
+                guard error.code == "forbidden" else { throw error }
+                return nil
+            }
+        }
+    }
+
+    private static func refusal(_ database: String, _ cause: String, _ cure: String) -> CommandFailure {
+        CommandFailure(.error, "cannot restore \(title(database)): \(cause). \(cure)")
+    }
+}

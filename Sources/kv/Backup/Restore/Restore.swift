@@ -1,0 +1,125 @@
+import Foundation
+import KVProtocols
+import KVSnapshot
+
+/// What a restore does with the target's keys.
+enum RestoreMode {
+    case keep
+    case overwrite
+    /// Also deletes the keys that the snapshot does not have.
+    case replace
+}
+
+/// The steps of a restore, in their order.
+final class Restore {
+    private let source: RestoreSource
+    private let target: RestoreTarget
+    private let mode: RestoreMode
+    private let survey: SnapshotSurvey
+    private let writer: RestoreWriter
+    private var redis: RedisRestore?
+
+    /// - Parameter prefix: of the keys to restore.
+    init(_ source: RestoreSource, into target: RestoreTarget, mode: RestoreMode, prefix: [UInt8]) {
+        (self.source, self.target, self.mode) = (source, target, mode)
+        survey = SnapshotSurvey(scope: prefix, isExpiryExact: target.hasFullLevel)
+        writer = RestoreWriter(target, survey, mode: mode)
+    }
+
+    private var comparison: RestoreComparison {
+        RestoreComparison(target: target, survey: survey, mode: mode, redis: redis)
+    }
+
+    private var skippedDatabases: [String] {
+        survey.incomplete.sorted().map {
+            "skipped \(RedisRestore.title($0)), because the snapshot was saved while it was being restored; restore it "
+                + "from another snapshot"
+        }
+    }
+
+    /// Makes every check and prints the changes, but writes nothing.
+    /// - Returns: the failure that the restore would end with.
+    func preview() async throws -> CommandFailure? {
+        try source.keep()
+        try readSnapshot()
+        let (table, different) = try await comparison.plan()
+        try await redis?.check()
+        let created: String = Date(timeIntervalSince1970: Double(source.head.createdAt) / 1_000).ISO8601Format()
+        let keys: String = survey.scope.isEmpty ? "all keys" : "the prefix \(ImportReport.quoted(survey.scope))"
+        Output.line("\(keys) of cluster \(target.name), from a snapshot of \(source.head.name) created \(created)")
+        table.print()
+        var problems: [String] = skippedDatabases
+        if let size = survey.largest, let reason = try await target.rejection(of: size) {
+            problems.append(
+                "the cluster would reject \(ImportReport.quoted(size.key.bytes)), the largest key: \(reason)")
+        }
+        guard problems.isEmpty else { return CommandFailure(.error, problems.joined(separator: "\n")) }
+        guard mode == .keep, different.count > 0 else { return nil }
+        return CommandFailure(
+            .preconditionFailed,
+            "the restore would skip \(counted(different.count, "existing key")) and can leave parts of transactions; "
+                + "use --overwrite or --replace")
+    }
+
+    /// - Parameter above: the first component of a version that the restored keys must exceed, besides their own.
+    func run(above: UInt64?) async throws {
+        var floor = try RestoreFloor(target, above: max(above ?? 0, source.head.counter ?? 0), isRequired: above != nil)
+        defer { writer.endProgress() }
+        if mode == .replace { try source.keep() }
+        do {
+            try await stream(&floor)
+            if source.canRewind { try readSnapshot() }
+        } catch let error as SnapshotError where writer.counts.written > 0 {
+            throw CommandFailure(
+                .error,
+                "\(error.description). The restore stopped after \(counted(writer.counts.written, "key")), so "
+                    + "transactions may be incomplete until you restore an intact copy")
+        }
+        // This finds the target's Redis databases.
+        if mode == .replace { _ = try await comparison.plan() }
+        try await redis?.check()
+        try await floor.raise(above: survey.highestCounter)
+        try await redis?.pauseAll()
+        if source.canRewind {
+            try source.rewind()
+            while let frame = try source.next() { try await writer.write(frame, redis: redis) }
+        }
+        writer.endProgress()
+        try await finish()
+    }
+
+    /// Restores a pipe as it arrives, up to its first Redis record. The checks for those need all that follow.
+    private func stream(_ floor: inout RestoreFloor) async throws {
+        while !source.canRewind, let frame = try source.next() {
+            if frame.contains(where: { $0.key.hasPrefix(survey.scope) && RedisRecord(ImportEntry($0)) != nil }) {
+                return try source.keep(from: frame)
+            }
+            survey.add(frame)
+            // A pipe from an older release reveals its versions only as it is read.
+            try await floor.raise(above: survey.highestCounter)
+            try await writer.write(frame, redis: nil)
+        }
+    }
+
+    private func readSnapshot() throws {
+        try survey.read(source)
+        redis = RedisRestore(target, survey, mode: mode, snapshot: source.head.createdAt &+ (source.end?.content ?? 0))
+        if source.head.isPointInTime != true, survey.databases.values.contains(where: { $0.largestStructure != nil }) {
+            Output.note("warning: the snapshot is not point-in-time, so large Redis collections in it can be corrupt")
+        }
+    }
+
+    private func finish() async throws {
+        var counts: RestoreCounts = writer.counts
+        if mode == .replace { counts.deleted = try await comparison.deleteExtraKeys() }
+        try await comparison.verify(&counts, source: source)
+        let problems: [String] = try await redis?.resumeAll(except: counts.damaged) ?? []
+        Output.note(counts.summary(mode))
+        if counts.shortened > 0 {
+            Output.note(
+                "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
+                    + "cluster level \(RestoreTarget.fullLevel)")
+        }
+        if let failure = counts.failure(mode, others: problems + skippedDatabases) { throw failure }
+    }
+}

@@ -1,0 +1,91 @@
+import KVProtocols
+import KVServer
+
+/// Compares the target with the snapshot, before a restore and after it.
+struct RestoreComparison {
+    let target: RestoreTarget
+    let survey: SnapshotSurvey
+    let mode: RestoreMode
+    /// `nil` if the snapshot came from a pipe and had no Redis records.
+    let redis: RedisRestore?
+
+    /// What a restore would do, and the number of existing keys that differ.
+    func plan() async throws -> (table: Table, different: KeySample) {
+        var (same, different, extra): (Int, KeySample, KeySample) = (0, KeySample(), KeySample())
+        try await scan { page in
+            for (stored, comparison) in page {
+                if mode == .replace, let record = RedisRecord(stored.entry) { redis?.add(stored: record) }
+                switch comparison {
+                case .same: same += 1
+                case .different: different.add(stored.entry.key)
+                case .extra: extra.add(stored.entry.key)
+                case .ignored: break
+                }
+            }
+        }
+        var table = Table("change", "keys", "examples")
+        table.add("create", String(survey.index.unseenCount), "")
+        table.add(mode == .keep ? "skip (different)" : "overwrite", String(different.count), different.description)
+        if mode == .replace { table.add("delete", String(extra.count), extra.description) }
+        table.add("none", String(same), "")
+        return (table, different)
+    }
+
+    /// Deletes the keys that the snapshot does not have, and returns their number.
+    func deleteExtraKeys() async throws -> Int {
+        var deleted: Int = 0
+        try await scan { page in
+            let extra: [RestoreTarget.Stored] = page.filter { $0.comparison == .extra }.map(\.stored)
+            deleted += try await RestoreTarget.map(extra) { [target] in try await target.delete($0) }.count { $0 }
+        }
+        return deleted
+    }
+
+    /// Reads the keys back, and adds those that another client has changed to `counts`.
+    func verify(_ counts: inout RestoreCounts, source: RestoreSource) async throws {
+        func report(_ entry: ImportEntry) {
+            counts.changed.add(entry.key)
+            if let record = RedisRecord(entry) { counts.damaged.insert(record.database) }
+        }
+        try await scan { page in
+            for (stored, comparison) in page where comparison == .different || comparison == .extra && mode == .replace
+            {
+                report(stored.entry)
+            }
+        }
+        let now: UInt64 = WallClock.milliseconds()
+        let missing: Int = survey.index.missingCount(now: now)
+        let total: Int = counts.changed.count + missing
+        if missing > 0, source.canRewind {
+            try source.rewind()
+            while let frame = try source.next() {
+                for saved in frame where survey.index.isMissing(saved.key, now: now) { report(ImportEntry(saved)) }
+            }
+        }
+        // The index has no names for the keys of a pipe.
+        counts.changed.count = total
+    }
+
+    private func scan(
+        _ visit: ([(stored: RestoreTarget.Stored, comparison: SnapshotIndex.Comparison)]) async throws -> Void
+    ) async throws {
+        survey.index.beginScan()
+        guard let prefix = mode == .replace ? survey.scope : survey.commonPrefix else { return }
+        let bar = ProgressBar()
+        defer { bar.end() }
+        var count: UInt64 = 0
+        try await target.scan(prefix) { page in
+            try await visit(page.filter { survey.covers($0.entry) }.map { ($0, compare($0.entry)) })
+            count += UInt64(page.count)
+            bar.show("comparing", count, of: 0)
+        }
+    }
+
+    private func compare(_ entry: ImportEntry) -> SnapshotIndex.Comparison {
+        if let record = RedisRecord(entry) {
+            if record.role == .deduplication { return .ignored }
+            if record.role == .root, redis?.paused.contains(record.database) == true { return .ignored }
+        }
+        return survey.index.compare(entry)
+    }
+}

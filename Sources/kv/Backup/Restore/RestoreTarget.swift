@@ -1,0 +1,123 @@
+import KVClient
+import KVDocuments
+import KVProtocols
+import KVSnapshot
+
+/// The cluster that a snapshot is restored into.
+struct RestoreTarget: Sendable {
+    struct Stored: Sendable {
+        let entry: ImportEntry
+        let version: KVProtocols.Version
+    }
+
+    /// The first cluster level whose nodes accept expiry times and pause a Redis database during a restore.
+    static let fullLevel: Int = 9
+    private static let concurrency: Int = 32
+
+    let client: CommandClient
+    let store: StoreClient
+    let name: String
+    /// `nil` below cluster level 8.
+    let support: BackupSupport?
+    private let options: TargetOptions
+
+    init(_ options: TargetOptions) async throws {
+        (self.options, client) = (options, options.client())
+        // A wrong address must not look like a temporarily busy cluster.
+        name = try await client.document("/health", as: ClusterNameDocument.self).cluster
+        support = try await BackupSupport.fetch(from: client)
+        store = try await client.store()
+    }
+
+    var hasFullLevel: Bool { support?.level ?? 0 >= Self.fullLevel }
+
+    /// Visits the keys with a prefix, a page at a time.
+    func scan(_ prefix: [UInt8], _ visit: ([Stored]) async throws -> Void) async throws {
+        let text = String(decoding: prefix, as: UTF8.self)
+        var cursor: String?
+        repeat {
+            let path: String = options.query(
+                "/keys", [("prefix", text), ("limit", "1000"), ("cursor", cursor), ("values", "true")])
+            let page: KeysDocument = try await Retry(for: .seconds(60)).run {
+                "cannot compare the cluster with the snapshot: \($0). Check `kv status`, and run the same command again"
+            } _: {
+                let page = try await client.document(path, as: KeysDocument.self)
+                if page.incomplete.isEmpty { return page }
+                throw CommandFailure(
+                    .noQuorum, "\(counted(page.incomplete.count, "partition")) could not be listed", isTransient: true)
+            }
+            try await visit(page.keys.map(Self.stored))
+            cursor = page.nextCursor
+        } while cursor != nil
+    }
+
+    /// Repeats a conditional operation on a key after temporary failures.
+    func retrying<Answer>(_ key: Key, _ attempt: () async throws -> Answer) async throws -> Answer {
+        try await WritePurpose.restoring.run(at: key, Retry(for: WritePurpose.restoring.retryTimeout)) {
+            do { return try await attempt() } catch let error as StoreError { throw CommandFailure(error) }
+        }
+    }
+
+    /// Returns `false` if the key has been written since it was listed. It is then kept.
+    func delete(_ stored: Stored) async throws -> Bool {
+        let key: String = stored.entry.key.description
+        var version: KVProtocols.Version = stored.version
+        return try await retrying(stored.entry.key) {
+            do throws(StoreError) {
+                try await store.delete(key, ifVersion: version)
+                return true
+            } catch {
+                guard error.kind == .conflict else { throw error }
+            }
+            guard let current = try await store.get(key) else { return true }
+            guard current.value == stored.entry.value, current.expiresAt ?? 0 == stored.entry.expiresAt else {
+                return false
+            }
+            // A failover can change the version alone.
+            version = current.version
+            throw CommandFailure(.preconditionFailed, "another client keeps changing it", isTransient: true)
+        }
+    }
+
+    /// Why the cluster rejects a value of this size; `nil` if it does not. The condition of the put can never hold.
+    func rejection(of size: SnapshotSurvey.Size) async throws -> String? {
+        let impossible = KVProtocols.Version(ballot: Ballot(counter: .max, node: NodeID(1)), sequence: .max)
+        return try await retrying(size.key) {
+            do throws(StoreError) {
+                try await store.put(
+                    size.key.description, [UInt8](repeating: 0, count: size.length), .ifVersion(impossible))
+            } catch {
+                if error.kind == .invalid { return error.message }
+                // A dry run needs no write permission.
+                guard error.kind == .conflict || error.kind == .refused else { throw error }
+            }
+            return nil
+        }
+    }
+
+    /// Runs a request for each item, several at a time. The results have the order of the items.
+    static func map<Item: Sendable, Answer: Sendable>(
+        _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Answer
+    ) async throws -> [Answer] {
+        try await withThrowingTaskGroup(of: (Int, Answer).self) { group in
+            var answers: [(Int, Answer)] = []
+            for (index, item) in items.enumerated() {
+                if index >= concurrency, let answer = try await group.next() { answers.append(answer) }
+                group.addTask {
+                    let answer: Answer = try await request(item)
+                    return (index, answer)
+                }
+            }
+            for try await answer in group { answers.append(answer) }
+            return answers.sorted { $0.0 < $1.0 }.map(\.1)
+        }
+    }
+
+    private static func stored(_ document: EntryDocument) throws -> Stored {
+        guard let version = KVProtocols.Version(document.version), let value = document.bytes else {
+            throw CommandFailure(.error, "cannot parse a listing; check that the server version is compatible")
+        }
+        let entry = ImportEntry(key: try Key(document.key), value: value, expiresAt: document.expiresAt ?? 0)
+        return Stored(entry: entry, version: version)
+    }
+}

@@ -1,0 +1,84 @@
+import KVProtocols
+import KVServer
+import KVSnapshot
+
+/// Writes the records of a snapshot, and tells the index which of them the target will not have.
+final class RestoreWriter {
+    var counts = RestoreCounts()
+    private let survey: SnapshotSurvey
+    private let mode: RestoreMode
+    private let writer: ImportWriter
+    private let bar = ProgressBar()
+
+    init(_ target: RestoreTarget, _ survey: SnapshotSurvey, mode: RestoreMode) {
+        (self.survey, self.mode) = (survey, mode)
+        writer = ImportWriter(
+            store: target.store, overwrites: mode != .keep, isDryRun: false, purpose: .restoring,
+            isExpiryExact: target.hasFullLevel)
+    }
+
+    func endProgress() { bar.end() }
+
+    /// Writes each key separately, because transactions have lower limits, and older clusters have none.
+    /// - Parameter redis: `nil` while a pipe is streamed, which ends at its first Redis record.
+    func write(_ frame: [SnapshotRecord], redis: RedisRestore?) async throws {
+        let now: UInt64 = WallClock.milliseconds()
+        var (entries, replies): ([ImportEntry], [ImportEntry]) = ([], [])
+        for saved in frame {
+            let entry = ImportEntry(saved)
+            guard survey.covers(entry) else { continue }
+            let record = RedisRecord(entry)
+            if !saved.isLive(at: now) {
+                counts.gone += 1
+                survey.index.remove(entry.key)
+            } else if record?.role == .deduplication {
+                replies.append(entry)
+            } else if let record, record.role == .root, redis?.paused.contains(record.database) == true {
+                // It ends the pause, so it is written last.
+                counts.written += 1
+                survey.index.remove(entry.key)
+            } else {
+                if let record, redis?.isUnprotected(record) == true { survey.index.ignore(entry.key) }
+                entries.append(entry)
+            }
+        }
+        let outcomes: [ImportOutcome] = try await RestoreTarget.map(entries) { [writer] in try await writer.write([$0])
+        }
+        for (entry, outcome) in zip(entries, outcomes) { count(entry, outcome, now: now) }
+        try await write(deduplicationRecords: replies)
+        bar.show("restoring", UInt64(counts.all), of: redis == nil ? 0 : survey.records)
+    }
+
+    /// A listener's own record is never replaced, because turning it back could apply a resent batch twice.
+    private func write(deduplicationRecords entries: [ImportEntry]) async throws {
+        let keeping = ImportWriter(
+            store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring,
+            isExpiryExact: writer.isExpiryExact)
+        for outcome in try await RestoreTarget.map(entries, { try await keeping.write([$0]) }) {
+            if outcome.written > 0 { counts.written += 1 } else { counts.present += 1 }
+        }
+    }
+
+    private func count(_ entry: ImportEntry, _ outcome: ImportOutcome, now: UInt64) {
+        counts.written += outcome.written
+        counts.present += outcome.present
+        counts.gone += outcome.expired
+        if outcome.written > 0, !writer.isExpiryExact, entry.expiresAt > now + ImportWriter.longestTTL {
+            counts.shortened += 1
+        }
+        if outcome.expired > 0 { survey.index.remove(entry.key) }
+        guard !outcome.different.isEmpty || !outcome.failures.isEmpty else { return }
+        if let failure = outcome.failures.first {
+            bar.end()
+            Output.note("cannot restore \(failure)")
+            counts.rejected += 1
+        } else {
+            counts.different.add(entry.key)
+        }
+        survey.index.ignore(entry.key)
+        guard let record = RedisRecord(entry) else { return }
+        if record.role == .structure { counts.damaged.insert(record.database) }
+        // The old value may need pages that are about to be deleted.
+        if mode == .replace, !outcome.failures.isEmpty { survey.index.remove(entry.key) }
+    }
+}

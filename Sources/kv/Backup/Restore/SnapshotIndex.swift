@@ -1,0 +1,66 @@
+import KVProtocols
+
+/// What the target should hold for each key of a snapshot, as hashes. Their seed differs in each process, so running
+/// the command again resolves a collision.
+struct SnapshotIndex {
+    enum Comparison {
+        case same, different, extra
+        /// The key has already been reported, or may change legitimately.
+        case ignored
+    }
+
+    private struct Item {
+        var value: Int
+        var expiresAt: UInt64
+        var isStructure: Bool
+        var isIgnored = false
+        var lastScan: UInt32 = 0
+    }
+
+    /// A key that expires this soon may be gone, because the cluster's clock can be ahead.
+    private static let clockToleranceMilliseconds: UInt64 = 60_000
+
+    private let isExpiryExact: Bool
+    private var items: [Int: Item] = [:]
+    private var scan: UInt32 = 0
+
+    init(isExpiryExact: Bool) { self.isExpiryExact = isExpiryExact }
+
+    mutating func add(_ entry: ImportEntry, isStructure: Bool) {
+        items[entry.key.hashValue] = Item(
+            value: Self.hash(entry.value), expiresAt: entry.expiresAt, isStructure: isStructure)
+    }
+
+    mutating func remove(_ key: Key) { items[key.hashValue] = nil }
+    mutating func ignore(_ key: Key) { items[key.hashValue]?.isIgnored = true }
+    func isStructure(_ key: Key) -> Bool { items[key.hashValue]?.isStructure == true }
+
+    /// Makes every key missing until it is compared.
+    mutating func beginScan() { scan &+= 1 }
+
+    mutating func compare(_ stored: ImportEntry) -> Comparison {
+        guard let index = items.index(forKey: stored.key.hashValue) else { return .extra }
+        items.values[index].lastScan = scan
+        let item: Item = items.values[index]
+        if item.isIgnored { return .ignored }
+        let hasSameExpiry: Bool = ImportWriter.isRestored(item.expiresAt, as: stored.expiresAt, isExact: isExpiryExact)
+        return hasSameExpiry && item.value == Self.hash(stored.value) ? .same : .different
+    }
+
+    /// The number of keys that the scan has not found, including those that are about to expire.
+    var unseenCount: Int { items.values.count { $0.lastScan != scan } }
+
+    func missingCount(now: UInt64) -> Int { items.values.count { isMissing($0, now: now) } }
+    func isMissing(_ key: Key, now: UInt64) -> Bool { items[key.hashValue].map { isMissing($0, now: now) } ?? false }
+
+    private func isMissing(_ item: Item, now: UInt64) -> Bool {
+        item.lastScan != scan && !item.isIgnored
+            && (item.expiresAt == 0 || item.expiresAt > now + Self.clockToleranceMilliseconds)
+    }
+
+    private static func hash(_ value: [UInt8]) -> Int {
+        var hasher = Hasher()
+        value.withUnsafeBytes { hasher.combine(bytes: $0) }
+        return hasher.finalize()
+    }
+}

@@ -1,0 +1,102 @@
+import KVProtocols
+import KVServer
+import KVSnapshot
+
+/// What a restore learns about a snapshot before it writes.
+final class SnapshotSurvey {
+    struct Size {
+        let key: Key
+        let length: Int
+    }
+
+    struct Database {
+        var root: ImportEntry?
+        var isCertain = false
+        var hasDependentRecords = false
+        var largestStructure: Size?
+
+        mutating func add(_ record: RedisRecord) {
+            isCertain = isCertain || record.isCertain
+            hasDependentRecords = hasDependentRecords || record.isDependent
+        }
+    }
+
+    /// The prefix of the keys to restore.
+    let scope: [UInt8]
+    var index: SnapshotIndex
+    /// The Redis databases, by their prefixes.
+    private(set) var databases: [String: Database] = [:]
+    /// Those that were saved in the middle of a restore. They are left as they are in the target.
+    private(set) var incomplete: Set<String> = []
+    private(set) var highestCounter: UInt64 = 0
+    private(set) var largest: Size?
+    private(set) var records: UInt64 = 0
+    private var sharedBytes: [UInt8]?
+
+    init(scope: [UInt8], isExpiryExact: Bool) {
+        (self.scope, index) = (scope, SnapshotIndex(isExpiryExact: isExpiryExact))
+    }
+
+    /// The longest prefix of all live keys; `nil` if there are none. A token that may write them may also list it.
+    var commonPrefix: [UInt8]? {
+        guard var bytes = sharedBytes else { return nil }
+        while !isUTF8(bytes) { bytes.removeLast() }
+        return bytes
+    }
+
+    /// Reads and verifies the rest of the snapshot.
+    func read(_ source: RestoreSource) throws {
+        while let frame = try source.next() { add(frame) }
+        incomplete = Set(databases.filter { $1.root.flatMap { RedisRecord.job(inRoot: $0.value) } != nil }.keys)
+        guard !incomplete.isEmpty else { return }
+        for name in incomplete { databases[name] = nil }
+        try source.rewind()
+        while let frame = try source.next() {
+            for saved in frame where !covers(ImportEntry(saved)) { index.remove(saved.key) }
+        }
+    }
+
+    func add(_ frame: [SnapshotRecord]) {
+        let now: UInt64 = WallClock.milliseconds()
+        for saved in frame {
+            highestCounter = max(highestCounter, saved.record.version.ballot.counter)
+            guard saved.key.hasPrefix(scope) else { continue }
+            records += 1
+            if saved.isLive(at: now) { add(ImportEntry(saved)) }
+        }
+    }
+
+    /// Whether the restore is responsible for a record of the snapshot or of the target.
+    func covers(_ entry: ImportEntry) -> Bool {
+        entry.key.hasPrefix(scope) && !incomplete.contains { entry.key.bytes.starts(with: $0.utf8) }
+    }
+
+    private func add(_ entry: ImportEntry) {
+        let (record, size) = (RedisRecord(entry), Size(key: entry.key, length: entry.value.count))
+        if let record {
+            var database: Database = databases[record.database] ?? Database()
+            database.add(record)
+            if record.role == .root { database.root = entry }
+            if record.role == .structure, size.length > database.largestStructure?.length ?? -1 {
+                database.largestStructure = size
+            }
+            databases[record.database] = database
+            if record.role == .deduplication { return }
+        }
+        index.add(entry, isStructure: record?.role == .structure)
+        if size.length > largest?.length ?? -1 { largest = size }
+        if sharedBytes.map(entry.key.hasPrefix) != true {
+            sharedBytes = zip(sharedBytes ?? entry.key.bytes, entry.key.bytes).prefix { $0 == $1 }.map(\.0)
+        }
+    }
+}
+
+extension SnapshotRecord {
+    func isLive(at now: UInt64) -> Bool { !record.isTombstone && (record.expiresAt == 0 || record.expiresAt > now) }
+}
+
+extension ImportEntry {
+    init(_ saved: SnapshotRecord) {
+        self.init(key: saved.key, value: saved.record.value ?? [], expiresAt: saved.record.expiresAt)
+    }
+}
