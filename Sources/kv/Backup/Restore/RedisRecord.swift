@@ -20,8 +20,11 @@ struct RedisRecord {
     let role: Role
     /// HTTP clients may use keys of the same form, and a plain string does not show who wrote it.
     let isCertain: Bool
+    /// Only the root leads to the spaces that flushing has created.
+    private let isInLaterSpace: Bool
+
     /// Whether it means nothing without other records of the database.
-    let isDependent: Bool
+    var isDependent: Bool { isCertain && role == .root || role == .structure || isInLaterSpace }
 
     static func root(of database: String) -> Key { Key(unchecked: Array("\(database)!root".utf8)) }
 
@@ -47,7 +50,7 @@ struct RedisRecord {
             let head = try? KVRedisCommands.Entry(stored: RecordSet.Value(entry.value))
             role = head?.pageCount ?? 0 > 0 ? .structure : .value
         }
-        isDependent = isCertain && role == .root || role == .structure || space ?? 0 >= CommandLimits.databases
+        isInLaterSpace = space ?? 0 >= CommandLimits.databases
     }
 
     static func marker(job: UInt64, run: UInt64) -> [UInt8] { RestoreMarker(job: job, run: run).stored }

@@ -1,0 +1,72 @@
+"""Whatever the store accepts, a backup restores. TEST_BACKUP_SEEDS sets the number of seeds."""
+
+import contextlib
+import os
+import random
+import subprocess
+import tempfile
+
+from contents import DATABASES, Writer, contents, wipe
+from fixture import BackupCase
+from harness.redis_servers import RedisCluster
+
+FIRST_SEED = int(os.environ.get("TEST_SEED", 0))
+SEEDS = int(os.environ.get("TEST_BACKUP_SEEDS", 2))
+SEEDS_PER_CLUSTER = 20
+BACKENDS = ("lmdb", "sqlite", "file")
+
+
+class PropertyTests(BackupCase):
+    def test_random_data_is_restored_into_an_empty_cluster_and_over_a_changed_one(self):
+        seeds = range(FIRST_SEED, FIRST_SEED + SEEDS)
+        for start in seeds[::SEEDS_PER_CLUSTER]:
+            with self.mixed(3, 4, start) as source, self.mixed(1, 3, start // SEEDS_PER_CLUSTER) as target:
+                for seed in range(start, min(start + SEEDS_PER_CLUSTER, seeds.stop)):
+                    with self.subTest(seed=seed):
+                        self.check(random.Random(seed), source, target)
+
+    @contextlib.contextmanager
+    def mixed(self, nodes, partitions, rotation):
+        backends = {f"worker{number + 1}": BACKENDS[(number + rotation) % len(BACKENDS)] for number in range(nodes)}
+        backends["controller"] = "lmdb"
+        settings = {"partitions": partitions, "fail_after_ms": 20_000}
+        with (
+            tempfile.TemporaryDirectory(dir=self.folder) as folder,
+            RedisCluster(self.binary, folder, nodes, backends, settings, databases=DATABASES) as cluster,
+        ):
+            cluster.await_settled()
+            yield cluster
+
+    @contextlib.contextmanager
+    def lock(self, cluster, name):
+        command = [self.binary, "lock", "--url", cluster.url(), "--ttl", "24h", name, "--", "sh", "-c", "echo; cat"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+            self.assertEqual(holder.stdout.readline(), b"\n")
+            yield
+
+    def check(self, pick, source, target):
+        wipe(source)
+        wipe(target)
+        Writer(pick).write(source)
+        with self.lock(source, "locks/held"):
+            saved = contents(source)
+            self.shell(source.url(), "kv snapshot save --replace a.kvsnap")
+        self.shell(target.url(), f"kv snapshot restore {pick.choice(['a.kvsnap', '- < a.kvsnap'])}")
+        self.assert_contents(target, saved)
+
+        Writer(pick).write(source)
+        if prefix := pick.choice(["", "", "app/", "{redis}", "{o"]):
+            kept = {name: value for name, value in contents(source).items() if not name[0].startswith(prefix)}
+            self.shell(source.url(), 'kv snapshot restore --replace --yes --prefix "$PREFIX" a.kvsnap', PREFIX=prefix)
+            self.assert_contents(source, kept | {name: saved[name] for name in saved if name[0].startswith(prefix)})
+        self.shell(source.url(), f"kv snapshot restore --replace --yes {pick.choice(['a.kvsnap', '- < a.kvsnap'])}")
+        self.assert_contents(source, saved)
+
+    def assert_contents(self, cluster, expected):
+        actual = contents(cluster)
+        differences = [
+            f"{name!r:.100}: {actual.get(name)!r:.100} instead of {expected.get(name)!r:.100}"
+            for name in actual.keys() | expected.keys()
+            if actual.get(name) != expected.get(name)
+        ]
+        self.assertEqual(differences, [])
