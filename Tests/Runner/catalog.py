@@ -137,6 +137,7 @@ SYSTEM = [
     ),
     Program(name="doc-links", groups="tools short", line="Tests/System/Docs/links"),
     system("optimizer", "Compiler", "system short"),
+    Program(name="limits-short", groups="system", line="Tests/System/Limits/run --short", runs_alone=True),
     Program(name="cpu-cost", groups="system", line="Tests/Bench/smoke --build release", runs_alone=True),
 ]
 TOOLS = [
@@ -164,7 +165,6 @@ LONG = [
     *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),
     system("embedded-faults", "Embedded", "faults", omit="test_operation.py", minutes=60),
     system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),
-    Program(name="limits-short", groups="faults", line="Tests/System/Limits/run --short", runs_alone=True),
 ]
 QUICK_UNIT = [suite for target in sorted(OTHER_TARGETS) for suite in unit(target)]
 SUITES: list[Suite] = [*EXTENDED, *UNIT, *SYSTEM, *TOOLS, *QUICK_UNIT, *SEEDS, *LONG]

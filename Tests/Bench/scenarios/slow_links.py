@@ -26,6 +26,7 @@ KEY = "/kv/%7Bredis%7D0%2F{}?timeout=2000"
 def add_options(parser):
     parser.add_argument("--mbits", nargs="+", type=int, default=[100, 10], help="of each link (100 10)")
     parser.add_argument("--values", nargs="+", type=int, default=[15, 4900], help="in the transaction (15 4900)")
+    parser.add_argument("--created-by", metavar="KV", help="an earlier release, whose cluster level is then kept")
     options.folder(parser)
 
 
@@ -42,7 +43,7 @@ def is_repaired(cluster):
     return all(row["synced"] and not row["lagging"] for row in cluster.ask("/partitions")["partitions"])
 
 
-def measure_one(folder, mbits, values):
+def measure_one(folder, mbits, values, creator):
     links = {name: Throttle(mbits * 125_000) for name in node_names(3)}
     redis = {name: free_address() for name in links}
 
@@ -55,8 +56,14 @@ def measure_one(folder, mbits, values):
     cluster = Cluster(program.executable(), folder, settings={"replace_after_ms": 3_600_000}, extra=extra)
     for name, link in links.items():
         link.target = cluster.peers[name]
+    if creator:
+        cluster.use(os.path.abspath(creator))
+        with cluster:
+            cluster.stop()
+        cluster.use(program.executable())
     with cluster:
         cluster.await_settled()
+        program.say(f"{mbits} Mbit/s, {values} values, cluster level {cluster.ask('/upgrade')['level']}")
         leader = request(cluster.http["worker1"], "GET", KEY.format("other"))[1]["kv-leader"]
         survivor, value = next(name for name in links if name != leader), os.urandom(BYTES // values)
         with resp.Connection(redis[leader], PATIENCE) as client:
@@ -87,6 +94,7 @@ def measure(given, folder):
     rows = []
     for mbits in given.mbits:
         for values in given.values:
-            times = [BYTES / (mbits * 125_000), *measure_one(os.path.join(folder, f"{mbits}-{values}"), mbits, values)]
+            times = measure_one(os.path.join(folder, f"{mbits}-{values}"), mbits, values, given.created_by)
+            times.insert(0, BYTES / (mbits * 125_000))
             rows.append([str(mbits), str(values), *(f"{seconds:.1f}" for seconds in times)])
     report.show(["Mbit/s", "values", "transfer, s", "other key, s", "own key, s", "repair, s", "backup, s"], rows)

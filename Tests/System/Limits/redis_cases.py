@@ -36,6 +36,7 @@ def constants(sizes):
     digests = {f"{name}_sha": hashlib.sha1(script.encode()).hexdigest() for name, script in SCRIPTS.items()}
     return (SCRIPTS | digests) | {
         "value": "v" * sizes["value_bytes"],
+        "binary": b"\xff" * sizes["value_bytes"],
         "long_value": "v" * (VALUE_BYTES + 1),
         "element": "v" * element,
         "half": "v" * (element // 2),
@@ -77,6 +78,7 @@ DATA = {
     **collections("fat:", 8, 2, "$element#"),
     "tiny:list": ("RPUSH KEY {1}*$step", "tiny_elements", 500_000),
     "string": ("SET KEY $value", 1, 1),
+    "binaries": ("MSET {binary:# $binary}*$step", "read_values", 8),
     "keys": ("MSET {key:# #}*$step", "keys", 4_000),
     "long_keys": ("MSET {$key# 1}*$step", 16, 16),
 }
@@ -176,6 +178,7 @@ STRINGS = {
     "lcs": ("MSET left $lcs right $lcs; LCS left right IDX", "! LCS @string @string"),
     "mget": (
         "MGET {@string}*read_values",
+        "+binaries MGET {binary:#}*read_values",
         *names_keys("MGET"),
         "? EVAL $expiring 0 $written_keys; 5* MGET {expiring:#}*written_keys",
         "! MGET {@string}*65",

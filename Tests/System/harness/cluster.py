@@ -76,6 +76,11 @@ class Cluster:
         """Shuts down all servers. Raises OSError unless they exit cleanly."""
         processes.shut_down(self.servers.values())
 
+    def use(self, executable):
+        """Changes the binary of a stopped cluster."""
+        self.executable = executable
+        self.servers = {name: self._server(name) for name in self.http}
+
     def kill(self):
         for server in self.servers.values():
             server.kill()
