@@ -51,6 +51,14 @@ struct ClusterView {
         return map
     }
 
+    /// Whether the nodes of a zone count as one. Below that level, a controller that ignores this could take over.
+    var isolatesZones: Bool { settings.isolatesZones && clusterMap?.level ?? 0 >= ClusterLevel.zoneIsolation }
+
+    /// How many replicas of one partition these nodes can hold.
+    func capacity(of nodes: [NodeRecord]) -> Int {
+        isolatesZones ? ZoneIsolation.count(nodes.map(\.zone)) : nodes.count
+    }
+
     /// Members in the order of the configuration file; names that it lacks follow in order of number.
     var orderedMembers: [NodeRecord] {
         let rank = Dictionary(settings.nodes.enumerated().map { ($1, $0) }) { first, _ in first }

@@ -93,7 +93,9 @@ package final class ControllerCore {
         }
         let now = clock.monotonic()
         var reply = try gatekeeper.screen(heartbeat, now: now) ?? replyToMember(heartbeat, now: now)
-        if reply.verdict == .welcome { reply.tokens = distributor.exchange(with: heartbeat, view) }
+        if reply.verdict == .welcome, reply.isRelay != true {
+            reply.tokens = distributor.exchange(with: heartbeat, view)
+        }
         if reply.verdict == .refused { reply.tokens = distributor.revocations(for: heartbeat, view) }
         reply.audited = AuditEvents(store: store).record(from: heartbeat, verdict: reply.verdict)
         reply.controller = number
@@ -126,6 +128,7 @@ package final class ControllerCore {
     package func tick(nowMilliseconds now: Int) {
         guard !isRetired else { return }
         monitor.detectFailures(now: now)
+        gatekeeper.tick(now: now)
         gatekeeper.bootstrap.makeFirstMap(view, store: store, now: now)
         // An outdated map says nothing about which keys are available.
         if !store.isReadOnly {
@@ -253,7 +256,8 @@ package final class ControllerCore {
         let (nodes, partitions) = (nodesReport.nodes(), partitions())
         let report = HealthReport(
             view: view, wall: clock.wall(), changes: plannedChanges, admission: gatekeeper.admission,
-            recovery: gatekeeper.recovery, alarm: losses.alarm, clocks: monitor.clocks, host: host,
+            intruders: gatekeeper.intruders, recovery: gatekeeper.recovery, alarm: losses.alarm,
+            clocks: monitor.clocks, host: host,
             storageFailure: store.failure,
             accessNotes: distributor.notes(view) + monitor.invitations.notes
                 + AuthorityExpiry.notes(view, wall: clock.wall()))
@@ -307,7 +311,8 @@ package final class ControllerCore {
     /// simulators only. Partitions are examined only when the map has changed.
     package func checkInvariants() -> [String] {
         [
-            invariants.check(store.state, store.clusterMap), monitor.checkInvariants(), losses.checkInvariants(),
+            invariants.check(store.state, store.clusterMap, isolatesZones: view.isolatesZones),
+            monitor.checkInvariants(), losses.checkInvariants(),
             gatekeeper.admission.checkInvariants(store.state), gatekeeper.recovery.checkInvariants(),
         ].flatMap { $0 }
     }

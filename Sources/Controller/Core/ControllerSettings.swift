@@ -26,6 +26,10 @@ public struct ControllerSettings: Hashable, Sendable {
     public var movesPerNode: Int
     /// The configuration that joining nodes start from. The controller does not interpret it.
     package var joinTemplate = ""
+    /// Whether a controller without a map may create one.
+    package var allowsBootstrap: Bool = true
+    /// See `ClusterView.isolatesZones`.
+    package var isolatesZones: Bool = false
     var mode = ControllerMode.separate
 
     public init(

@@ -86,7 +86,7 @@ private struct Balance {
     /// Whether `new` can take the replica of `old` without reducing the partition's spread over zones.
     private func mayMove(_ partition: Int, from old: Int, to new: Int) -> Bool {
         let members = places[partition]
-        return !members.contains(new)
+        return !members.contains(new) && !roster.isExcluded(new, by: members, without: old)
             && roster.zones.overlap(of: new, with: members, without: old)
                 <= roster.zones.overlap(of: old, with: members, without: old)
     }

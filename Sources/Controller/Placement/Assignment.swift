@@ -14,6 +14,7 @@ public enum Assignment {
             var chosen: [Int] = []
             var rest = (0..<nodes.count).map { (first + $0) % nodes.count }
             while chosen.count < replicas {
+                rest.removeAll { roster.isExcluded($0, by: chosen) }
                 let overlaps = rest.map { roster.zones.overlap(of: $0, with: chosen) }
                 guard let best = overlaps.indices.min(by: { overlaps[$0] < overlaps[$1] }) else { break }
                 chosen.append(rest.remove(at: best))
@@ -35,6 +36,7 @@ public enum Assignment {
     /// O(partitions + substitutes x nodes).
     public static func repaired(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
         let roster = Roster(nodes)
+        let isolation = ZoneIsolation(nodes)
         var result = current
         var load = [Int](repeating: 0, count: nodes.count)
         var leads = load
@@ -60,7 +62,7 @@ public enum Assignment {
             // Members that still answer come before those that don't.
             let leaving = members.filter { !kept.contains($0) }
             let inOrder = leaving.filter(roster.isLive) + leaving.filter { !roster.isLive($0) }
-            result[partition] = kept + inOrder.prefix(max(0, min(members.count, replicas) - kept.count))
+            result[partition] = isolation.fill(kept, to: min(members.count, replicas), from: inOrder, like: [members])
         }
         return result
     }

@@ -39,6 +39,8 @@ package struct Dispensability: Sendable {
         /// Sends heartbeats but cannot vote, for example because its disk hangs.
         package var isUnresponsive = false
         package var isRejected = false
+        /// With `isolate_zones`, the zone whose nodes count as one; otherwise empty.
+        package var isolatedZone: String = ""
         /// The partitions whose replica on this node is corrupt.
         package var quarantined: Set<Int> = []
 
@@ -77,9 +79,10 @@ package struct Dispensability: Sendable {
                 return !partitions[partition].isReadQuorum(witnesses, policy: policy)
             }.map { .noReadQuorum(partition: $0) }
         case .drain:
-            let remaining = nodes.count { id, other in
+            let takers = nodes.filter { id, other in
                 id != node && other.condition.isLive && !other.isDraining && !other.isDegraded
             }
+            let remaining = ZoneIsolation.count(takers.values.map(\.isolatedZone))
             // A cluster that was created with fewer nodes than replicas needs no more than its sets have.
             let needed = max(1, partitions.map(\.members.count).max() ?? 1)
             return remaining < needed ? .tooFewNodes(remaining: remaining, needed: needed) : nil

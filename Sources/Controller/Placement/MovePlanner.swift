@@ -15,6 +15,8 @@ public struct MovePlanner: Sendable {
         public var isDraining: Bool
         /// As in `PlacementNode`.
         public var weight: Int
+        /// As in `PlacementNode`.
+        package var excludesSiblings: Bool = false
 
         public init(
             id: NodeID, zone: String = "", condition: FailureDetector.Condition = .up, isSettled: Bool = true,

@@ -14,6 +14,8 @@ public struct PlacementNode: Hashable, Sendable {
     /// The node's share of replicas and of preferred leaders, compared with the other nodes: weight 200 gets twice as
     /// many as weight 100. At least 1.
     public var weight: Int
+    /// Whether the node must not share a partition with another node of the same zone.
+    package var excludesSiblings: Bool = false
 
     /// The default weight.
     public static let standardWeight = 100
@@ -31,6 +33,12 @@ public struct PlacementNode: Hashable, Sendable {
         self.accepts = accepts
         self.isLive = isLive
         self.weight = min(max(1, weight), PlacementNode.maximumWeight)
+    }
+
+    package func excludingSiblings(_ excludes: Bool) -> PlacementNode {
+        var node: PlacementNode = self
+        node.excludesSiblings = excludes
+        return node
     }
 }
 
@@ -76,10 +84,16 @@ struct Roster {
         isLess(2 * load[new] + 1, of: new, than: 2 * load[old] - 1, of: old)
     }
 
+    /// Whether zone isolation keeps the node out of a set, ignoring the member `leaving`.
+    func isExcluded(_ node: Int, by members: [Int], without leaving: Int? = nil) -> Bool {
+        nodes[node].excludesSiblings && members.contains { $0 != leaving && zones.areSame(node, $0) }
+    }
+
     /// The best node for another replica: the least zone overlap with `members`, then the lowest relative load.
     func bestAddition(to members: [Int], load: [Int], excluding excluded: [Int] = []) -> (node: Int, overlap: Int)? {
         var best: (node: Int, overlap: Int)?
         for node in nodes.indices where nodes[node].accepts && !members.contains(node) && !excluded.contains(node) {
+            if isExcluded(node, by: members) { continue }
             let overlap = zones.overlap(of: node, with: members)
             if let best {
                 let isLighter = isLess(2 * load[node] + 1, of: node, than: 2 * load[best.node] + 1, of: best.node)

@@ -8,6 +8,7 @@ struct PlannerTurn {
     private var isTaken: [Bool]
     private let condition: [NodeID: FailureDetector.Condition]
     private let draining: Set<NodeID>
+    private let isolation: ZoneIsolation
 
     private let limit: Int
     private let limitPerNode: Int
@@ -24,6 +25,8 @@ struct PlannerTurn {
         isTaken = Array(repeating: false, count: input.partitions.count)
         condition = Dictionary(input.nodes.map { ($0.id, $0.condition) }) { first, _ in first }
         draining = Set(input.nodes.filter(\.isDraining).map(\.id))
+        isolation = ZoneIsolation(
+            input.nodes.map { PlacementNode(id: $0.id, zone: $0.zone).excludingSiblings($0.excludesSiblings) })
         for partition in partitions.indices { count(partition, by: 1) }
     }
 
@@ -61,6 +64,11 @@ struct PlannerTurn {
         return membership.canWork(with: live, policy: input.policy)
     }
 
+    /// The conditions for every step that chooses members.
+    private func isSafe(_ next: Membership, for partition: Int) -> Bool {
+        hasQuorum(next) && isolation.allows(next.members, after: partitions[partition])
+    }
+
     private mutating func take(_ partition: Int, _ membership: Membership, _ kind: MovePlanner.Step.Kind) {
         steps.append(MovePlanner.Step(partition: partition, membership: membership, kind: kind))
         count(partition, by: -1)
@@ -74,7 +82,8 @@ struct PlannerTurn {
             PlacementNode(
                 id: node.id, zone: node.zone, keeps: node.condition != .lost && !node.isDraining,
                 accepts: node.condition == .up && !node.isDraining && (node.isSettled || !settledOnly),
-                isLive: node.condition.isLive, weight: node.weight)
+                isLive: node.condition.isLive, weight: node.weight
+            ).excludingSiblings(node.excludesSiblings)
         }
     }
 
@@ -84,14 +93,20 @@ struct PlannerTurn {
         let membership = partitions[partition]
         guard let previous = membership.previous else { return }
         let rebuild = rebuild(of: partition)
-        if !input.isHalted, let next = rebuild.keepingIntactReplica(), hasQuorum(next) {
-            return take(partition, next, .evict)
+        if !input.isHalted, let next = rebuild.keepingIntactReplica() {
+            if isSafe(next, for: partition) { return take(partition, next, .evict) }
+            // The intact replica shares a zone with its replacement, so the eviction has to start from the old set.
+            if !isolation.allows(next.members, after: membership), let back = membership.moving(to: previous),
+                !back.isJoint, hasQuorum(back)
+            {
+                return take(partition, back, .revert)
+            }
         }
         if let leader = input.leaders[partition], leader.epoch == membership.epoch, leader.isSynced,
             !isAwaited(membership, leader, corrupt: rebuild.corrupt), rebuild.mayFinish(under: leader)
         {
             let final = rebuild.finishing(replicas: input.policy.replicas) { !isLost($0) && !draining.contains($0) }
-            if hasQuorum(final) { take(partition, final, .finish) }
+            if isSafe(final, for: partition) { take(partition, final, .finish) }
             return
         }
         guard !input.isHalted else { return }
@@ -122,10 +137,13 @@ struct PlannerTurn {
         let kept = membership.members.filter { !isLost($0) }
         let back = previous.filter { isLive($0) && !draining.contains($0) && !kept.contains($0) }
         var sets = partitions.map(\.members)
-        sets[partition] = kept + back.prefix(lost.count) + lost.dropFirst(back.count)
+        let candidates: [NodeID] = back + lost.dropFirst(back.count) + lost.prefix(back.count)
+        sets[partition] = isolation.fill(
+            kept, to: membership.members.count, from: candidates, like: [membership.members, previous])
         let target = Assignment.repaired(
             sets, nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas)[partition]
-        guard Set(target) != Set(membership.members), let next = membership.moving(to: target), hasQuorum(next)
+        guard Set(target) != Set(membership.members), let next = membership.moving(to: target),
+            isSafe(next, for: partition)
         else { return }
         take(partition, next, next.isJoint ? .retarget : .revert)
     }
@@ -181,7 +199,7 @@ struct PlannerTurn {
             for (_, partition) in candidates(reason).sorted(by: <) {
                 guard !input.isHalted,
                     let next = partitions[partition].moving(to: targets[partition], quorum: input.quorum),
-                    hasQuorum(next), hasRoom(partition, for: next)
+                    isSafe(next, for: partition), hasRoom(partition, for: next)
                 else {
                     waiting += 1
                     continue
@@ -213,7 +231,8 @@ struct PlannerTurn {
             let now = partitions[partition]
             guard !now.isJoint, started < limit,
                 let next = now.moving(to: targets[partition], quorum: input.quorum),
-                next.everyone.allSatisfy(isLive), hasRoom(partition, for: next)
+                next.everyone.allSatisfy(isLive), isolation.allows(next.members, after: now),
+                hasRoom(partition, for: next)
             else {
                 waiting += 1
                 continue

@@ -23,6 +23,8 @@ struct Zones {
     /// Whether no two nodes share a zone.
     var areDistinct: Bool { levels[0].elementsEqual(levels[0].indices) }
 
+    func areSame(_ one: Int, _ other: Int) -> Bool { levels.allSatisfy { $0[one] == $0[other] } }
+
     /// The number of levels at which `node` shares a zone with one of `members`, ignoring the member `leaving`.
     /// A replica is best placed where this is lowest.
     func overlap(of node: Int, with members: [Int], without leaving: Int? = nil) -> Int {

@@ -10,8 +10,13 @@ extension ClusterConfiguration {
         ]).printed() + "\n"
     }
 
-    var cluster: JSONNode.Value {
+    private var cluster: JSONNode.Value { cluster(allowingBootstrap: allowBootstrap) }
+
+    func cluster(allowingBootstrap allowBootstrap: Bool) -> JSONNode.Value {
         let security = securityFolder.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
+        // Joining nodes inherit this object, and older releases reject keys that they do not know.
+        let bootstrap: [(String, JSONNode.Value)] = allowBootstrap ? [] : [("allow_bootstrap", .boolean(false))]
+        let isolation: [(String, JSONNode.Value)] = isolateZones ? [("isolate_zones", .boolean(true))] : []
         return .members(
             [
                 ("name", .string(name)),
@@ -31,7 +36,7 @@ extension ClusterConfiguration {
                 ("allow_volatile_storage", .boolean(allowVolatileStorage)),
                 ("verify_reads", .boolean(verifyReads)),
                 ("hosts", .list(hosts.map { .string($0) })),
-            ] + security)
+            ] + security + bootstrap + isolation)
     }
 }
 
@@ -66,6 +71,7 @@ extension NodeConfiguration {
         }
         if !redis.isEmpty { members.append(("redis", .list(redis.map(\.value)))) }
         if !zone.isEmpty { members.append(("zone", .string(zone))) }
+        if let httpThreads { members.append(("http_threads", .whole(httpThreads))) }
         members += [
             ("weight", .integer(Int64(weight))), ("backend", backend.value), ("limits", limits.value),
             ("log", log.value),

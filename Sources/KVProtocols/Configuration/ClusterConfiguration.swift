@@ -29,6 +29,10 @@ public struct ClusterConfiguration: Hashable, Sendable {
     public let allowVolatileStorage: Bool
     /// Whether a second replica confirms the versions on which reads and conditions are decided.
     public let verifyReads: Bool
+    /// Whether processes without data may create a new cluster.
+    package let allowBootstrap: Bool
+    /// Whether nodes with the same zone count as one node for the placement of replicas.
+    package let isolateZones: Bool
     /// Names under which clients reach the servers of this cluster, beside those in its addresses: a proxy's, say. Host
     /// names without a port, in lower case; none unless configured.
     public let hosts: [String]
@@ -112,6 +116,8 @@ public struct NodeConfiguration: Hashable, Sendable {
     public let zone: String
     /// The node's share of replicas and leaders compared with other nodes, 1 to 10,000. 100 unless configured.
     public let weight: Int
+    /// The number of event loops for clients alone; `nil`: derived from the number of cores.
+    package let httpThreads: Int?
     public let backend: BackendConfiguration
     public let limits: LimitsConfiguration
     public let log: LogConfiguration

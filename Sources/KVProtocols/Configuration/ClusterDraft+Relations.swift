@@ -6,6 +6,14 @@ extension ClusterDraft {
         checkNames(&problems)
         checkAddresses(&problems)
         checkFolders(&problems)
+        checkZones(&problems)
+    }
+
+    private func checkZones(_ problems: inout ProblemLog) {
+        guard isolateZones?.value == true else { return }
+        for zone in nodes.compactMap(\.zone) where zone.value.isEmpty {
+            problems.report(zone, "is required with $.cluster.isolate_zones; set it to the name of the node's machine")
+        }
     }
 
     private func checkTimes(_ problems: inout ProblemLog) {

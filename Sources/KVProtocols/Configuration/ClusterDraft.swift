@@ -13,6 +13,8 @@ struct ClusterDraft {
     private(set) var securityFolder: Located<String>?
     private(set) var allowVolatileStorage: Located<Bool>?
     private var verifyReads: Located<Bool>?
+    private var allowBootstrap: Located<Bool>?
+    private(set) var isolateZones: Located<Bool>?
     private(set) var hosts: [String]?
     private(set) var controller: ServerDraft?
     private var isEmbedded = false
@@ -23,6 +25,7 @@ struct ClusterDraft {
     static let clusterKeys = [
         "name", "partitions", "replication", "heartbeat_ms", "fail_after_ms", "replace_after_ms", "bootstrap_wait_ms",
         "security_folder", "allow_insecure_network", "allow_volatile_storage", "verify_reads", "hosts",
+        "allow_bootstrap", "isolate_zones",
     ]
     static let controllerKeys = ["embedded"] + ServerDraft.keys
     static let replicationKeys = ["replicas", "write_quorum", "read_quorum"]
@@ -55,7 +58,8 @@ struct ClusterDraft {
     /// `nil` when a part was reported.
     var value: ClusterConfiguration? {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
-            let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let hosts,
+            let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let allowBootstrap, let isolateZones,
+            let hosts,
             isEmbedded || controller?.controller != nil
         else { return nil }
         let nodes = nodes.compactMap(\.value)
@@ -65,8 +69,8 @@ struct ClusterDraft {
             failAfter: .milliseconds(failAfter.value), replaceAfter: .milliseconds(replaceAfter.value),
             bootstrapWait: .milliseconds(bootstrapWait.value), allowInsecureNetwork: allowInsecureNetwork.value,
             securityFolder: securityFolder?.value, allowVolatileStorage: allowVolatileStorage.value,
-            verifyReads: verifyReads.value, hosts: hosts,
-            controller: controller?.controller, nodes: nodes)
+            verifyReads: verifyReads.value, allowBootstrap: allowBootstrap.value, isolateZones: isolateZones.value,
+            hosts: hosts, controller: controller?.controller, nodes: nodes)
     }
 
     private mutating func readController(_ root: Fields, factories: [BackendFactory], _ problems: inout ProblemLog) {
@@ -122,6 +126,8 @@ struct ClusterDraft {
         }
         allowVolatileStorage = fields.boolean("allow_volatile_storage", default: false, &problems)
         verifyReads = fields.boolean("verify_reads", default: true, &problems)
+        allowBootstrap = fields.boolean("allow_bootstrap", default: true, &problems)
+        isolateZones = fields.boolean("isolate_zones", default: false, &problems)
         hosts = ClusterDraft.hosts(fields, &problems)
     }
 

@@ -22,7 +22,8 @@ package struct JoinConfiguration {
 
     /// The settings that joining nodes inherit. Backend options are omitted, because they can contain secrets.
     package static func template(of cluster: ClusterConfiguration) -> String {
-        var template = JoinConfiguration(cluster: cluster.cluster)
+        // A joined node never creates a cluster, so it does not need `allow_bootstrap`.
+        var template = JoinConfiguration(cluster: cluster.cluster(allowingBootstrap: true))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
         let limits = cluster.nodes.map(\.limits)
         template.set(node: "limits", "max_value_bytes", to: limits.map(\.maxValueBytes).max())

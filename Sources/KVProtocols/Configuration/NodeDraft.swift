@@ -10,11 +10,12 @@ struct NodeDraft {
     let redis: [RedisDraft]
     private(set) var zone: Located<String>?
     private(set) var weight: Located<Int>?
+    private var httpThreads: Located<Int>?
     private(set) var limits: LimitsConfiguration?
 
     static let keys =
         ["name", "peer_listen", "peer_advertise", "zone", "weight", "limits"] + ServerDraft.keys + ControlPortDraft.keys
-        + ["redis"]
+        + ["redis", "http_threads"]
 
     init(_ fields: Fields, scheme: String, factories: [BackendFactory], _ problems: inout ProblemLog) {
         name = ClusterDraft.name(fields, &problems)
@@ -26,6 +27,9 @@ struct NodeDraft {
         redis = RedisDraft.all(in: fields, &problems)
         zone = NodeDraft.zone(fields, &problems)
         weight = fields.integer("weight", in: 1...10_000, default: 100, &problems)
+        if fields.node("http_threads") != nil {
+            httpThreads = fields.integer("http_threads", in: 0...64, default: 0, &problems)
+        }
         limits = NodeDraft.limits(fields, hasControlPort: control.value != nil, redis: redis, &problems)
     }
 
@@ -38,7 +42,7 @@ struct NodeDraft {
             name: name.value, listen: listen.value, peerListen: peerListen.value, advertise: advertise.value,
             peerAdvertise: peerAdvertise.value, publicURL: publicURL.value, control: control.value,
             redis: redis.compactMap(\.value), zone: zone.value,
-            weight: weight.value, backend: backend, limits: limits, log: log)
+            weight: weight.value, httpThreads: httpThreads?.value, backend: backend, limits: limits, log: log)
     }
 
     private static func zone(_ fields: Fields, _ problems: inout ProblemLog) -> Located<String>? {

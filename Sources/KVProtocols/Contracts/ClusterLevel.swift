@@ -35,6 +35,8 @@ public enum ClusterLevel {
     package static let sqliteRowids = 9
     /// Nodes that know this level compact on request, whatever the cluster's level.
     package static let compaction = 9
+    /// The first level at which every controller knows `isolate_zones`.
+    package static let zoneIsolation = 9
     /// The highest level that this program knows.
     public static let newest = 9
 }

@@ -82,6 +82,7 @@ extension Node {
             if isFirstFailure {
                 logger.warning("controller unreachable", metadata: ["error": "\(error)"])
             }
+            updateLinks(after: nil, report)
             return .unreachable
         }
     }
@@ -111,8 +112,14 @@ extension Node {
         return heartbeat
     }
 
+    private func updateLinks(after reply: HeartbeatReply?, _ report: CoreReport) {
+        guard let identity = report.identity.flatMap({ exchange.copies.linkIdentity($0, after: reply) }) else { return }
+        network.update(identity: identity)
+    }
+
     private func take(_ reply: HeartbeatReply, _ report: CoreReport) async -> Beat {
         guard let step = await onCore({ self.exchange.apply(reply, to: $0) }) else { return .stopped }
+        updateLinks(after: reply, report)
         let rest = Beat.answered(next: reply.nextMilliseconds)
         if step != .ignored { network.update(missedBy: reply.missedBy ?? []) }
         switch step {

@@ -15,6 +15,8 @@ public struct NodeSettings: Sendable {
     /// See `Heartbeat.settingsChecksum`.
     package var settingsChecksum: UInt32?
     public var zone: String
+    /// Whether the other nodes of the zone run on the same machine.
+    package var isolatesZones: Bool = false
     /// The node's share of replicas relative to other nodes; `nil` is the standard weight.
     public var weight: Int?
     /// The type of the backend, for people.

@@ -7,7 +7,9 @@ internal import NIOCore
 extension PeerHub {
     /// Handles the greeting of a peer that has dialled this node.
     func hello(_ hello: PeerHello, on connection: PeerConnection) {
-        if let objection = objection(to: hello, on: connection) ?? staleness(of: hello) {
+        if let objection = objection(to: hello, on: connection) ?? bootObjection(to: hello, on: connection)
+            ?? staleness(of: hello)
+        {
             // Before both sides have the same map, unknown peers are normal.
             let isUsual = !hasIdentity || links[hello.identity.node] == nil
             reportTurnedAway(objection, level: isUsual ? .info : .warning)
@@ -16,7 +18,8 @@ extension PeerHub {
             return
         }
         guard let link = links[hello.identity.node] else { return connection.close() }
-        learn(boot: hello.identity.boot, of: link)
+        link.boots.accept(caller: hello.identity.boot)
+        closeOtherBoots(of: link)
         let replaced = link.incoming
         adopt(hello, on: connection)
         link.incoming = connection
@@ -30,9 +33,11 @@ extension PeerHub {
         if replaced == nil { dial(link) }
     }
 
+    /// A higher boot counter gets the mark too: the connection to its predecessor may outlast its wait for marks.
     private func sendMarkIfRolledBack(_ hello: PeerHello, on connection: PeerConnection) {
         guard hello.level >= ClusterLevel.journalMarks, let link = links[hello.identity.node], let mark = link.mark,
-            mark.belongs(to: hello.identity), hello.identity.boot < link.boot, isCertified(connection, as: link)
+            mark.belongs(to: hello.identity), isCertified(connection, as: link),
+            bootObjection(to: hello, on: connection) != nil
         else { return }
         var position = 0
         let frame = PeerCodec.frame(
@@ -62,8 +67,11 @@ extension PeerHub {
                 "\(link.address.host):\(link.address.port) is node \(hello.identity.node), not \(node)")
         }
         if let objection = objection(to: hello, on: connection) { return reject(connection, link, objection) }
+        guard link.boots.reach(hello.identity.boot) else {
+            return reject(connection, link, Self.rollback(of: hello.identity, after: link.boots.confirmed))
+        }
         adopt(hello, on: connection)
-        learn(boot: hello.identity.boot, of: link)
+        closeOtherBoots(of: link)
         connection.outbox = link.outbox
         link.establishedAt = .now()
         link.worked = connection.channel.remoteAddress
@@ -114,10 +122,29 @@ extension PeerHub {
         guard other.incarnation == link.address.incarnation else {
             return "\(who) has a different data directory than the one in the cluster map"
         }
-        guard other.boot >= link.boot else {
-            return "\(who) reported boot \(other.boot) after boot \(link.boot): its data directory was rolled back"
-        }
         return nil
+    }
+
+    /// Why this process of a known peer may not connect; `nil` when it may.
+    private func bootObjection(to hello: PeerHello, on connection: PeerConnection) -> String? {
+        let other: NodeIdentity = hello.identity
+        guard let link = links[other.node] else { return nil }
+        let host: String? = connection.channel.remoteAddress?.ipAddress
+        switch link.boots.objection(
+            toCaller: other.boot, reached: link.outgoing.flatMap { $0.isEstablished ? $0.boot : nil },
+            hasOtherCaller: link.incoming.map { $0.channel.remoteAddress?.ipAddress != host } ?? false)
+        {
+        case nil: return nil
+        case .rolledBack: return Self.rollback(of: other, after: link.boots.highest)
+        case .duplicate:
+            return "node \(other.node) (\(other.name)) is still connected at \(link.address.place): the caller has "
+                + "just replaced it, or runs on a copy of its data directory"
+        }
+    }
+
+    private static func rollback(of other: NodeIdentity, after boot: UInt64) -> String {
+        "node \(other.node) (\(other.name)) reported boot \(other.boot) after boot \(boot): its data directory was "
+            + "rolled back"
     }
 
     /// Why this is the older one of two connections of the same process; `nil` when it is not.

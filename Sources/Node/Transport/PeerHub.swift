@@ -92,14 +92,15 @@ final class PeerHub: @unchecked Sendable {
         let old = link.address
         link.address = address
         if old.incarnation != address.incarnation {
-            link.boot = address.boot
+            link.boots = PeerBoots(address.boot)
             disconnect(link)
         } else if old.host != address.host || old.port != address.port {
             link.wait = settings.redialMinimum
             link.forgetAddresses()
             link.outgoing?.close()
         }
-        learn(boot: address.boot, of: link)
+        link.boots.learn(fromMap: address.boot)
+        closeOtherBoots(of: link)
         if link.outgoing == nil, old != address { dial(link) }
     }
 
@@ -120,13 +121,11 @@ final class PeerHub: @unchecked Sendable {
         report(link)
     }
 
-    /// The peer has a process with a newer boot counter: connections to or from an older one are dead, even if they
-    /// still seem open.
-    func learn(boot: UInt64, of link: PeerLink) {
-        guard boot > link.boot else { return }
-        link.boot = boot
-        if let outgoing = link.outgoing, outgoing.isEstablished, outgoing.boot < boot { outgoing.close() }
-        if let incoming = link.incoming, incoming.boot < boot { incoming.close() }
+    /// A link must not combine connections of two processes, even if both still seem open.
+    func closeOtherBoots(of link: PeerLink) {
+        let boot: UInt64 = link.boots.highest
+        if let outgoing = link.outgoing, outgoing.isEstablished, outgoing.boot != boot { outgoing.close() }
+        if let incoming = link.incoming, incoming.boot != boot { incoming.close() }
     }
 
     // MARK: - What the node hears

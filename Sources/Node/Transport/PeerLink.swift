@@ -11,8 +11,7 @@ final class PeerLink {
     var incoming: PeerConnection?
     /// The last reported state.
     var isReported = false
-    /// The highest boot counter that the map or the peer itself has shown.
-    var boot: UInt64
+    var boots: PeerBoots
     /// See `PeerLinks.remember`.
     var mark: JournalMark?
     /// The number of the current dial; results of older ones are closed.
@@ -40,7 +39,7 @@ final class PeerLink {
 
     init(_ address: PeerAddress, settings: PeerNetworkSettings) {
         self.address = address
-        boot = address.boot
+        boots = PeerBoots(address.boot)
         wait = settings.redialMinimum
         outbox = PeerOutbox(
             maximumBytes: settings.maximumQueueBytes, maximumLargeBytes: settings.maximumLargeQueueBytes)

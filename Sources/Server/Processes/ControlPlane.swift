@@ -40,7 +40,7 @@ final class ControlPlane: Sendable {
             if address == directory.own { link.local = hosted.locked { $0 } }
             return link
         }
-        return FounderBeacon(failover)
+        return FounderBeacon(failover) { [self] in await hosted.locked { $0 }?.hearsCluster ?? false }
     }
 
     /// Call once, before the node runs.

@@ -15,6 +15,7 @@ extension ControllerSettings {
             failAfterMilliseconds: cluster.failAfter.milliseconds,
             replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
             bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
+        (allowsBootstrap, isolatesZones) = (cluster.allowBootstrap, cluster.isolateZones)
         joinTemplate = JoinConfiguration.template(of: cluster)
         for node in cluster.nodes where !node.publicURL.hasSuffix("://\(node.advertise)") {
             publicURLs[node.name] = node.publicURL

@@ -67,7 +67,7 @@ package struct NodeProcess {
         let data = OpenData(folder: folder, backend: backend, changer: changer)
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
         try await ServerProcess.withLoops(1) { coreLoop in
-            try await ServerProcess.withLoops(Self.httpThreads, or: coreLoop) { httpLoops in
+            try await ServerProcess.withLoops(httpThreads, or: coreLoop) { httpLoops in
                 // One Redis client can keep its listener busy for longer than heartbeats or other databases can wait.
                 try await ServerProcess.withLoops(configuration.redis.count, or: coreLoop) { redisLoops in
                     try await run(data, security, coreLoop.next(), httpLoops, redisLoops, stopOnEndOfInput)
@@ -93,7 +93,8 @@ package struct NodeProcess {
     /// The number of event loops for HTTP alone. On few processors HTTP shares the loop of the node's core and the peer
     /// links: a request then needs no change of thread, and simultaneous messages are processed together. On many
     /// processors HTTP has loops of its own, so that the core's loop is free for the core.
-    private static var httpThreads: Int {
+    private var httpThreads: Int {
+        if let configured = configuration.httpThreads { return configured }
         let processors = System.coreCount
         return processors < 8 ? 0 : min(processors / 4, 8)
     }
@@ -211,6 +212,7 @@ package struct NodeProcess {
             maximumValueLength: configuration.limits.maxValueBytes,
             maximumOperations: configuration.limits.maxInflight, version: KVVersion.current)
         settings.verifiesReads = cluster.verifyReads
+        settings.isolatesZones = cluster.isolateZones
         settings.controlAddress = configuration.control?.advertise.description
         settings.settingsChecksum = ControllerSettings(cluster).checksum
         settings.backupBytes = memory.backupBytes

@@ -25,6 +25,8 @@ struct MakeConfiguration: AsyncParsableCommand {
         help: "The address of each machine. The first also runs a separate controller, if any.")
     var hosts: [String] =
         []
+    @Option(help: "With --hosts, the number of nodes on each machine. No machine gets two replicas of a key.")
+    var nodesPerHost: Int = 1
     @Option(
         help: ArgumentHelp(
             "With --hosts, the directory for certificates and tokens on every machine.", valueName: "dir"),
@@ -39,9 +41,13 @@ struct MakeConfiguration: AsyncParsableCommand {
             throw ValidationError("--security-dir must be an absolute path without quotes or backslashes")
         }
         guard nodes == nil || hosts.isEmpty else {
-            throw ValidationError("--nodes and --hosts cannot be combined, because --hosts creates one node per host")
+            throw ValidationError(
+                "--nodes and --hosts cannot be combined, because --hosts determines the nodes; use --nodes-per-host")
         }
-        guard 1...50 ~= nodes ?? max(1, hosts.count) else { throw ValidationError("a cluster must have 1 to 50 nodes") }
+        guard nodesPerHost == 1 || !hosts.isEmpty else { throw ValidationError("--nodes-per-host needs --hosts") }
+        guard 1...50 ~= nodesPerHost, 1...50 ~= count else {
+            throw ValidationError("a cluster must have 1 to 50 nodes")
+        }
         guard backend != "plugin" else {
             throw ValidationError(
                 "a plugin needs a library; create the file with another backend, then set its type and library")
@@ -53,7 +59,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         if hosts.isEmpty { _ = try BackendRegistry.factory(type: backend).describe([:]) }
         let text = self.text
         // A configuration that this program would refuse must not be written.
-        let (_, warnings) = try BackendCheck.load(
+        let (cluster, warnings) = try BackendCheck.load(
             text: text, source: file, knownBackends: BackendRegistry.standard, isLocal: ThisMachine.has)
         do {
             try Data(text.utf8).write(to: URL(fileURLWithPath: file), options: .withoutOverwriting)
@@ -71,7 +77,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         if isVolatile {
             Output.note("warning: the backend memory loses all data when the processes exit; use it only for tests")
         }
-        Output.note("Created \(file). \(next)")
+        Output.note("Created \(file). \(next(cluster))")
     }
 
     private var isVolatile: Bool { backend == "memory" }
@@ -79,40 +85,58 @@ struct MakeConfiguration: AsyncParsableCommand {
     /// Not `data` itself, which belongs to the built-in configuration of `kv up`.
     private var dataDirectory: String { hosts.isEmpty ? "data/\(name)" : "/var/lib/kv" }
 
-    private var next: String {
-        hosts.isEmpty
-            ? """
-            Next:
-              kv up --config \(file)
-              kv put greeting hello && kv get greeting     (in another terminal)
-            """
-            : """
+    private var count: Int { hosts.isEmpty ? nodes ?? 3 : hosts.count * nodesPerHost }
+
+    func next(_ cluster: ClusterConfiguration) -> String {
+        // With a single URL, clients would fail together with that node.
+        let urls: String = "export KV_URL=\(cluster.consoleURLs.joined(separator: ","))"
+        guard !hosts.isEmpty else {
+            return """
+                Next:
+                  kv up --config \(file)
+                """ + (embeddedController ? "\n  \(urls)     (in another terminal)" : "")
+                    + "\n  kv put greeting hello && kv get greeting     (in \(embeddedController ? "that" : "another") terminal)"
+        }
+        let others: String =
+            nodesPerHost == 1
+            ? "worker2, ... on the other machines" : "worker1 to worker\(nodesPerHost) on \(hosts[0]), and so on"
+        let steps: String = """
             Next:
               kv security init --config \(file)
             This needs write access to \(securityDir), and lists the files that each machine needs.
             Copy those files and \(file) to the machines, then run on each:
-              kv node --config \(file) --name worker1     (worker2, ... on the other machines)
-            """ + (embeddedController ? "" : "\nOn \(hosts[0]), also run:\n  kv controller --config \(file)")
+              kv node --config \(file) --name worker1     (\(others))
+            """
+        let controller: String =
+            embeddedController
+            ? "For clients:\n  \(urls)" : "On \(hosts[0]), also run:\n  kv controller --config \(file)"
+        let memory: String =
+            nodesPerHost == 1
+            ? "" : "\nSet limits.memory_bytes on each node, because its default assumes a whole machine."
+        return "\(steps)\n\(controller)\(memory)"
     }
 
     var text: String {
-        func process(_ name: String, _ host: String, _ port: Int, peer: Int?, control: Int? = nil) -> String {
+        func process(_ name: String, _ host: String, _ port: Int, peer: Int?, control: Int? = nil, zone: String? = nil)
+            -> String
+        {
+            let sharing = zone.map { "\n      \"zone\": \"\($0)\", \"http_threads\": 0," } ?? ""
             let controlListen = control.map { "\n      \"control_listen\": \"\(host):\($0)\"," } ?? ""
             let peerListen = peer.map { "\n      \"peer_listen\": \"\(host):\($0)\"," } ?? ""
             let own = peer == nil ? "" : "\n      \"name\": \"\(name)\","
             return """
                 {\(own)
-                      "listen": "\(host):\(port)",\(peerListen)\(controlListen)
+                      "listen": "\(host):\(port)",\(peerListen)\(controlListen)\(sharing)
                       "backend": { "type": "\(backend)", "path": "\(dataDirectory)/\(name)" }
                     }
                 """
         }
-        let count = hosts.isEmpty ? nodes ?? 3 : hosts.count
         let members = (0..<count).map { index in
-            let number = hosts.isEmpty ? index + 1 : 1
+            let (host, number) = (index / nodesPerHost, (hosts.isEmpty ? index : index % nodesPerHost) + 1)
             return process(
-                "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[index], 8000 + number, peer: 9000 + number,
-                control: embeddedController ? 8000 + 100 * (number - 1) : nil)
+                "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[host], 8000 + number, peer: 9000 + number,
+                control: embeddedController ? 8000 + 100 * (number - 1) : nil,
+                zone: nodesPerHost > 1 ? "host\(host + 1)" : nil)
         }
         let controller =
             embeddedController
@@ -120,9 +144,10 @@ struct MakeConfiguration: AsyncParsableCommand {
             : process("controller", hosts.first ?? "127.0.0.1", 8000, peer: nil).replacing("\n  ", with: "\n")
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         let volatile = isVolatile ? ", \"allow_volatile_storage\": true" : ""
+        let isolation = nodesPerHost > 1 ? ", \"isolate_zones\": true" : ""
         return """
             {
-              "cluster": { "name": "\(name)"\(security)\(volatile) },
+              "cluster": { "name": "\(name)"\(security)\(volatile)\(isolation) },
               "controller": \(controller),
               "nodes": [
                 \(members.joined(separator: ",\n    "))

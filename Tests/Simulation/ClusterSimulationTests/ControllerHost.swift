@@ -16,7 +16,7 @@ final class ControllerHost {
     private let time: Timeline
     private var published: [UInt64: ClusterMap] = [:]
     let scenario: Scenario
-    let settings: ControllerSettings
+    var settings: ControllerSettings
     let clock: ControllerClock
     private(set) var embedded: [EmbeddedHost] = []
     /// Runs once, on the thread of the next embedded controller that writes its state.
@@ -29,6 +29,7 @@ final class ControllerHost {
             cluster: "simulated", partitions: scenario.partitions, nodes: scenario.names,
             heartbeatMilliseconds: Int(Scenario.heartbeatMilliseconds), failAfterMilliseconds: 1_300,
             replaceAfterMilliseconds: 700)
+        settings.isolatesZones = scenario.profile == .zones
         time.every(100_000) { [self] in callSeparate { $0.tick(nowMilliseconds: Int(time.now / 1_000)) } }
     }
 
@@ -96,6 +97,10 @@ final class ControllerHost {
             time.fail(.invariants, "there are two maps of epoch \(next.epoch)")
         }
         guard next.epoch > map?.epoch ?? 0 else { return }
+        for membership in next.partitions where settings.isolatesZones {
+            let zones: [String] = membership.members.compactMap { next.node($0)?.zone }
+            if Set(zones).count < zones.count { time.fail(.invariants, "\(Words.text(membership)) repeats a zone") }
+        }
         if map?.system?.isJoint == true, next.system?.isJoint == false { time.count(.systemMoves) }
         if let system = next.system { time.trace("map \(next.epoch): system \(Words.text(system))") }
         time.count(.moves, zip(map?.partitions ?? [], next.partitions).count { $0.isJoint && !$1.isJoint })

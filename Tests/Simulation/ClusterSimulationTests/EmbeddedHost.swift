@@ -29,6 +29,8 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
 
     var status: SystemStatus { process.core.system.board.status }
 
+    var hearsCluster: Bool { core?.hearsCluster ?? false }
+
     /// Simulated addresses never change.
     func notePeer(_ heartbeat: Heartbeat) {}
 

@@ -70,6 +70,11 @@ final class FaultInjector {
         let others = cluster.scenario.names.filter { $0 != host.name }
         switch fault {
         case .crash: host.crash(downFor: duration)
+        case .zoneOutage:
+            let zone: String = cluster.scenario.zone(of: host.name)
+            for sibling in cluster.hosts where cluster.scenario.zone(of: sibling.name) == zone {
+                sibling.crash(losesPower: true, downFor: duration + 1_500_000)
+            }
         case .crashLoop: crashRepeatedly(host)
         case .powerCut: host.crash(losesPower: true, downFor: duration)
         case .blackout: cluster.clients.afterNextWrite = blackOut

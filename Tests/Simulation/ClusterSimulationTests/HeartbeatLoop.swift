@@ -20,17 +20,19 @@ struct HeartbeatLoop: @unchecked Sendable {
             .report { report in
                 var heartbeat = process.exchange.heartbeat(from: report)
                 heartbeat.unreachable = process.endpoint.unreachable
+                guard !process.isMuted else { return rest(100) }
                 if controller.scenario.profile.hasControlPorts { search(heartbeat) } else { send(heartbeat) }
             })
     }
 
     private func search(_ heartbeat: Heartbeat) {
         var heartbeat = heartbeat
+        if heartbeat.mapEpoch == 0, controller[process.name]?.hearsCluster == true { heartbeat.hearsCluster = true }
         let owed = process.exchange.bond.owed
         if owed != nil { heartbeat.holdings = CoreReporter.holdings(of: process.core) }
         ControllerSearch(heartbeat: heartbeat, process: process, controller: controller, network: network, time: time) {
             reply in
-            guard let reply else { return rest(100) }
+            guard let reply else { return fail(retryingAfter: 100) }
             process.exchange.bond.delivered(owed)
             process.put(.perform { if let core = $0 { apply(reply, to: core) } })
         }.start()
@@ -42,19 +44,31 @@ struct HeartbeatLoop: @unchecked Sendable {
             if time.random.chance(0.5) {
                 time.after(time.duration(2_500)) { controller.call { try $0.heartbeat(heartbeat) } }
             }
-            return process.after(Self.timeout) { rest(0) }
+            return process.after(Self.timeout) { fail(retryingAfter: 0) }
         }
         time.after(network.latency()) {
-            guard let reply = controller.call({ try $0.heartbeat(heartbeat) }) else { return rest(nil) }
+            guard let reply = controller.call({ try $0.heartbeat(heartbeat) }) else { return fail(retryingAfter: nil) }
             guard !network.isCut(from: ControllerHost.name, to: process.name) else {
-                return process.after(Self.timeout) { rest(0) }
+                return process.after(Self.timeout) { fail(retryingAfter: 0) }
             }
             process.after(network.latency()) { process.put(.perform { if let core = $0 { apply(reply, to: core) } }) }
         }
     }
 
+    private func fail(retryingAfter milliseconds: Int?) {
+        if process.isAlive { updateLinks(after: nil) }
+        rest(milliseconds)
+    }
+
+    private func updateLinks(after reply: HeartbeatReply?) {
+        process.exchange.copies.linkIdentity(process.core.cluster.identity, after: reply).map(process.endpoint.restart)
+    }
+
     private func apply(_ reply: HeartbeatReply, to core: NodeCore) {
-        switch process.exchange.apply(reply, to: core) {
+        let step = process.exchange.apply(reply, to: core)
+        if reply.controller != nil { process.hasReachedController = true }
+        updateLinks(after: reply)
+        switch step {
         case .ignored: rest(reply.nextMilliseconds)
         case .wait(let milliseconds): rest(milliseconds)
         case .succeeded where process.drive.wasRestored: process.after(0, process.discardData)

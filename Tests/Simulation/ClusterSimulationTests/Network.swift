@@ -1,8 +1,8 @@
 import KVProtocols
 import KVReplication
-import KVTransport
 
 @testable import KVSimulator
+@testable import KVTransport
 
 /// The listening processes and the partitions between their hosts.
 final class Network {
@@ -36,6 +36,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     private final class Connection {
         weak var sender: Link?
         weak var receiver: Link?
+        /// The boot counters of both ends.
+        var boots: (sender: UInt64, receiver: UInt64) = (0, 0)
+        var isFromCopy = false
         var isEstablished = false
         var inFlight: [(due: UInt64, messages: [PeerMessage])] = []
         var silentSince: UInt64?
@@ -44,13 +47,16 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
 
     private final class Link {
         unowned let owner: Endpoint
-        var peer: NodeInfo
+        let peer: NodeInfo
+        var boots: PeerBoots
         var outgoing: Connection?
         var incoming: Connection?
         var isReported = false
         var mark: JournalMark?
 
-        init(_ owner: Endpoint, _ peer: NodeInfo) { (self.owner, self.peer) = (owner, peer) }
+        init(_ owner: Endpoint, _ peer: NodeInfo) {
+            (self.owner, self.peer, boots) = (owner, peer, PeerBoots(peer.boot))
+        }
     }
 
     private static let silenceTimeout: UInt64 = 1_000_000
@@ -59,7 +65,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     var onEvent: (PeerEvent) -> Void = { _ in }
     /// The transport shares the core's event loop, so a blocked core sends no keepalives.
     var blockedUntil: UInt64 = 0
+    var copy: NodeHost.Copy?
     private(set) var hasVoted = false
+    private(set) var disconnections = 0
     private let time: Timeline
     private let network: Network
     private var links: [Link] = []
@@ -69,17 +77,27 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         (self.identity, self.network, self.time) = (identity, network, time)
     }
 
+    static func host(ofCopy name: String) -> String { "copy-\(name)" }
+
+    private var host: String { copy == nil ? identity.name : Self.host(ofCopy: identity.name) }
+
+    /// Closes all links, which are then dialled under another identity.
+    func restart(as other: NodeIdentity) {
+        identity = other
+        links.forEach(drop)
+    }
+
     var unreachable: [NodeID] { isListening ? links.filter { $0.outgoing == nil }.map(\.peer.id) : [] }
 
     func listen() {
         guard !isListening else { return }
-        (isListening, network.listeners[identity.name]) = (true, self)
+        (isListening, network.listeners[host]) = (true, self)
         tick()
     }
 
     /// - Parameter isSilent: after a power cut, nothing tells the peers that the connections are gone.
     func shutDown(isSilent: Bool) {
-        (isListening, network.listeners[identity.name]) = (false, nil)
+        (isListening, network.listeners[host]) = (false, nil)
         if !isSilent { links.forEach(drop) }
         links = []
     }
@@ -169,16 +187,25 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     }
 
     private func dial(_ link: Link) {
-        guard let other = network.listeners[link.peer.name], isReachable(other) else { return }
-        guard let back = other.greet(identity), greet(other.identity) === link else {
-            if let known = other.links.first(where: { $0.peer.id == identity.node }), identity.boot < known.peer.boot,
-                let mark = known.mark
-            {
-                onEvent(.received(from: link.peer.id, [.journal(.remembered(mark))]))
-            }
+        let name: String = link.peer.name
+        let target: String = copy?.siblings.contains(name) == true ? Self.host(ofCopy: name) : name
+        guard identity.cluster != 0, let other = network.listeners[target], isReachable(other) else { return }
+        guard let back = other.link(to: identity), self.link(to: other.identity) === link else {
             return time.count(.rejectedGreetings)
         }
+        let objection = back.boots.objection(
+            toCaller: identity.boot, reached: back.outgoing?.boots.receiver,
+            hasOtherCaller: back.incoming.map { $0.isFromCopy != (copy != nil) } ?? false)
+        if objection != nil, let mark = back.mark {
+            onEvent(.received(from: link.peer.id, [.journal(.remembered(mark))]))
+        }
+        guard objection == nil, link.boots.reach(other.identity.boot) else { return time.count(.rejectedGreetings) }
+        back.boots.accept(caller: identity.boot)
+        other.closeOtherBoots(of: back)
+        closeOtherBoots(of: link)
+        if let replaced = back.incoming, replaced.sender !== link { close(replaced) }
         let connection = Connection()
+        (connection.boots, connection.isFromCopy) = ((identity.boot, other.identity.boot), copy != nil)
         (connection.sender, connection.receiver, link.outgoing, back.incoming) = (link, back, connection, connection)
         connection.wire = network.bandwidth.map { bandwidth in
             Wire(bytesPerSecond: bandwidth, time: time) { [weak self, weak connection] messages, bytes in
@@ -195,13 +222,15 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     }
 
     /// The identity checks of the transport's greeting.
-    private func greet(_ other: NodeIdentity) -> Link? {
-        guard other.cluster == identity.cluster, let link = links.first(where: { $0.peer.id == other.node }),
-            other.incarnation == link.peer.incarnation, other.boot >= link.peer.boot
-        else { return nil }
-        if other.boot > link.peer.boot { drop(link) }
-        link.peer.boot = other.boot
-        return link
+    private func link(to other: NodeIdentity) -> Link? {
+        guard other.cluster == identity.cluster else { return nil }
+        return links.first { $0.peer.id == other.node && $0.peer.incarnation == other.incarnation }
+    }
+
+    private func closeOtherBoots(of link: Link) {
+        if link.outgoing?.boots.receiver != link.boots.highest { link.outgoing.take().map(close) }
+        if link.incoming?.boots.sender != link.boots.highest { link.incoming.take().map(close) }
+        Self.report(link)
     }
 
     private func checkSilence(_ connection: Connection) {
@@ -232,6 +261,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     private static func report(_ link: Link) {
         guard link.isReported != (link.outgoing?.isEstablished == true && link.incoming != nil) else { return }
         link.isReported.toggle()
+        if !link.isReported { link.owner.disconnections += 1 }
         link.owner.time.trace("\(link.owner.identity.name) link to \(link.peer.name) up: \(link.isReported)")
         link.owner.onEvent(link.isReported ? .connected(link.peer.id) : .disconnected(link.peer.id))
     }

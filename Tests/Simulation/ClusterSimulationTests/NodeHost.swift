@@ -6,7 +6,15 @@ import KVReplication
 
 /// A machine that runs one node, with a supervisor that restarts it.
 final class NodeHost: @unchecked Sendable {
+    /// How a host that runs a copy of a node's data directory differs from that node.
+    struct Copy {
+        let isMoved: Bool
+        /// The nodes whose copies it dials, as if it had learned their addresses from heartbeats.
+        let siblings: [String]
+    }
+
     let name: String
+    var copy: Copy?
     private(set) var drive: Drive
     private(set) var process: NodeProcess?
     private(set) var listener: RedisListener?
@@ -26,14 +34,17 @@ final class NodeHost: @unchecked Sendable {
     func start() {
         guard process == nil, !isLost else { return }
         time.trace("\(name) starts")
+        let advertised: String = copy?.isMoved == true ? Endpoint.host(ofCopy: name) : name
         var settings = NodeSettings(
             name: name, clusterName: "simulated", policy: .standard, partitions: scenario.partitions,
-            address: "\(name):1", peerAddress: "\(name):2", zone: "", backend: "fake",
+            address: "\(advertised):1", peerAddress: "\(advertised):2", zone: scenario.zone(of: name),
+            backend: "fake",
             heartbeatMilliseconds: Scenario.heartbeatMilliseconds, version: "simulated")
         // With one key per range, a backup takes several steps.
         if scenario.keys.count > 10 { settings.machine.rangeKeys = 1 }
         settings.verifiesReads = scenario.verifiesReads
-        if scenario.controlNames.contains(name) { settings.controlAddress = "\(name):3" }
+        settings.isolatesZones = scenario.profile == .zones
+        if scenario.controlNames.contains(name) { settings.controlAddress = "\(advertised):3" }
         if scenario.redis != nil {
             settings.makeApplication = { [unowned self] in
                 scenario.redis!.makeApplication($0, process: process!, time: time)
@@ -43,7 +54,8 @@ final class NodeHost: @unchecked Sendable {
             let process = try NodeProcess(settings, scenario: scenario, drive: drive, network: network, time: time)
             self.process = process
             process.discardData = { [weak self] in self?.wipe(downFor: 0) }
-            controller.attach(process)
+            process.endpoint.copy = copy
+            if copy == nil { controller.attach(process) }
             listener = scenario.redis.map {
                 RedisListener(process, scenario: $0, partitions: scenario.partitions, time: time)
             }
@@ -59,7 +71,7 @@ final class NodeHost: @unchecked Sendable {
         time.trace("\(name) stops for \(duration / 1_000) ms")
         listener = nil
         if let process = process.take() {
-            controller.detach(process)
+            if copy == nil { controller.detach(process) }
             process.kill(losesPower: losesPower)
         } else {
             drive.crash(losesPower: losesPower) {}
@@ -75,6 +87,13 @@ final class NodeHost: @unchecked Sendable {
     func wipe(downFor duration: UInt64) {
         crash(downFor: duration)
         drive = Drive(scenario, time: time)
+    }
+
+    /// Restarts the node on another drive, and returns the previous one.
+    func exchangeDrive(for other: Drive) -> Drive {
+        crash(downFor: 1_000)
+        defer { drive = other }
+        return drive
     }
 
     func restartGracefully(downFor duration: UInt64) {

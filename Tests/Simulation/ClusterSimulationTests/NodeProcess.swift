@@ -20,6 +20,9 @@ final class NodeProcess: @unchecked Sendable {
     let drive: Drive
     /// The core wants the next heartbeat early.
     var isHurried = false
+    /// Its heartbeats are lost.
+    var isMuted = false
+    var hasReachedController = false
     /// Restarts the node with an empty data directory.
     var discardData: () -> Void = {}
     private(set) var isAlive = true
@@ -73,6 +76,16 @@ final class NodeProcess: @unchecked Sendable {
         guard isAlive else { return }
         mailbox.append(command)
         scheduleTurn()
+    }
+
+    /// Fails the run if this process, which is not part of the cluster, acknowledges a write.
+    func requireNoWrite(to key: Key, partitions: Int) {
+        let write = Operation.put(key, value: [0], expiresAt: 0, .none)
+        put(
+            .operation(key.partition(of: partitions), write, deadline: deadline(after: 500_000)) { [time, name] in
+                guard case .written = $0.outcome else { return }
+                time.fail(.linearizability, "a second cluster acknowledged a write at \(name)")
+            })
     }
 
     func kill(losesPower: Bool) {

@@ -10,6 +10,7 @@ enum ClusterFault: String, CaseIterable {
     case slowReads, hungReads, slowWrites, hungWrites, fullDisk, failedSync
     case garbledRecord, droppedRecord, revertedRecord
     case activeCrash, interruptedCommit, stalledCommit, retirement, recovery, controllerLoss
+    case zoneOutage
 
     /// The faults that need no embedded controller.
     static let general = Array(allCases.prefix { $0 != .activeCrash })
@@ -23,8 +24,17 @@ enum ClusterProfile: String, CaseIterable {
     case rollback
     /// Redis clients, under a subset of the faults of `swarm`, or under faults that hit their database's leader.
     case redis, redisFailovers
+    /// Three machines with two nodes each, and `isolate_zones`.
+    case zones
+    /// End with a `CopyFault`, under a separate or an embedded controller.
+    case copies, embeddedCopies
+    /// Ends with an `EmptyFoundersFault`.
+    case emptyFounders
 
-    var hasControlPorts: Bool { Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self) }
+    var hasControlPorts: Bool {
+        Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
+            || self == .embeddedCopies || self == .emptyFounders
+    }
     var hasRedis: Bool { self == .redis || self == .redisFailovers }
 
     var faults: [ClusterFault] {
@@ -42,7 +52,8 @@ enum ClusterProfile: String, CaseIterable {
         case .recovery: [.recovery, .recovery, .activeCrash, .powerCut, .isolation, .drain]
         case .controllerLoss: [.controllerLoss, .crash, .linkReset]
         case .crashes: [.crash, .powerCut, .blackout, .gracefulRestart, .slowWrites]
-        case .rollback: [.crash, .powerCut, .linkReset]
+        case .rollback, .copies, .embeddedCopies, .emptyFounders: [.crash, .powerCut, .linkReset]
+        case .zones: [.zoneOutage, .zoneOutage, .crash, .drain, .wipe]
         case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
         case .restarts: [.crashLoop]
         case .network: [.oneWayPartition, .isolation, .linkReset]
@@ -78,7 +89,8 @@ struct Scenario {
 
     init(_ profile: ClusterProfile, random: inout KVSimulator.Random) {
         self.profile = profile
-        names = (1...random.pick(profile == .controllerLoss ? [4, 5] : [3, 3, 4, 4, 5])).map { "n\($0)" }
+        let sizes: [ClusterProfile: [Int]] = [.controllerLoss: [4, 5], .zones: [6], .emptyFounders: [5]]
+        names = (1...random.pick(sizes[profile] ?? [3, 3, 4, 4, 5])).map { "n\($0)" }
         partitions = random.pick([1, 2, 2, 4])
         keys = (0..<random.pick([6, 10, 16])).map { Key(unchecked: Array("k\($0)".utf8)) }.sorted()
         faults =
@@ -101,6 +113,7 @@ struct Scenario {
         profile.hasControlPorts ? Array(names.prefix(profile == .controllerLoss ? 2 : .max)) : []
     }
     var hasSeparateController: Bool { !profile.hasControlPorts || profile == .retirement }
+    func zone(of name: String) -> String { profile == .zones ? "z\(names.firstIndex(of: name)! / 2)" : "" }
     var hasSlowDisks: Bool { readLatency >= 1_000 }
     var partitionIDs: [PartitionID] { (0..<partitions).map { PartitionID(UInt16($0)) } }
 }

@@ -56,7 +56,8 @@ final class SimulatedCluster {
         time.trace("\(scenario)")
         controller.start()
         for host in hosts { host.start() }
-        if scenario.profile != .founding { require { problem(draining: nil) } }
+        // The founder first waits for an existing cluster, and the faults are to hit the steps after that.
+        if scenario.profile == .founding { time.run(for: 2_200_000) } else { require { problem(draining: nil) } }
 
         let injector = FaultInjector(self)
         injector.start()
@@ -84,8 +85,8 @@ final class SimulatedCluster {
             redis.check()
             require { redis.garbage ?? problem(draining: injector.draining) }
         }
-        if profile == .rollback {
-            RollbackFault(self).run()
+        if time.violations.isEmpty, let fault = finalFault(of: profile) {
+            fault()
             require { missingResponse ?? problem(draining: nil) }
         }
         for isWriting in [false, true] {
@@ -96,6 +97,16 @@ final class SimulatedCluster {
         clients.checkHistory(proposedValues: network.proposedValues)
         for host in hosts { host.lose() }
         time.end()
+    }
+
+    /// A fault that runs alone, on a cluster that has converged.
+    private func finalFault(of profile: ClusterProfile) -> (() -> Void)? {
+        switch profile {
+        case .rollback: RollbackFault(self).run
+        case .copies, .embeddedCopies: CopyFault(self).run
+        case .emptyFounders: EmptyFoundersFault(self).run
+        default: nil
+        }
     }
 
     /// Runs until there is no problem, which must take a bounded number of events.

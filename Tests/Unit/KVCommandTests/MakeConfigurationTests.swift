@@ -32,6 +32,32 @@ import Testing
         #expect(configuration.controlAddresses.first?.port == 8000)
     }
 
+    @Test func `several nodes per host get their own ports and an isolated zone`() throws {
+        let command = try MakeConfiguration.parse(
+            ["--embedded-controller", "--nodes-per-host", "2", "--hosts", "10.0.0.1", "10.0.0.2", "10.0.0.3"])
+        let configuration = try ClusterConfiguration.load(
+            text: command.text, source: "test", knownBackends: BackendRegistry.standard)
+        #expect(configuration.isolateZones && configuration.nodes.allSatisfy { $0.httpThreads == 0 })
+        #expect(configuration.nodes.map(\.zone) == ["host1", "host1", "host2", "host2", "host3", "host3"])
+        #expect(configuration.nodes[3].listen.description == "10.0.0.2:8002")
+        #expect(command.next(configuration).contains("KV_URL=https://10.0.0.1:8000,https://10.0.0.1:8100,"))
+        let reloaded = try ClusterConfiguration.load(
+            text: configuration.json, source: "test", knownBackends: BackendRegistry.standard)
+        #expect(reloaded == configuration)
+        #expect(throws: ConfigurationProblems.self) {
+            try ClusterConfiguration.load(
+                text: command.text.replacing(#""zone": "host2","#, with: ""), source: "test",
+                knownBackends: BackendRegistry.standard)
+        }
+    }
+
+    @Test(arguments: [
+        ["2"], ["0", "--hosts", "a"], ["26", "--hosts", "a", "b"], ["\(Int.max)", "--hosts", "a", "b"],
+    ])
+    func `a wrong number of nodes per host is rejected`(_ arguments: [String]) {
+        #expect(throws: (any Error).self) { try MakeConfiguration.parse(["--nodes-per-host"] + arguments) }
+    }
+
     @Test func `a file that exists is left alone`() async throws {
         let path = NSTemporaryDirectory() + "kv-init-\(UUID()).json"
         try "mine".write(toFile: path, atomically: true, encoding: .utf8)

@@ -203,8 +203,11 @@ import Testing
         #expect(cluster.nodes[1].verdicts.last == .refused)
         #expect(cluster.nodes[1].reason.hasPrefix("worker2 was removed from the cluster. Stop the process."))
         await #expect(throws: ControllerError.self) { _ = try await cluster.controller.node("worker2") }
-        // With an emptied folder the process is a new node.
+        // With an empty directory and an invitation, the process is a new node.
         try cluster.change("worker2") { $0.empty(incarnation: 77) }
+        try await cluster.run(1000)
+        #expect(cluster.nodes[1].verdicts.last == .refused)
+        _ = try await cluster.controller.invite("worker2", seconds: 60)
         try await cluster.run {
             await $0.controller.nodes().nodes.contains { $0.name == "worker2" && $0.replicas == 48 }
         }

@@ -241,6 +241,10 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
             #expect(throws: ControllerError.self) { try host.heartbeat(beat) }
         }
         _ = try? host.heartbeat(lastHasMap ? heartbeat(3) : empty[3])
+        #expect(throws: ControllerError.self, "joined nodes need time to reach it") { try host.heartbeat(empty[0]) }
+        #expect(host.hearsCluster == lastHasMap)
+        #expect((host.foundingObstacle?.contains("worker4 of an existing cluster") == true) == lastHasMap)
+        cluster.fake.clock.advance(2_500)
         #expect((try? host.heartbeat(empty[0]))?.verdict == (lastHasMap ? nil : .newIdentity))
     }
 }

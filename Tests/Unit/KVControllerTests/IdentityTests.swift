@@ -159,6 +159,8 @@ import Testing
             $0.boot = 2; $0.address = "127.0.0.1:7777"
         }
         try await cluster.run(1000)
+        #expect(try await cluster.map().epoch == epoch, "the previous process may still be running")
+        try await cluster.run(1000)
         let map = try await cluster.map()
         #expect(map.epoch == epoch + 1)
         #expect(map.node(NodeID(2))?.address == "127.0.0.1:7777")

@@ -6,18 +6,30 @@ import Testing
 
 @Suite struct SystemPlannerTests {
     /// One letter per node, numbered from 1: up, down, lost or emptying (draining).
-    private func next(_ states: String, from members: [UInt32], zones: [String] = [], synced: Bool = true)
+    private func next(
+        _ states: String, from members: [UInt32], zones: [String] = [], synced: Bool = true, isolates: Bool = false
+    )
         -> Membership?
     {
         let nodes = states.enumerated().map { index, state in
-            MovePlanner.Node(
+            var node = MovePlanner.Node(
                 id: NodeID(UInt32(index + 1)), zone: zones.isEmpty ? "" : zones[index],
                 condition: state == "l" ? .lost : state == "d" ? .down : .up, isDraining: state == "e")
+            node.excludesSiblings = isolates
+            return node
         }
         let leader = Heartbeat.Leading(
             partition: .system, ballot: Ballot(counter: 1, node: NodeID(1)), epoch: 1, synced: synced, lagging: [])
         return SystemPlanner(nodes: nodes).step(
             from: Membership(initial: members.map { NodeID($0) }), leader: leader, isHalted: false)
+    }
+
+    @Test(
+        arguments: [("uuuuuu", [1], [1, 3, 5]), ("uuuull", [1, 3, 5], nil), ("uuuulu", [1, 3, 5], [1, 3, 6])]
+            as [(String, [UInt32], [UInt32]?)])
+    func isolatedZonesCountAsOneNode(states: String, members: [UInt32], wanted: [UInt32]?) {
+        let membership = next(states, from: members, zones: ["a", "a", "b", "b", "c", "c"], isolates: true)
+        #expect(membership?.members.map(\.rawValue) == wanted)
     }
 
     @Test(

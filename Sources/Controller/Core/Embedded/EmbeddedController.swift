@@ -46,6 +46,12 @@ package actor EmbeddedController {
         core.standby().map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
     }
 
+    /// See `Heartbeat.hearsCluster`.
+    package var hearsCluster: Bool { core.hearsCluster }
+
+    /// Why this node, if it has no map, will not become part of a new cluster.
+    package var foundingObstacle: String? { core.foundingObstacle }
+
     /// Takes every heartbeat that reaches this node. An inactive node relays its map, or founds the cluster.
     /// - Throws: `.notActive` if the sender should try another node, and the errors of `Controller.heartbeat`.
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {

@@ -39,7 +39,7 @@ package final class EmbeddedCore {
     ) {
         (self.name, self.settings, self.system, self.transfer) = (name, settings, system, transfer)
         (self.logger, self.clock, self.makeRandom) = (logger, clock, makeRandom)
-        founding = Founding(settings, isFounder: mayFound, now: clock.monotonic())
+        founding = Founding(settings, isFounder: mayFound)
     }
 
     /// The core, while this node leads the system partition and has its current state.
@@ -50,7 +50,7 @@ package final class EmbeddedCore {
             if map.epoch >= seedMap?.epoch ?? 0 { seedMap = nil }
         }
         switch role {
-        case .founding where !founding.isPossible: role = .idle
+        case .founding where !founding.isDue(now: clock.monotonic()): role = .idle
         case .leading(_, let persistence):
             if persistence.revocation != nil || status.term == nil && status.leader != nil { stepDown() }
         default: break
@@ -61,6 +61,10 @@ package final class EmbeddedCore {
     }
 
     package func standby() -> ControllerCore? { observer.core(for: system.status.map, make: makeStandby) }
+
+    /// See `Heartbeat.hearsCluster`.
+    package var hearsCluster: Bool { founding.hearsCluster(now: clock.monotonic()) }
+    var foundingObstacle: String? { founding.obstacle(now: clock.monotonic()) }
 
     /// Call every 100 ms.
     package func tick() {
@@ -87,7 +91,11 @@ package final class EmbeddedCore {
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
-        founding.hear(heartbeat)
+        founding.hear(heartbeat, now: clock.monotonic())
+        if heartbeat.isCopy == true {
+            guard recovering == nil, let core = active() else { throw .notActive }
+            return try judge(heartbeat, by: core)
+        }
         observer.hear(heartbeat)
         port.hear(heartbeat.node)
         if heartbeat.mapEpoch > 0 { peersCluster = heartbeat.cluster }
@@ -99,7 +107,10 @@ package final class EmbeddedCore {
         }
         if let core = active() { return try judge(heartbeat, by: core) }
         let status = system.status
-        if status.leader == nil, status.map?.system != nil { system.notePeer(heartbeat) }
+        // A node that is still connected has not moved, so another address would be that of a copy.
+        if status.leader == nil, status.map?.system != nil, !status.connected.contains(heartbeat.node) {
+            system.notePeer(heartbeat)
+        }
         // A founder that forgot its first map in a crash could not tell the nodes without it to wait for it.
         let isPrivate = founding.isPossible && heartbeat.name != name
         if let reply = MapRelay.reply(to: heartbeat, with: isPrivate ? nil : seedMap ?? status.map) { return reply }

@@ -3,19 +3,39 @@ import KVProtocols
 /// Decides when the first node of the configuration may create a cluster.
 ///
 /// It waits for every configured node. A majority is not enough: the founder may have been wiped, and the nodes that
-/// hold the existing cluster may be the ones that are down.
+/// hold the existing cluster may be the ones that are down. A cluster that has grown by joining can outlive all
+/// configured nodes, so the founder then also waits for the heartbeats of such a cluster.
 struct Founding {
     private var missing: [String]
     private(set) var isPossible: Bool
-    private let earliest: Int
+    private let isAllowed: Bool
+    /// Long enough for a node's search for its controller to time out and begin again.
+    private let wait: Int
+    private var earliest: Int = 0
+    /// The last node of an existing cluster that sent a heartbeat here, and the last that reported one.
+    private var member: (name: String, at: Int)?
+    private var witness: (name: String, at: Int)?
 
-    init(_ settings: ControllerSettings, isFounder: Bool, now: Int) {
-        (missing, isPossible) = (settings.nodes, isFounder && !settings.nodes.isEmpty)
-        // A cluster that has grown by joining can outlive one or two configured nodes, so wait for its heartbeats.
-        earliest = now + (settings.nodes.count < 3 ? 2 * settings.heartbeatMilliseconds + 1_500 : 0)
+    init(_ settings: ControllerSettings, isFounder: Bool) {
+        (missing, isAllowed) = (settings.nodes, settings.allowsBootstrap)
+        isPossible = isFounder && settings.allowsBootstrap && !settings.nodes.isEmpty
+        wait = 2 * settings.heartbeatMilliseconds + 1_500
     }
 
     func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliest }
+
+    /// The existing cluster may reach only this node, which must then tell the founder.
+    func hearsCluster(now: Int) -> Bool { member.map { now < $0.at + wait } ?? false }
+
+    /// Why no cluster is created even if all configured nodes are running.
+    func obstacle(now: Int) -> String? {
+        let fix: String = "so no new cluster is created. Restore the data directories, or run kv recover"
+        if let member { return "It has received heartbeats from \(member.name) of an existing cluster, \(fix)" }
+        if let witness, now < witness.at + wait {
+            return "\(witness.name) is receiving heartbeats from an existing cluster, \(fix)"
+        }
+        return isAllowed ? nil : Bootstrap.forbidden
+    }
 
     var error: ControllerError {
         guard !missing.isEmpty else { return .notActive }
@@ -24,9 +44,16 @@ struct Founding {
             "A new cluster is created when all configured nodes are running. Start \(missing.joined(separator: ", ")).")
     }
 
-    mutating func hear(_ heartbeat: Heartbeat) {
-        if heartbeat.mapEpoch > 0 { end() }
+    mutating func hear(_ heartbeat: Heartbeat, now: Int) {
+        if heartbeat.mapEpoch > 0 {
+            member = (heartbeat.name, now)
+            end()
+        }
+        // A report only postpones, because it may concern a first map that the founder has lost in a crash.
+        if heartbeat.hearsCluster == true { (witness, earliest) = ((heartbeat.name, now), now + wait) }
+        guard missing.contains(heartbeat.name) else { return }
         missing.removeAll { $0 == heartbeat.name }
+        earliest = now + wait
     }
 
     mutating func end() { isPossible = false }

@@ -10,11 +10,14 @@ struct SharedSettings: Hashable, Sendable, Codable {
     private let replaceAfter: Int
     private let movesInFlight: Int
     private let movesPerNode: Int
+    /// Absent while it is off, so that the encoding and the checksum equal those of older releases.
+    private let isolatesZones: Bool?
 
     init(_ settings: ControllerSettings) {
         (policy, nodes, heartbeat) = (settings.policy, settings.nodes, settings.heartbeatMilliseconds)
         (failAfter, replaceAfter) = (settings.failAfterMilliseconds, settings.replaceAfterMilliseconds)
         (movesInFlight, movesPerNode) = (settings.movesInFlight, settings.movesPerNode)
+        isolatesZones = settings.isolatesZones ? true : nil
     }
 
     /// The settings in a member's latest heartbeat, if they differ from the stored ones and are within the limits of a
@@ -37,6 +40,7 @@ struct SharedSettings: Hashable, Sendable, Codable {
         (settings.policy, settings.nodes, settings.heartbeatMilliseconds) = (policy, nodes, heartbeat)
         (settings.failAfterMilliseconds, settings.replaceAfterMilliseconds) = (failAfter, replaceAfter)
         (settings.movesInFlight, settings.movesPerNode) = (movesInFlight, movesPerNode)
+        settings.isolatesZones = isolatesZones == true
         return settings
     }
 
@@ -44,7 +48,8 @@ struct SharedSettings: Hashable, Sendable, Codable {
         let numbers = [
             policy.replicas, policy.write, policy.read, heartbeat, failAfter, replaceAfter, movesInFlight, movesPerNode,
         ]
-        return CRC32C.checksum(Array((numbers.map { String($0) } + nodes).joined(separator: "\n").utf8))
+        let flags: [String] = isolatesZones == true ? ["isolate_zones"] : []
+        return CRC32C.checksum(Array((numbers.map { String($0) } + nodes + flags).joined(separator: "\n").utf8))
     }
 
     /// Whether every node that has a configuration file reports these settings.

@@ -17,7 +17,11 @@ struct SystemChanges {
         let hosts = view.orderedMembers.filter { names.contains($0.name) && $0.controlAddress != nil }
         let staying = hosts.filter { !$0.isDraining }
         let planner = SystemPlanner(
-            nodes: (staying.isEmpty ? hosts : staying).map { MovePlanner.Node(id: $0.id, zone: $0.zone) })
+            nodes: (staying.isEmpty ? hosts : staying).map { host in
+                var node = MovePlanner.Node(id: host.id, zone: host.zone)
+                node.excludesSiblings = view.isolatesZones
+                return node
+            })
         guard map.level >= ClusterLevel.embeddedController,
             let system = planner.initial(recovery: isRecovery ? map.epoch : nil)
         else {

@@ -34,12 +34,15 @@ struct SystemPlanner {
 
     private func target(from current: [NodeID]) -> [NodeID] {
         let usable = nodes.filter { !$0.isDraining && $0.condition != .lost }
-        let kept = current.compactMap { id in usable.first { $0.id == id } }
-        var pool = kept + usable.filter { $0.condition == .up && !current.contains($0.id) }
+        let kept = Self.onePerZone(current.compactMap { id in usable.first { $0.id == id } })
+        var pool = Self.onePerZone(kept + usable.filter { $0.condition == .up && !current.contains($0.id) })
         // A failed replica without a substitute stays: a single replica would be a single point of failure.
-        let fillers = current.filter { id in
-            !kept.contains { $0.id == id } && nodes.count(where: { !$0.isDraining }) >= 3
+        let leaving: [MovePlanner.Node] = current.filter { id in !kept.contains { $0.id == id } }.map { id in
+            nodes.first { $0.id == id } ?? MovePlanner.Node(id: id)
         }
+        let fillers: [NodeID] =
+            Self.onePerZone(nodes.filter { !$0.isDraining }).count < 3
+            ? [] : Self.onePerZone(pool + leaving).dropFirst(pool.count).map(\.id)
         let size = pool.count >= 5 ? 5 : pool.count + fillers.count >= 3 ? 3 : 1
         var chosen: [MovePlanner.Node] = []
         func cost(_ index: Int) -> (Int, Int, Int, Int) {
@@ -51,6 +54,12 @@ struct SystemPlanner {
         }
         if kept.count == size, Self.crowding(kept) <= Self.crowding(chosen) { return kept.map(\.id) }
         return chosen.map(\.id) + fillers.prefix(size - chosen.count)
+    }
+
+    /// With `isolate_zones`, the first node of each zone; otherwise all nodes.
+    private static func onePerZone(_ nodes: [MovePlanner.Node]) -> [MovePlanner.Node] {
+        var zones: Set<String> = []
+        return nodes.filter { !$0.excludesSiblings || $0.zone.isEmpty || zones.insert($0.zone).inserted }
     }
 
     private func isLive(_ id: NodeID) -> Bool { nodes.contains { $0.id == id && $0.condition.isLive } }

@@ -5,13 +5,17 @@ import Logging
 
 /// Creates the first cluster map.
 struct Bootstrap {
+    static let forbidden: String =
+        "No cluster is created, because cluster.allow_bootstrap is false. Restore the data directories, or set it to "
+        + "true to create an empty cluster"
+
     private var firstContact: Int?
 
     mutating func noteContact(now: Int) { firstContact = firstContact ?? now }
 
     /// Waits for all configured nodes; after a while for as many as a replica set and a majority need.
     func makeFirstMap(_ view: ClusterView, store: StateStore, now: Int) {
-        guard view.clusterMap == nil, let firstContact, !store.isReadOnly else { return }
+        guard view.clusterMap == nil, let firstContact, !store.isReadOnly, view.settings.allowsBootstrap else { return }
         let present = view.orderedMembers.filter { view.detector.isLive($0.id) && !$0.isDraining }
         let isComplete = !view.settings.nodes.isEmpty && present.count >= view.settings.nodes.count
         let policy = PolicyStatus(view: view).wantedPolicy
@@ -20,14 +24,19 @@ struct Bootstrap {
             ? policy.replicas : max(min(policy.replicas, view.settings.nodes.count), view.settings.nodes.count / 2 + 1)
         let waited = now - max(firstContact, view.startedAt) >= view.settings.bootstrapWaitMilliseconds
         guard isComplete || waited && present.count >= needed && view.settings.mode != .founding else { return }
-        let nodes = present.map { node in
-            PlacementNode(id: node.id, zone: node.zone, weight: node.weight ?? PlacementNode.standardWeight)
-        }
-        let sets = Assignment.initial(
-            nodes: nodes, partitions: view.settings.partitions, replicas: policy.replicas)
         // All present nodes must know the new level.
         let level = min(
             ClusterLevel.newest, present.map { view.reports[$0.id]?.level ?? ClusterLevel.oldest }.min() ?? 0)
+        let isolatesZones: Bool = view.settings.isolatesZones && level >= ClusterLevel.zoneIsolation
+        // The nodes of one machine must not create a cluster whose partitions have a single replica.
+        guard isComplete || !isolatesZones || ZoneIsolation.count(present.map(\.zone)) >= policy.replicas else {
+            return
+        }
+        let nodes = present.map { node in
+            PlacementNode(id: node.id, zone: node.zone, weight: node.weight ?? PlacementNode.standardWeight)
+                .excludingSiblings(isolatesZones)
+        }
+        let sets = Assignment.initial(nodes: nodes, partitions: view.settings.partitions, replicas: policy.replicas)
         let quorum = level >= ClusterLevel.quorums ? policy.quorum : nil
         do {
             try store.commit { state, map in
@@ -39,7 +48,7 @@ struct Bootstrap {
             store.events.log(
                 .clusterCreated, .info,
                 "Created cluster \(view.state.name) with \(Wording.partitions(view.settings.partitions)) and "
-                    + "replication factor \(min(policy.replicas, present.count)) on \(present.count) "
+                    + "replication factor \(sets.first?.count ?? 0) on \(present.count) "
                     + "\(present.count == 1 ? "node" : "nodes")")
         } catch {
             store.events.logger.debug("cluster creation postponed", metadata: ["reason": "\(error)"])

@@ -20,7 +20,8 @@ struct ClusterChanges {
         guard policy.replicas <= status.takers else {
             throw ControllerError(
                 .conflict,
-                "Replication factor \(policy.replicas) needs that many nodes that are not draining, but the "
+                "Replication factor \(policy.replicas) needs that many "
+                    + "\(monitor.view.isolatesZones ? "zones with " : "")nodes that are not draining, but the "
                     + "cluster has \(status.takers). Add nodes first."
             )
         }

@@ -67,10 +67,12 @@ struct MoveScheduler {
             if condition.isLive, view.reports[record.id] == nil { condition = .down }
             // A node without disk space keeps its replicas and gets no more, like a suspect one.
             if condition == .up, view.isDegraded(record.id) { condition = .suspect }
-            return MovePlanner.Node(
+            var node = MovePlanner.Node(
                 id: record.id, zone: record.zone, condition: condition,
                 isSettled: view.detector.isSettled(record.id, now: now), isDraining: record.isDraining,
                 weight: record.weight ?? PlacementNode.standardWeight)
+            node.excludesSiblings = view.isolatesZones
+            return node
         }
         var input = MovePlanner.Input(
             partitions: map.partitions, nodes: nodes, policy: map.policy,

@@ -13,6 +13,9 @@ struct Admission {
         /// The controller has just started, and other nodes may have data that this node lacks. It must not vote until
         /// that is known.
         case unclear
+        /// The process may be a copy of a node that is still running. With outdated data it must not vote meanwhile.
+        case postponed(isOutdated: Bool, suspendsLinks: Bool)
+        case copy
     }
 
     private struct Offer: Hashable {
@@ -21,17 +24,9 @@ struct Admission {
         var boot: UInt64
     }
 
-    private struct Contender: Hashable {
-        var incarnation: UInt64
-        var boot: UInt64
-        var address: String
-        var since: Int
-    }
-
     /// Identities that were offered and not yet taken, by name.
     private var offers: [String: Offer] = [:]
-    /// Processes that claim a name whose owner has sent a heartbeat recently.
-    private var contenders: [String: Contender] = [:]
+    private var rivals = Rivals()
     /// Nodes that were refused because their folder is older than what is known of them, and partitions depend on it.
     private var outdated: Set<String> = []
     /// Processes whose folders are not the members' latest, by name, and since when that is known.
@@ -55,7 +50,7 @@ struct Admission {
     /// Records that the process is the member of its name.
     /// - Returns: whether the end of a rejection should be logged.
     mutating func admit(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
-        if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { contenders[heartbeat.name] = nil }
+        if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { rivals.forget(heartbeat.name) }
         outdated.remove(heartbeat.name)
         doubts[heartbeat.name] = nil
         return rejections.accept(heartbeat, now: view.now, quietPeriod: view.settings.failAfterMilliseconds)
@@ -66,7 +61,11 @@ struct Admission {
         rejections.reject(heartbeat, reason, now: now)
     }
 
-    mutating func forget(_ name: String) { rejections.forget(name) }
+    mutating func forget(_ name: String) {
+        rejections.forget(name)
+        rivals.forget(name)
+        offers[name] = nil
+    }
 
     func objection(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
         let name = heartbeat.name
@@ -91,6 +90,10 @@ struct Admission {
         if let level = view.clusterMap?.level, heartbeat.level ?? ClusterLevel.oldest < level {
             return "\(name) runs an older release than the cluster. Install the release that the other nodes run."
         }
+        // Rejecting members would make their partitions unavailable as soon as the setting is turned on.
+        if view.settings.isolatesZones, heartbeat.zone.isEmpty, view.state.node(named: name)?.isRemoved != false {
+            return "\(name) has no zone, which cluster.isolate_zones requires. Set its zone to the name of its machine."
+        }
         guard !view.isForeign(heartbeat) else {
             return "The data directory of \(name) belongs to another cluster (ID \(heartbeat.cluster), expected "
                 + "\(view.state.cluster)). To join this cluster, move the directory away. Keep it until you are "
@@ -108,9 +111,7 @@ struct Admission {
         }
         guard let known = view.state.node(named: name) else { return .new("it is new") }
         if known.isRemoved, known.incarnation == heartbeat.incarnation {
-            return .refused(
-                "\(name) was removed from the cluster. Stop the process. To add it as a new node, move its "
-                    + "data directory away first.")
+            return .refused(Invitations.removal(of: name))
         }
         if known.retired.contains(heartbeat.incarnation) {
             return .refused(
@@ -119,10 +120,18 @@ struct Admission {
             )
         }
         if known.isRemoved { return .new("it is new") }
-        if try isContested(known, by: heartbeat, view, now: now) {
+        let defect: String? = whyNot(known, heartbeat, view)
+        switch rivals.examine(heartbeat, of: known, isOutdated: defect != nil, view) {
+        case .copy: return .copy
+        case .duplicate:
             return .refused("Two processes are running as \(name); the first is at \(known.address). Stop one of them.")
+        case .undecided: return try postpone(heartbeat, known, isOutdated: defect != nil, view)
+        case nil: break
         }
-        guard let reason = whyNot(known, heartbeat, view) else { return .known }
+        guard let reason = defect else {
+            if heartbeat.boot > known.boot { rivals.forget(name) }
+            return .known
+        }
         let since = doubt(heartbeat, now: now)
         let rules = Dispensability(view, rejections: rejections)
         if case .noReadQuorum(let partition)? = rules?.obstacle(to: .rejoin(doubtedSince: since), known.id) {
@@ -153,31 +162,28 @@ struct Admission {
         return nil
     }
 
-    /// Whether this process can't be a successor of the name's owner and has appeared while the owner is still running.
-    /// - Throws: `.notReady` while that is unclear, because the owner's last heartbeat is recent, but from before the
-    ///   process appeared.
-    private mutating func isContested(_ known: NodeRecord, by heartbeat: Heartbeat, _ view: ClusterView, now: Int)
-        throws(ControllerError) -> Bool
+    /// Whether the process uses a member's data directory, or a copy of it, while that member is sending heartbeats.
+    func mayBeCopy(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
+        guard let known = view.state.node(named: heartbeat.name), known.incarnation == heartbeat.incarnation,
+            heartbeat.cluster == view.state.cluster, view.reports[known.id] != nil
+        else { return false }
+        return Rivals.isRival(heartbeat, of: known, isOutdated: whyNot(known, heartbeat, view) != nil, view)
+    }
+
+    /// - Throws: `.notReady` for a process that needs no verdict while it waits, or whose release cannot take one.
+    private mutating func postpone(_ heartbeat: Heartbeat, _ known: NodeRecord, isOutdated: Bool, _ view: ClusterView)
+        throws(ControllerError) -> Judgement
     {
-        let isOwner = heartbeat.boot == known.boot && heartbeat.address == known.address
-        guard heartbeat.incarnation != known.incarnation || heartbeat.boot <= known.boot && !isOwner else {
-            return false
-        }
-        guard view.reports[known.id] != nil, let lastHeard = view.detector.status(of: known.id)?.lastHeard,
-            now - lastHeard < 3 * view.settings.heartbeatMilliseconds
+        guard heartbeat.incarnation == known.incarnation,
+            isOutdated || heartbeat.level ?? 0 >= ClusterLevel.embeddedController
         else {
-            contenders[known.name] = nil
-            return false
+            throw ControllerError(
+                .notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
         }
-        var contender = Contender(
-            incarnation: heartbeat.incarnation, boot: heartbeat.boot, address: heartbeat.address, since: now)
-        if let earlier = contenders[known.name] {
-            contender.since = earlier.since
-            if contender == earlier, lastHeard > earlier.since { return true }
-            contender.since = contender == earlier ? earlier.since : now
-        }
-        contenders[known.name] = contender
-        throw ControllerError(.notReady, "Another process recently sent a heartbeat as \(known.name). Retry shortly.")
+        if isOutdated { _ = doubt(heartbeat, now: view.now) }
+        // A controller that has not heard the owner may have been elected over the links of this very process.
+        let isSuspect: Bool = (isOutdated || heartbeat.address != known.address) && view.reports[known.id] != nil
+        return .postponed(isOutdated: isOutdated, suspendsLinks: isSuspect)
     }
 
     /// Records a process whose folder is not the member's latest.

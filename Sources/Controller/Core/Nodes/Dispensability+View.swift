@@ -12,6 +12,7 @@ extension Dispensability {
             let report = view.reports[record.id]
             var node = Node(condition: status.condition, lastHeartbeat: report == nil ? nil : status.lastHeard)
             node.isDraining = record.isDraining
+            if view.isolatesZones { node.isolatedZone = record.zone }
             node.isDegraded = view.isDegraded(record.id)
             node.isUnresponsive = view.isUnresponsive(record.id)
             node.isRejected = rejections[record.name] != nil
@@ -28,6 +29,10 @@ extension Dispensability {
         guard let rules = Dispensability(view) else { return "there is no cluster map yet" }
         guard let obstacle = rules.obstacle(to: purpose, node.id) else { return nil }
         switch obstacle {
+        case .tooFewNodes(let remaining, let needed) where view.isolatesZones:
+            return "Cannot drain \(node.name): with isolate_zones, each partition needs healthy nodes in \(needed) "
+                + "\(needed == 1 ? "zone" : "zones"), but \(remaining) would remain. Add or start a node first, "
+                + "or lower the replication factor: kv policy --replicas \(max(1, remaining))"
         case .tooFewNodes(let remaining, let needed):
             return "Cannot drain \(node.name): each partition needs \(needed) healthy "
                 + "\(needed == 1 ? "node" : "nodes"), but \(remaining) would remain. Add or start a node first, "

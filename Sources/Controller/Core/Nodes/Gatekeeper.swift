@@ -7,6 +7,7 @@ final class Gatekeeper {
     private(set) var admission = Admission()
     private(set) var recovery = Recovery()
     private(set) var bootstrap = Bootstrap()
+    private(set) var intruders = Intruders()
     private let store: StateStore
     private let monitor: NodeMonitor
     private let registry: NodeRegistry
@@ -22,10 +23,14 @@ final class Gatekeeper {
 
     /// - Returns: the final reply, or `nil` if the sender is a member that may receive the map.
     func screen(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) -> HeartbeatReply? {
+        if heartbeat.isCopy == true { return rejectCopy(heartbeat) }
         if monitor.noteBlockage(heartbeat, now: now) {
             return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
         }
-        recovery.compare(heartbeat, monitor.view, now: now, events: store.events)
+        // Copies may have published maps of their own, which say nothing about this controller's state.
+        if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
+            recovery.compare(heartbeat, monitor.view, now: now, events: store.events)
+        }
         if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
         if let need = recoveryNeed { return try bide(heartbeat, need, now: now) }
         if let reason = admission.objection(to: heartbeat, monitor.view) { return refuse(heartbeat, reason) }
@@ -36,6 +41,11 @@ final class Gatekeeper {
         case .accepted(let id): try registry.adopt(heartbeat, id: id, now: now)
         case .new(let reason): return try offer(heartbeat, reason)
         case .refused(let reason): return refuse(heartbeat, reason)
+        case .copy: return rejectCopy(heartbeat)
+        case .postponed(let isOutdated, let suspendsLinks):
+            var reply: HeartbeatReply = isOutdated ? refuseForNow(heartbeat) : MapRelay.hold(heartbeat)
+            if suspendsLinks { reply.suspendsLinks = true }
+            return reply
         case .unclear:
             return HeartbeatReply(
                 verdict: .refused,
@@ -53,6 +63,29 @@ final class Gatekeeper {
 
     func forget(_ name: String) { admission.forget(name) }
 
+    func tick(now: Int) {
+        intruders.expire(before: now - monitor.view.settings.failAfterMilliseconds, events: store.events)
+    }
+
+    private func rejectCopy(_ heartbeat: Heartbeat) -> HeartbeatReply {
+        intruders.note(copy: heartbeat, monitor.view, events: store.events)
+        var reply = HeartbeatReply(
+            verdict: .refused,
+            reason: "Two processes are running as \(heartbeat.name), and this one uses a copy of the other's data "
+                + "directory. Stop it. To use the copy instead, stop the other process and restart this one.",
+            cluster: store.state.cluster, node: NodeID(0))
+        reply.isCopy = true
+        return reply
+    }
+
+    private func refuseForNow(_ heartbeat: Heartbeat) -> HeartbeatReply {
+        HeartbeatReply(
+            verdict: .refused,
+            reason: "The node cannot rejoin yet: its data directory was rolled back, and another process may still be "
+                + "running as \(heartbeat.name).",
+            cluster: store.state.cluster, node: NodeID(0))
+    }
+
     private func welcome(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
         admission.withdrawOffer(to: heartbeat.name)
         try registry.welcome(heartbeat, now: now)
@@ -66,6 +99,8 @@ final class Gatekeeper {
             store.events.log(
                 .alarmRaised, .error, "\(heartbeat.name) was rejected: \(reason)", node: heartbeat.name,
                 code: .nodeRejected)
+        } else if !isOurs, monitor.view.isForeign(heartbeat) {
+            intruders.note(stranger: heartbeat, now: monitor.view.now, logger: store.events.logger)
         } else if !isOurs {
             store.events.logger.debug("heartbeat rejected", metadata: ["reason": "\(reason)"])
         }

@@ -73,9 +73,18 @@ struct Invitations {
         return true
     }
 
-    /// Why the ticket in a heartbeat does not entitle the node to its name.
+    static func removal(of name: String) -> String {
+        "\(name) was removed from the cluster. Stop the process. To add it as a new node, run kv invite \(name) and "
+            + "start it with an empty data directory."
+    }
+
+    /// Why the node is not entitled to its name: its ticket is not valid, or it was removed and not invited again.
     func objection(to heartbeat: Heartbeat) -> String? {
-        guard let ticket = heartbeat.ticket else { return nil }
+        guard let ticket = heartbeat.ticket else {
+            let isInvited: Bool = all.contains { $0.name == heartbeat.name && $0.expires > wall }
+            guard view.state.node(named: heartbeat.name)?.isRemoved == true, !isInvited else { return nil }
+            return Self.removal(of: heartbeat.name)
+        }
         if let reason = wrongCluster(ticket) { return reason }
         if let known = view.state.node(named: heartbeat.name) {
             // A recovery knows the incarnation of a node that was down, but not its invitation.

@@ -44,7 +44,12 @@ struct RecoveryDraft {
     {
         var next = ControllerState(cluster: map.cluster, name: map.name)
         next.settings = store.state.settings
-        next.nodes = records
+        // Without its record, a removed node that is still configured could return uninvited.
+        let removed: [NodeRecord] = store.state.nodes.filter { old in
+            old.isRemoved && store.state.cluster == map.cluster
+                && !records.contains { $0.name == old.name || $0.id == old.id }
+        }
+        next.nodes = records + removed
         // Invitations are dropped, because an outdated state could revive withdrawn ones.
         next.tokens = store.state.tokens
         next.former = former

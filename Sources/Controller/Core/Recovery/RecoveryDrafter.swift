@@ -29,7 +29,8 @@ struct RecoveryDrafter {
                         id: answer.heartbeat.node, zone: answer.heartbeat.zone,
                         // A node that has left the cluster only supplies its remaining data.
                         accepts: newest.node(answer.heartbeat.node)?.isDraining == false,
-                        weight: answer.heartbeat.weight ?? PlacementNode.standardWeight),
+                        weight: answer.heartbeat.weight ?? PlacementNode.standardWeight
+                    ).excludingSiblings(view.settings.isolatesZones && newest.level >= ClusterLevel.zoneIsolation),
                     isPutBack: putBack.contains(answer.heartbeat.node), holdings: answer.holdings)
             })
         let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }

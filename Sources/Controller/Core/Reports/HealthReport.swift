@@ -9,6 +9,7 @@ struct HealthReport {
     let wall: Int
     let changes: PlannedChanges
     let admission: Admission
+    let intruders: Intruders
     let recovery: Recovery
     let alarm: LossAlarm
     let clocks: ClockMonitor
@@ -54,7 +55,10 @@ struct HealthReport {
         if let storageFailure {
             reasons.append(Reason(.controllerStorageFailed, "The controller cannot save its state: \(storageFailure)"))
         }
-        reasons += host.reasons
+        reasons += host.reasons + intruders.reasons + ZoneReport(view: view).reasons()
+        if view.clusterMap == nil, !view.settings.allowsBootstrap {
+            reasons.append(Reason(.nodeWaiting, Bootstrap.forbidden))
+        }
         if unavailable > 0 {
             let message =
                 "Keys in \(Wording.partitions(unavailable)) are unavailable because too few replicas are up. "
@@ -139,7 +143,8 @@ struct HealthReport {
     private func notes() -> [String] {
         [
             changes.changeNotes(), UpgradeStatus(view: view).notes(), PolicyStatus(view: view).notes(alarm: alarm),
-            SystemReport(view: view).notes(), BackendChanges.notes(view),
+            SystemReport(view: view).notes(), BackendChanges.notes(view), intruders.notes,
+            ZoneReport(view: view).notes(),
             nameNotes(), asideNotes(), certificateNotes(), accessNotes,
         ].flatMap { $0 }
     }

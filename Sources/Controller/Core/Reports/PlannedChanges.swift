@@ -65,7 +65,7 @@ struct PlannedChanges {
     /// The numbers of partitions that lack copies: those that lost one, and those that are getting more than they had.
     func incompletePartitions() -> (lost: Int, growing: Int) {
         guard let map = view.clusterMap else { return (0, 0) }
-        let wanted = min(map.policy.replicas, view.state.members.count { !$0.isDraining })
+        let wanted = min(map.policy.replicas, PolicyStatus(view: view).takers)
         let isMoving =
             map.partitions.contains(where: \.isJoint)
             || view.now < verdictMemory.map.since + VerdictMemory.planningMilliseconds

@@ -57,9 +57,8 @@ struct PolicyStatus {
                 + "kv recover"
         }
         if alarm.isRaised { return "\(prefix) the failed nodes to return or the alarm to be acknowledged (kv alarm)" }
-        let healthy = view.state.members.count {
-            !$0.isDraining && view.detector.isLive($0.id) && !view.isDegraded($0.id)
-        }
+        let healthy = view.capacity(
+            of: view.state.members.filter { !$0.isDraining && view.detector.isLive($0.id) && !view.isDegraded($0.id) })
         if healthy < replicas, !pending.contains(where: \.element.isJoint) {
             return "\(prefix) \(replicas) healthy nodes (currently \(healthy))"
         }
@@ -75,7 +74,7 @@ struct PolicyStatus {
                 "The policy changes from \(Self.words(map.policy)) to \(Self.words(wantedPolicy)) when the "
                     + "upgrade is finished (kv upgrade)")
         } else if let remark = wantedPolicy.remark(nodes: takers) {
-            notes.append(remark)
+            notes.append((view.isolatesZones ? "isolate_zones counts the nodes of a zone as one node. " : "") + remark)
         }
         if let pending = pendingChange(in: map, alarm: alarm) { notes.append(pending) }
         if view.state.policy == nil, isFileWeaker(than: map.policy) {
@@ -97,7 +96,7 @@ struct PolicyStatus {
     }
 
     /// The number of nodes that may hold replicas.
-    var takers: Int { view.state.members.count { !$0.isDraining } }
+    var takers: Int { view.capacity(of: view.state.members.filter { !$0.isDraining }) }
 
     private func isInForce(_ policy: ReplicationPolicy, in partition: Membership) -> Bool {
         !partition.isJoint && partition.members.count == min(policy.replicas, takers)

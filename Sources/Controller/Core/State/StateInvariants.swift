@@ -1,3 +1,4 @@
+import KVPlacement
 import KVProtocols
 
 /// Checks the state, the map, and the change of the map since the previous check.
@@ -5,7 +6,7 @@ struct StateInvariants {
     private var previous: ClusterMap?
 
     /// O(nodes) while the map is unchanged.
-    mutating func check(_ state: ControllerState, _ map: ClusterMap?) -> [String] {
+    mutating func check(_ state: ControllerState, _ map: ClusterMap?, isolatesZones: Bool = false) -> [String] {
         var violations: [String] = []
         func require(_ holds: Bool, _ violation: @autoclosure () -> String) {
             if !holds { violations.append(violation()) }
@@ -34,9 +35,12 @@ struct StateInvariants {
         guard let previous, previous.cluster == map.cluster else { return violations }
         require(map.epoch > previous.epoch, "the map changed without a higher epoch")
         require(map.level >= previous.level, "the cluster level decreased")
+        let isolation = ZoneIsolation(
+            map.nodes.map { PlacementNode(id: $0.id, zone: $0.zone).excludingSiblings(isolatesZones) })
         for (index, (old, new)) in zip(previous.partitions, map.partitions).enumerated() where old != new {
             require(new.epoch > old.epoch, "partition \(index) changed without a higher epoch")
             guard new.epoch == old.epoch + 1 else { continue }
+            require(isolation.allows(new.members, after: old), "partition \(index) got a second replica in a zone")
             let base = Set(new.previous ?? new.members)
             require(
                 base == Set(old.previous ?? old.members) || base == Set(old.members),

@@ -27,6 +27,7 @@ struct HeartbeatExchange: Sendable {
     let bond: ControllerBond
     let clock: NodeClock
     let logger: Logger
+    let copies = CopyGuard()
 
     /// The caller adds the state of the links, and the holdings if they are owed.
     func heartbeat(from report: CoreReport) -> Heartbeat {
@@ -54,12 +55,14 @@ struct HeartbeatExchange: Sendable {
         heartbeat.mapChecksum = report.map.map(bond.checksum)
         heartbeat.setAside = bond.setAside(now: now)
         if bond.isTrafficDue(now: now) { heartbeat.traffic = report.traffic }
+        copies.describe(in: &heartbeat, hasLink: !report.connected.isEmpty)
         return heartbeat
     }
 
     /// Call within a turn of the core.
     func apply(_ reply: HeartbeatReply, to core: NodeCore) -> Step {
         let cluster = core.cluster
+        if copies.isCopy { return .ignored }
         if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
         // A separate controller that still responds runs on a copy of its directory from before its retirement.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
@@ -79,6 +82,7 @@ struct HeartbeatExchange: Sendable {
         switch reply.verdict {
         case .welcome:
             bond.welcomed()
+            copies.confirm()
             // A controller that lost its state, or runs on an old copy, does not know why this node was rejected.
             if reply.mapEpoch.map({ $0 >= cluster.map?.epoch ?? 0 }) ?? true {
                 cluster.note(refusal: nil)
@@ -86,6 +90,7 @@ struct HeartbeatExchange: Sendable {
             }
             return .accepted
         case .refused:
+            if reply.isCopy == true { copies.rejectAsCopy() }
             if cluster.refusal != reply.reason {
                 logger.error("the controller rejected this node", metadata: ["reason": "\(reply.reason)"])
                 cluster.note(refusal: reply.reason)

@@ -33,7 +33,10 @@ final class RollbackGuard {
         (self.context, self.cluster, self.peers) = (context, cluster, peers)
         (history, marks) = (stored.history, PeerMarks(stored.peerMarks))
         let others = stored.map?.nodes.map(\.id).filter { $0 != cluster.me }
-        gate = StartGate(peers: cluster.level >= ClusterLevel.journalMarks ? others : nil, now: context.now)
+        let siblings = stored.map?.nodes.filter { context.settings.isolatesZones && $0.zone == context.settings.zone }
+        gate = StartGate(
+            peers: cluster.level >= ClusterLevel.journalMarks ? others : nil, siblings: Set(siblings?.map(\.id) ?? []),
+            now: context.now)
         for mark in stored.peerMarks { peers.links.remember(mark) }
         saveStart()
     }

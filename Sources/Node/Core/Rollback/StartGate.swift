@@ -11,18 +11,24 @@ struct StartGate {
     private let startedAt: UInt64
     /// A node that starts without a map has cast no votes, and below level 8 peers keep no marks.
     private let isExempt: Bool
+    private let siblings: Set<NodeID>
     private var pending: Set<NodeID>
     private var accepted: Set<NodeID> = []
     private var firstAcceptedAt: UInt64?
     private var isWelcome = false
 
-    /// - Parameter peers: those of the stored map; `nil` if the node need not be checked.
-    init(peers: [NodeID]?, now: UInt64) { (startedAt, isExempt, pending) = (now, peers == nil, Set(peers ?? [])) }
+    /// - Parameters:
+    ///   - peers: those of the stored map; `nil` if the node need not be checked.
+    ///   - siblings: peers on the same machine. They respond without a network, and are restored along with this node.
+    init(peers: [NodeID]?, siblings: Set<NodeID> = [], now: UInt64) {
+        (startedAt, isExempt, pending) = (now, peers == nil, Set(peers ?? []))
+        self.siblings = pending.isSubset(of: siblings) ? [] : siblings
+    }
 
     mutating func accept(by peer: NodeID, now: UInt64) {
         accepted.insert(peer)
         pending.remove(peer)
-        firstAcceptedAt = firstAcceptedAt ?? now
+        if !siblings.contains(peer) { firstAcceptedAt = firstAcceptedAt ?? now }
     }
 
     /// The controller has compared the journal position.
@@ -42,7 +48,7 @@ struct StartGate {
     /// The wait starts with the first response, so that it cannot run out while the node has no network.
     func allowsVotes(with peer: NodeID, now: UInt64) -> Bool {
         if isExempt { return true }
-        guard accepted.contains(peer), let firstAcceptedAt else { return false }
-        return isWelcome || pending.isEmpty || now >= firstAcceptedAt + Self.wait
+        guard accepted.contains(peer) else { return false }
+        return isWelcome || pending.isEmpty || now >= (firstAcceptedAt ?? now) + Self.wait
     }
 }

@@ -1,0 +1,54 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Reports partitions that could lose several replicas with one machine.
+struct ZoneReport {
+    let view: ClusterView
+
+    func reasons() -> [Reason] {
+        guard view.isolatesZones else { return [] }
+        var reasons: [Reason] = view.state.members.filter(\.zone.isEmpty).map {
+            Reason(
+                .nodeDegraded, "\($0.name) has no zone, which isolate_zones requires. Set its zone and restart it",
+                node: $0.name)
+        }
+        let crowded: Int = crowdedPartitions(by: \.zone)
+        guard crowded > 0 else { return reasons }
+        let message: String =
+            "Two replicas share a zone in \(Wording.partitions(crowded)), despite isolate_zones. Rebalancing "
+            + "separates them when all nodes are up. If there are fewer zones than replicas, add a zone"
+        reasons.append(Reason(.underReplicated, message))
+        return reasons
+    }
+
+    func notes() -> [String] {
+        var notes: [String] = []
+        if view.settings.isolatesZones, view.clusterMap != nil, !view.isolatesZones {
+            notes.append("isolate_zones takes effect when the upgrade is finished (kv upgrade)")
+        }
+        // Only a note, because containers and NAT can give different machines one address.
+        let shared: Int = crowdedPartitions { Self.remoteHost(of: $0.address) }
+        if shared > 0 {
+            notes.append(
+                "Two replicas are on nodes that advertise the same host in \(Wording.partitions(shared)). If these "
+                    + "nodes share a machine, give them the same zone and set cluster.isolate_zones")
+        }
+        return notes
+    }
+
+    private func crowdedPartitions(by place: (NodeRecord) -> String) -> Int {
+        let nodes: [PlacementNode] = view.state.members.map {
+            PlacementNode(id: $0.id, zone: place($0)).excludingSiblings(true)
+        }
+        guard let map = view.clusterMap, ZoneIsolation.count(nodes.map(\.zone)) < nodes.count else { return 0 }
+        let isolation = ZoneIsolation(nodes)
+        return map.partitions.count { isolation.isCrowded($0.members) || isolation.isCrowded($0.previous ?? []) }
+    }
+
+    /// Empty for a loopback address.
+    private static func remoteHost(of address: String) -> String {
+        let host = String(address[..<(address.lastIndex(of: ":") ?? address.endIndex)])
+        return host.hasPrefix("127.") || host == "localhost" || host == "[::1]" ? "" : host
+    }
+}

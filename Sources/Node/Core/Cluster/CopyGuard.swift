@@ -1,0 +1,42 @@
+import KVProtocols
+import KVSystem
+import Synchronization
+
+/// Tracks whether this process is known to be its node, or may be a copy of one that is still running
+/// (docs/protocol.md, "Copies").
+final class CopyGuard: Sendable {
+    private struct State {
+        var isConfirmed: Bool = false
+        var isCopy: Bool = false
+        var areLinksSuspended: Bool = false
+    }
+
+    private let state = Mutex(State())
+
+    var isCopy: Bool { state.locked { $0.isCopy } }
+
+    func confirm() { state.locked { $0.isConfirmed = true } }
+    func rejectAsCopy() { state.locked { $0.isCopy = true } }
+
+    /// - Parameter hasLink: a link includes a connection from the peer to the node's address, which no copy receives.
+    func describe(in heartbeat: inout Heartbeat, hasLink: Bool) {
+        if hasLink { confirm() }
+        let current: State = state.locked { $0 }
+        if !current.isConfirmed, heartbeat.mapEpoch > 0 { heartbeat.isUnconfirmed = true }
+        if current.isCopy { heartbeat.isCopy = true }
+    }
+
+    /// Call after each heartbeat. Without a controller the links resume, because electing one may need them.
+    /// - Parameter reply: `nil` if there was none.
+    /// - Returns: the identity to show to peers, if it changes. One without a cluster has no links.
+    func linkIdentity(_ identity: NodeIdentity, after reply: HeartbeatReply?) -> NodeIdentity? {
+        state.locked { state in
+            let suspends: Bool = state.isCopy || reply?.suspendsLinks == true && reply?.cluster == identity.cluster
+            guard suspends != state.areLinksSuspended else { return nil }
+            state.areLinksSuspended = suspends
+            var shown: NodeIdentity = identity
+            if suspends { shown.cluster = 0 }
+            return shown
+        }
+    }
+}

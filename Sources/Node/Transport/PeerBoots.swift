@@ -1,0 +1,38 @@
+/// Decides by boot counters which of a peer's processes may connect.
+///
+/// Any process on a copy of the peer's data directory can call with a higher counter. So only the cluster map, and the
+/// process that responds at the peer's address, raise the counter permanently.
+struct PeerBoots {
+    enum Objection {
+        case rolledBack
+        /// Another process of the peer is connected.
+        case duplicate
+    }
+
+    private(set) var confirmed: UInt64
+    /// Includes the counters of callers.
+    private(set) var highest: UInt64
+
+    init(_ boot: UInt64) { (confirmed, highest) = (boot, boot) }
+
+    /// - Parameters:
+    ///   - reached: the boot counter on the established connection to the peer's address.
+    ///   - hasOtherCaller: whether a connection from another host is established.
+    func objection(toCaller boot: UInt64, reached: UInt64?, hasOtherCaller: Bool) -> Objection? {
+        guard boot >= highest else { return .rolledBack }
+        guard let reached else { return nil }
+        return boot > reached || hasOtherCaller ? .duplicate : nil
+    }
+
+    mutating func accept(caller boot: UInt64) { highest = max(highest, boot) }
+
+    /// Records the process at the peer's address.
+    /// - Returns: `false` if it was rolled back.
+    mutating func reach(_ boot: UInt64) -> Bool {
+        guard boot >= confirmed else { return false }
+        self = PeerBoots(boot)
+        return true
+    }
+
+    mutating func learn(fromMap boot: UInt64) { (confirmed, highest) = (max(confirmed, boot), max(highest, boot)) }
+}
