@@ -62,7 +62,9 @@ package struct EmbeddedService: ControllerService {
 
     package func snapshot() async -> StateDocument {
         let active = await controller.active()
-        guard let source = active == nil ? await controller.standby() : active else { return emptyState }
+        guard let source = active == nil ? await controller.standby() : active else {
+            return emptyState(obstacle: await controller.foundingObstacle)
+        }
         var state = await source.snapshot()
         let map = await source.clusterMap
         state.health.controllerNodes = map?.system?.members.compactMap { map?.node($0)?.name }.sorted()
@@ -71,12 +73,14 @@ package struct EmbeddedService: ControllerService {
     }
 
     /// The node has no cluster map yet, or its separate controller is down.
-    private var emptyState: StateDocument {
+    private func emptyState(obstacle: String?) -> StateDocument {
         let map = directory.status.map
+        let advice: String =
+            obstacle ?? "Start the other nodes: a new cluster needs all of them. If most nodes of an existing cluster "
+            + "have lost their data, run kv recover"
         let reason =
             map == nil
-            ? "\(own.name) has no cluster map and has found no controller. Start the other nodes: a new cluster needs "
-                + "all of them. If most nodes of an existing cluster have lost their data, run kv recover."
+            ? "\(own.name) has no cluster map and has found no controller. \(advice)."
             : "\(own.name) cannot reach the controller, so the state of the cluster is unknown."
         var health = HealthDocument(
             verdict: map == nil ? .starting : .degraded, reasons: [reason], notes: [], cluster: cluster,
