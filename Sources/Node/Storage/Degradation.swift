@@ -55,14 +55,16 @@ struct Degradation {
 
     /// Compares the free bytes with the reserve. The disk stays low until a quarter more than the reserve is free.
     mutating func noteRoom(_ bytes: UInt64, reserve: UInt64) {
-        if bytes < reserve {
+        let needed = reserve + reserve / 4
+        if bytes < (lowDegradation == nil ? reserve : needed) {
             lowDegradation = StorageError(
                 .full,
                 """
-                the disk is nearly full: \(bytes >> 20) MiB are free, and \(reserve >> 20) MiB are reserved for \
-                deletes and repairs; free some space, delete keys, or lower limits.disk_reserve_bytes
+                the disk is nearly full: \(bytes >> 20) MiB are free, and writes resume at \
+                \((needed + (1 << 20) - 1) >> 20) MiB because of the reserve for deletes and repairs; free some space, \
+                delete keys, or lower limits.disk_reserve_bytes
                 """, path: path)
-        } else if bytes >= reserve + reserve / 4 {
+        } else {
             lowDegradation = nil
         }
     }

@@ -44,6 +44,13 @@ import Testing
         #expect(isLow == [false, true, true, false, false])
     }
 
+    @Test func `a low disk reports its current free space and the amount that it needs`() {
+        var degradation = Degradation(path: "data")
+        for megabytes: UInt64 in [37, 159] { degradation.noteRoom(megabytes << 20, reserve: 128 << 20) }
+        let message = degradation.reason(isBallastShort: false)?.message
+        #expect(message?.contains("159 MiB are free, and writes resume at 160 MiB") == true)
+    }
+
     @Test func `the disk is not merely low if the journal fails, or a flush fails for another reason`() {
         var degradation = Degradation(path: "data")
         #expect(degradation.isDiskLow(isBallastShort: true))

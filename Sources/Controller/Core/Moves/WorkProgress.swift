@@ -32,7 +32,9 @@ struct WorkProgress {
         }
         let elapsed = max(0, now - work.startedAt)
         let rest = max(0, Double(total) - done)
-        let estimate = done > 0 ? rest * Double(elapsed) / done : .infinity
+        // Work that waits, for example for disk space, has no foreseeable end.
+        let isWaiting = left > 0 && !map.partitions.contains(where: work.includes)
+        let estimate = done > 0 && !isWaiting ? rest * Double(elapsed) / done : .infinity
         return PartitionsDocument.Work(
             kind: work.kind.rawValue, node: work.name.isEmpty ? nil : work.name, partitions: total,
             partitionsLeft: left, keys: keys, bytes: bytes, runningMs: elapsed,

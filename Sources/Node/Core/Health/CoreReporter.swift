@@ -23,7 +23,8 @@ struct CoreReporter {
             leaders: core.replicas.partitions.map(core.operations.leader), connected: core.peers.connected.sorted(),
             isLeaving: core.shutdown.hasBegun, operations: core.operations.count, counters: Self.counters(core),
             traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading,
-            latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups })
+            latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups },
+            aftermath: core.auditor.aftermath)
     }
 
     /// The node's map and replicas, for a recovery of the cluster.

@@ -27,7 +27,31 @@ extension CoreReport {
                     "records_corrupt",
                     "\(records) awaiting repair from another replica; if this persists, check the disk"))
         }
+        return reasons + aftermathReasons
+    }
+
+    private var aftermathReasons: [HealthReason] {
+        func replicas(_ count: Int) -> String { count == 1 ? "1 replica" : "\(count) replicas" }
+        var reasons: [HealthReason] = []
+        if case let count = aftermath.checking.count, count > 0 {
+            reasons.append(
+                HealthReason(
+                    "replicas_checking", "checking \(replicas(count)) because others were corrupt: check the disk"))
+        }
+        if case let count = aftermath.rebuilding.count, count > 0 {
+            reasons.append(HealthReason("replicas_rebuilding", "rebuilding \(replicas(count)) after corruption"))
+        }
         return reasons
+    }
+
+    /// - Parameter oldData: the directories with data that the node has moved aside.
+    func health(oldData: [String]?) -> Heartbeat.Health {
+        var health = health
+        guard failure == nil, degradation?.code == .full, let oldData, !oldData.isEmpty else { return health }
+        health.reasons[0] +=
+            ". The node's previous data in \(oldData.joined(separator: ", ")) takes space that a rebuild may need: "
+            + "move it to another disk, or delete it after you have verified that no data is missing"
+        return health
     }
 
     var health: Heartbeat.Health {

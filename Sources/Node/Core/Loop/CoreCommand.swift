@@ -60,6 +60,7 @@ struct CoreReport: Sendable {
     var system: Heartbeat.Leading?
     var latency = StorageLatency()
     var backupScans = 0
+    var aftermath = CorruptionAftermath()
 }
 
 /// Counters since the start of the process.

@@ -14,6 +14,7 @@ final class Auditor {
     private(set) var quarantines: UInt64 = 0
     private(set) var damagedRecords: UInt64 = 0
     private(set) var lastScrub: ScrubPass?
+    private(set) var aftermath = CorruptionAftermath()
 
     init(context: CoreContext, replicas: Replicas) {
         (self.context, self.replicas, scheduler) = (context, replicas, AuditScheduler(clock: context.clock))
@@ -87,7 +88,10 @@ final class Auditor {
         replicas.step(partition, .beginAudit(isUrgent: restarts))
     }
 
-    func plan() { scheduler.plan(replicas.all.lazy.map { ($0.partition, $0.machine.auditWork) }) }
+    func plan() {
+        if !aftermath.isIdle { followQuarantines() }
+        scheduler.plan(replicas.all.lazy.map { ($0.partition, $0.machine.auditWork) })
+    }
 
     func advance(isCalm: Bool) {
         guard !scheduler.isIdle, context.storage.failure == nil else { return }
@@ -110,16 +114,29 @@ final class Auditor {
         }
         guard replica.machine.isQuarantined else {
             if quarantined.remove(partition) != nil {
+                aftermath.noteQuarantineEnded(partition)
                 logger.notice("quarantine ended", metadata: ["kv.partition": "\(partition)"])
             }
             return false
         }
         guard quarantined.insert(partition).inserted else { return false }
         quarantines += 1
+        aftermath.noteQuarantine(now: context.now)
         logger.error(
             "replica quarantined: its records differ from its digest", metadata: ["kv.partition": "\(partition)"])
         return true
     }
 
-    func forgetQuarantines() { quarantined = [] }
+    /// The scrub would take hours to find the other corrupt replicas of a large node.
+    private func followQuarantines() {
+        let trusted = replicas.all.lazy.filter { $0.machine.isMember && !$0.machine.isQuarantined }
+        for partition in aftermath.takeChecks(of: trusted.map(\.partition)) { audit(partition, isUrgent: true) }
+        aftermath.update { [replicas] partition in
+            replicas[partition].map { !$0.machine.isQuarantined && $0.machine.auditWork != .none } == true
+        } isMoving: { [replicas] partition in
+            replicas[partition].map { $0.machine.isMember && $0.machine.state.membership.isJoint } == true
+        }
+    }
+
+    func forgetQuarantines() { (quarantined, aftermath) = ([], CorruptionAftermath()) }
 }

@@ -1,0 +1,35 @@
+import KVProtocols
+
+/// Tracks the work that follows quarantines, during which a node must not be reported as healthy.
+struct CorruptionAftermath {
+    /// Two quarantines within this many milliseconds suggest that the whole backend is affected.
+    private static let window: UInt64 = 3_600_000
+
+    /// The replicas that are being audited because others were corrupt.
+    private(set) var checking: Set<PartitionID> = []
+    /// The replicas that were wiped after a quarantine, and are not complete yet.
+    private(set) var rebuilding: Set<PartitionID> = []
+    private var lastQuarantineAt: UInt64?
+    private var isCheckDue = false
+
+    var isIdle: Bool { !isCheckDue && checking.isEmpty && rebuilding.isEmpty }
+
+    mutating func noteQuarantine(now: UInt64) {
+        guard checking.isEmpty else { return }
+        if let last = lastQuarantineAt, now < last + Self.window { isCheckDue = true }
+        lastQuarantineAt = now
+    }
+
+    mutating func noteQuarantineEnded(_ partition: PartitionID) { rebuilding.insert(partition) }
+
+    /// Returns the replicas whose audit has to start now.
+    mutating func takeChecks(of replicas: @autoclosure () -> [PartitionID]) -> [PartitionID] {
+        guard exchange(&isCheckDue, with: false) else { return [] }
+        (checking, lastQuarantineAt) = (Set(replicas()), nil)
+        return checking.sorted()
+    }
+
+    mutating func update(isAuditing: (PartitionID) -> Bool, isMoving: (PartitionID) -> Bool) {
+        (checking, rebuilding) = (checking.filter(isAuditing), rebuilding.filter(isMoving))
+    }
+}

@@ -1,0 +1,45 @@
+import KVProtocols
+import KVReplication
+import Testing
+
+@testable import KVNode
+
+@Suite struct CorruptionAftermathTests {
+    private let all = [PartitionID(1), PartitionID(2)]
+
+    @Test func `a second quarantine within an hour has all replicas checked, once`() {
+        var aftermath = CorruptionAftermath()
+        let checks = [0, 3_600_000, 3_600_001, 3_600_002, 3_600_003].map { (now: UInt64) in
+            aftermath.noteQuarantine(now: now)
+            return aftermath.takeChecks(of: all)
+        }
+        #expect(checks == [[], [], all, [], []])
+        aftermath.update(isAuditing: { $0 == all[0] }, isMoving: { _ in false })
+        #expect(aftermath.checking == [all[0]])
+        aftermath.update(isAuditing: { _ in false }, isMoving: { _ in false })
+        #expect(aftermath.isIdle)
+    }
+
+    @Test func `a node reports its rebuild until the move has ended`() throws {
+        let node = try SteppedCore(members: [1, 2, 3])
+        func codes(after input: Input) -> [String] {
+            node.core.replicas.step(SteppedCore.partition, input)
+            node.run(for: 100)
+            return node.core.report().storageReasons.map(\.code)
+        }
+        let members = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
+        let evicting = try #require(members.moving(to: [NodeID(2), NodeID(3)]))
+        let rejoining = try #require(evicting.finishingMove().moving(to: members.members))
+        #expect(codes(after: .corrupt) == ["replica_quarantined"])
+        #expect(codes(after: .membership(evicting)) == ["replica_quarantined"])
+        #expect(codes(after: .membership(rejoining)) == ["replicas_rebuilding"])
+        #expect(codes(after: .membership(rejoining.finishingMove())) == [])
+    }
+
+    @Test func `a full disk names the old data that takes its space`() throws {
+        var report = try SteppedCore().core.report()
+        #expect(report.health(oldData: ["/data/.kv-old-lmdb"]).reasons == [])
+        report.degradation = StorageError(.full, "the disk is nearly full")
+        #expect(report.health(oldData: ["/data/.kv-old-lmdb"]).reasons.first?.contains(".kv-old-lmdb takes") == true)
+    }
+}
