@@ -78,7 +78,10 @@ extension Routes {
                 "/redis/describe", label: "page", access: .reading(orChanging: .read), inputs: [.post: .body],
                 respond: DescribeEndpoint.respond),
             .alive, .version, .whoAmI, .description,
-            .get("/readyz", access: .nothing) { _ in try JSON.response(StatusDocument(status: "ready")) },
+            .get("/readyz", access: .nothing) { _ in
+                if let reason = await service.unreadiness() { throw Problem.serviceUnavailable("not_ready", reason) }
+                return try JSON.response(StatusDocument(status: "ready"))
+            },
             .get("/metrics") { request in
                 let health = await service.location() == .here ? await service.health() : nil
                 return ControllerFigures.response(health, request.metrics)

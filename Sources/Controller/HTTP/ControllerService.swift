@@ -10,6 +10,8 @@ package protocol ControllerService: Sendable {
     func location() async -> ControllerLocation
     /// Whether a request that finds no controller should wait for a takeover.
     var expectsController: Bool { get }
+    /// Why the node that owns this port cannot serve requests; `nil` if it can, or if this is a separate controller.
+    func unreadiness() async -> String?
 
     /// In decimal; `nil` before the first map. Any request can ask for it, so it must be cheap.
     func clusterID() async -> String?
@@ -70,6 +72,7 @@ package protocol ControllerService: Sendable {
 
 extension ControllerService {
     package var expectsController: Bool { false }
+    package func unreadiness() async -> String? { nil }
 }
 
 extension Controller: ControllerService {

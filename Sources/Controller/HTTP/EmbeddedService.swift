@@ -12,18 +12,22 @@ package struct EmbeddedService: ControllerService {
     private let cluster: String
     private let own: NodeEndpoint
     private let applyRevocations: @Sendable (TokenLedger) -> Void
+    private let nodeUnreadiness: @Sendable () async -> String?
 
     /// - Parameter own: this node, with the address for key operations.
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
     package init(
         _ controller: EmbeddedController, directory: ControllerDirectory, cluster: String, own: NodeEndpoint,
-        applyRevocations: @escaping @Sendable (TokenLedger) -> Void
+        applyRevocations: @escaping @Sendable (TokenLedger) -> Void,
+        unreadiness: @escaping @Sendable () async -> String?
     ) {
-        self.applyRevocations = applyRevocations
+        (self.applyRevocations, nodeUnreadiness) = (applyRevocations, unreadiness)
         (self.controller, self.directory, self.cluster, self.own) = (controller, directory, cluster, own)
     }
 
     package var expectsController: Bool { directory.expectsController }
+
+    package func unreadiness() async -> String? { await nodeUnreadiness() }
 
     package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
 

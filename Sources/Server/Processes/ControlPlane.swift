@@ -55,7 +55,11 @@ final class ControlPlane: Sendable {
         let service = EmbeddedService(
             controller, directory: directory, cluster: cluster.name,
             own: NodeEndpoint(name: node.name, address: node.advertise.description),
-            applyRevocations: { ledger in security.access?.applyRevocations(of: ledger) })
+            applyRevocations: { ledger in security.access?.applyRevocations(of: ledger) },
+            unreadiness: {
+                let status = await host.status()
+                return status.isReady ? nil : "\(status.name): " + status.reasons.joined(separator: "; ")
+            })
         return [
             ControlPort(controller: controller) { [cluster] loops in
                 cluster.controlServer(service, on: port.listen, security, memory, loops, logger) {

@@ -15,6 +15,7 @@ final class ScriptedController: ControllerService {
         var age = 0
         var audited: [AuditRecord] = []
         var obstacle: String?
+        var unreadiness: String?
         /// Each is reported once, except the last.
         var locations: [ControllerLocation] = [.here]
     }
@@ -31,6 +32,8 @@ final class ScriptedController: ControllerService {
     // MARK: - State
 
     var expectsController: Bool { true }
+
+    func unreadiness() async -> String? { script.withLock { $0.unreadiness } }
 
     func location() async -> ControllerLocation {
         script.withLock { $0.locations.count > 1 ? $0.locations.removeFirst() : $0.locations[0] }

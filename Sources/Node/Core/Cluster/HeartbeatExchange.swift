@@ -54,6 +54,7 @@ struct HeartbeatExchange: Sendable {
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
         heartbeat.mapChecksum = report.map.map(bond.checksum)
         heartbeat.setAside = bond.setAside(now: now)
+        if heartbeat.setAside != nil { heartbeat.health = report.health(oldData: heartbeat.setAside) }
         if bond.isTrafficDue(now: now) { heartbeat.traffic = report.traffic }
         copies.describe(in: &heartbeat, hasLink: !report.connected.isEmpty)
         return heartbeat
