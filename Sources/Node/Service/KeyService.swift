@@ -100,7 +100,7 @@ public final class KeyService: Sendable {
     }
 
     /// Like `submit`, for callers that can wait.
-    /// - Parameter allowsAnyExpiry: lifts the limit on a put's TTL, so that a restore can write any time that Redis can.
+    /// - Parameter allowsAnyExpiry: lifts the limit on a put's TTL, which Redis keys in a restore can exceed.
     /// - Parameter isTraced: whether to report when each replica stored a write, which only the leader can do.
     package func execute(
         _ operation: Operation, keepsExpiry: Bool = false, allowsAnyExpiry: Bool = false, isTraced: Bool = false,

@@ -77,7 +77,9 @@ class KeyTests(ReplaceCase):
 
     def test_a_put_accepts_any_expiry_time(self):
         def status(query, media_type="text/plain"):
-            return request(self.target.http["controller"], "PUT", f"/kv/k?{query}", {"Content-Type": media_type}, b"v")[0]
+            return request(self.target.http["controller"], "PUT", f"/kv/k?{query}", {"Content-Type": media_type}, b"v")[
+                0
+            ]
 
         self.assertLess(status(f"expires_at={2**63 - 1}"), 300)
         for query in ("expires_at=0", f"expires_at={2**63}", "expires_at=1&ttl=1"):

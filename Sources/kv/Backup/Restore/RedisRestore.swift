@@ -61,7 +61,8 @@ final class RedisRestore {
     }
 
     func pauseAll() async throws {
-        guard target.hasFullLevel else { return }
+        // A binary without the Redis trait has no marker.
+        guard target.hasFullLevel, !pause.marker.isEmpty else { return }
         let names: [String] = databases.filter { isWhole($0) && ($1.isCertain || mode == .replace) }.keys.sorted()
         for name in names where databases[name]?.isCertain == true {
             Output.note("\(Self.title(name)) returns LOADING until the restore has finished; if it stops, run it again")
