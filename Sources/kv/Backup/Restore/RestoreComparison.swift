@@ -1,5 +1,6 @@
 import KVProtocols
 import KVServer
+import KVSnapshot
 
 /// Compares the target with the snapshot, before a restore and after it.
 struct RestoreComparison {
