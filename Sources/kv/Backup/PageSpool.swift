@@ -1,4 +1,5 @@
 import Foundation
+import KVProtocols
 import KVSnapshot
 
 /// Holds the pages of one partition until it is complete: the first 32 MiB in memory, and the rest in a temporary file.
@@ -26,7 +27,15 @@ final class PageSpool {
 
     func write(to writer: inout SnapshotWriter) throws {
         try replay { page in
-            for entry in try BackupPage(page).records() { try writer.add(entry.key, entry.record) }
+            for entry in try BackupPage(page).records() {
+                try writer.add(entry.key, entry.record)
+                guard RedisRecord.job(inRoot: entry.record.value ?? []) != nil,
+                    let record = RedisRecord(ImportEntry(entry)), record.role == .root
+                else { continue }
+                Output.note(
+                    "warning: \(RedisRestore.title(record.database)) is being restored, so it is incomplete in this "
+                        + "snapshot; finish the restore and save again")
+            }
         }
     }
 
