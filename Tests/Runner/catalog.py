@@ -62,6 +62,11 @@ def cluster_seeds(count: int) -> str:
     return f"KV_SIM_SEEDS=$seed...$((seed + {count - 1})) {shlex.join(command)}"
 
 
+def backup_seeds(count: int) -> str:
+    command = system("", "Backup", only="test_property.py").command(Options())
+    return f"TEST_SEED=$seed TEST_BACKUP_SEEDS={count} {shlex.join(command)}"
+
+
 def backends(name: str, groups: str, **more) -> Swift:
     return Swift(name=name, groups=groups, target="KVBackendsTests", **more)
 
@@ -161,6 +166,7 @@ LONG = [
     long("upgrade", "make upgrade-test"),
     *(long(target, f"make {target} SEED=$seed") for target in ("nemesis", "ha-faults", "app-faults", "redis-long")),
     long("limits", "make limits"),
+    long("backup-seeds", backup_seeds(200)),
     long("cluster-seeds-long", cluster_seeds(3000)),
     *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),
     system("embedded-faults", "Embedded", "faults", omit="test_operation.py", minutes=60),
