@@ -86,9 +86,15 @@ package final class AuditedRequest {
             if !isForwarded, response.status.kind == .successful { await record(isCertain: true) }
             return response
         } catch {
-            if (error as? Problem).map({ $0.outcome == .unknown }) ?? true { await record(isCertain: false) }
+            if mayTakeEffect(despite: error) { await record(isCertain: false) }
             throw error
         }
+    }
+
+    private func mayTakeEffect(despite error: any Error) -> Bool {
+        guard let problem = error as? Problem else { return true }
+        // A token with a prefix may not raise the version floor, but its restore continues without that.
+        return problem.outcome == .unknown || action == "snapshot.restore" && problem.status == .forbidden
     }
 
     /// The endpoint rejects a malformed query.

@@ -31,7 +31,7 @@ class Certificates(Case):
             for path in ("/kv/key", "/keys", "/backup", "/metrics", "/map", "/events", "/join?name=new"):
                 self.assertEqual([certificates.status(port, tls, path) for tls in (removed, spare)], [403, 403], path)
         with certificates.connect(cluster.control["worker1"], removed) as connection:
-            self.assertEqual(certificates.ask(connection, "/health"), (200, '{"cluster":""}'))
+            self.assertEqual(certificates.ask(connection, "/health"), (200, '{"cluster":""}\n'))
 
     def test_the_ca_is_replaced_without_a_restart(self):
         cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
@@ -129,3 +129,9 @@ class Administration(Case):
         self.assertEqual(logs.count("NOTICE audit "), 6)
         self.assertNotIn(secret, logs + self.kv("events"))
         self.assertIn("prefix=\\u{a}<b>", self.kv("events"))
+
+        limited = self.kv("security", "add", "limited", "--rights", "write", "--prefix", "k", "--timeout", "60s")
+        request(
+            cluster.http[other], "POST", "/restore/floor?partition=0&counter=1", {"Authorization": f"Bearer {limited}"}
+        )
+        self.until(lambda: "snapshot.restore by the token limited" in self.kv("events"), "the restore without a floor")
