@@ -55,15 +55,8 @@ import Testing
         #expect(events == ["completion"])
     }
 
-    /// The journal is never stepped, so neither transaction can be committed.
-    @Test func `a large transaction has a longer timeout`() throws {
-        let node = try SteppedCore()
-        let host = node.makeHost()
-        var ended: [Int] = []
-        for bytes in [1, 500_000] { host.submit(.all(.put("key\(bytes)", bytes: bytes))) { _ in ended.append(bytes) } }
-        node.skip(10_500, syncs: false)
-        #expect(ended == [1])
-        node.skip(500, syncs: false)
-        #expect(ended == [1, 500_000])
+    @Test func `a large transaction has a longer timeout`() {
+        #expect(LeadershipHost.timeout(of: .all(.put("a", bytes: 1))) == 10_000)
+        #expect(LeadershipHost.timeout(of: .all(.put("a", bytes: 250_000), .put("b", bytes: 250_000))) == 11_000)
     }
 }

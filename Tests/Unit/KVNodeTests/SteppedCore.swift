@@ -10,7 +10,7 @@ import Synchronization
 @testable import KVNode
 @testable import KVStorage
 
-/// The core of a node that is the only replica of partition 0. Its clock and its storage run only when a test steps them.
+/// The core of a node with one partition. Its clock and its storage run only when a test steps them.
 final class SteppedCore {
     private struct Silence: PeerLinks {
         func send(_ messages: [PeerMessage], to node: NodeID) {}
@@ -66,9 +66,9 @@ final class SteppedCore {
     }
 
     /// Takes one turn, after this many milliseconds.
-    func skip(_ milliseconds: UInt64, syncs: Bool = true) {
+    func skip(_ milliseconds: UInt64) {
         shared.milliseconds.add(milliseconds, ordering: .relaxed)
-        if syncs { storage.journal.runWhileBusy() }
+        storage.journal.runWhileBusy()
         core.turn(shared.events.withLock { exchange(&$0, with: []) }.map { .storage($0) })
     }
 

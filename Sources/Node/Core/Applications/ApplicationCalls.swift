@@ -100,7 +100,7 @@ final class ApplicationCalls {
         }
     }
 
-    func lose(_ peer: NodeID) { abandon(isLeaderLost: true) { $0.node == peer } }
+    func lose(_ peer: NodeID, wasLeaving: Bool) { abandon(isLeaderLost: !wasLeaving) { $0.node == peer } }
     func end() { abandon(isLeaderLost: false) { _ in true } }
 
     private func send(_ request: [UInt8], _ call: Call) {

@@ -53,16 +53,20 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
 
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
         guard isCurrent else { return completion(.refused(.notLeader(leader: nil))) }
-        var bytes = 0
-        if case .transaction(let transaction) = operation {
-            for case .put(_, let value, _, _) in transaction.then { bytes += value.count }
-        }
         operations.begin(
-            partition, operation, deadline: now + Self.operationTimeout + UInt64(bytes / Self.bytesPerMillisecond),
+            partition, operation, deadline: now + Self.timeout(of: operation),
             from: .application(ballot) { [self] outcome in
                 hasNews = true
                 completion(outcome)
             })
+    }
+
+    static func timeout(of operation: Operation) -> UInt64 {
+        var bytes = 0
+        if case .transaction(let transaction) = operation {
+            for case .put(_, let value, _, _) in transaction.then { bytes += value.count }
+        }
+        return operationTimeout + UInt64(bytes / bytesPerMillisecond)
     }
 
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {

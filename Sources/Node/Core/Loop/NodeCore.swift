@@ -224,11 +224,12 @@ final class NodeCore {
             shutdown.publishLeavers()
             if shutdown.hasBegun { peers.post(Notice.leaving.message, to: node) }
         case .disconnected(let node):
+            let wasLeaving = peers.leavers.contains(node)
             peers.disconnect(node, isStopping: shutdown.hasBegun, now: context.now)
             inbox.discard(from: node)
             replicas.lose(node)
             operations.lose(node)
-            requests.lose(node)
+            requests.lose(node, wasLeaving: wasLeaving)
             shutdown.publishLeavers()
         case .received(let node, let messages):
             for message in messages { receive(message, from: node) }

@@ -60,9 +60,9 @@ final class PeerRequests {
         calls.expireOverdue()
     }
 
-    func lose(_ peer: NodeID) {
+    func lose(_ peer: NodeID, wasLeaving: Bool) {
         questions.lose(peer)
-        calls.lose(peer)
+        calls.lose(peer, wasLeaving: wasLeaving)
     }
 
     func end() {

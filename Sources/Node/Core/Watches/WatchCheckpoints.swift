@@ -1,7 +1,7 @@
 /// The encoded cursors that short watch IDs refer to, from this node's watches and those of its peers. They are kept in
 /// memory only, because a missing one merely causes a reset.
 ///
-/// The checkpoints of read-only tokens have odd numbers and their own pool, so they cannot evict those of other clients.
+/// The checkpoints of read-only tokens have odd numbers and their own pool, so they cannot evict those of others.
 struct WatchCheckpoints {
     private struct Pool {
         /// Also bounds the number of entries, if they are tiny.

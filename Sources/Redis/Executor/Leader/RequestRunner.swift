@@ -6,7 +6,7 @@ package import KVRedisCommands
 struct RequestRunner {
     /// The reply to a request that writes is stored in a deduplication record. A pop of the longest element must fit.
     static let storedReplyBytes = 9 << 20
-    /// A request under which a leader has failed may have exhausted that node's memory, so its budget is divided by this.
+    /// Divides the memory budget of a request under which a leader has failed, perhaps for lack of memory.
     private static let cautionFactor: Int = 8
 
     let keyspace: Keyspace
