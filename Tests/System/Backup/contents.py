@@ -7,6 +7,7 @@ import urllib.parse
 
 from harness.http import Rejected, request
 from harness.resp import Connection, Error
+from harness.waiting import eventually
 
 DATABASES = ("redis", "other")
 MAGIC = b"\xffkvredis\x01"
@@ -130,10 +131,18 @@ class Writer:
 def records(cluster, prefix=""):
     """The value and the expiry time of each stored key."""
     found, query = {}, {"prefix": prefix, "limit": 1000, "values": "true"}
+
+    def complete_page():
+        try:
+            page = cluster.ask("/keys?" + urllib.parse.urlencode(query), cluster.nodes[0])
+        except Rejected as error:
+            if error.status != 503:
+                raise
+            return None
+        return None if page["incomplete"] else page
+
     while query.get("cursor", "") is not None:
-        page = cluster.ask("/keys?" + urllib.parse.urlencode(query, quote_via=urllib.parse.quote))
-        if page["incomplete"]:
-            continue
+        page = eventually(complete_page, "all partitions are listed")
         for entry in page["keys"]:
             value = base64.b64decode(entry["value"]) if entry.get("encoding") else entry["value"].encode()
             found[entry["key"]] = (value, entry.get("expires_at"))

@@ -20,7 +20,7 @@ class PropertyTests(BackupCase):
     def test_random_data_is_restored_into_an_empty_cluster_and_over_a_changed_one(self):
         seeds = range(FIRST_SEED, FIRST_SEED + SEEDS)
         for start in seeds[::SEEDS_PER_CLUSTER]:
-            with self.mixed(3, 4, start) as source, self.mixed(1, 3, start // SEEDS_PER_CLUSTER) as target:
+            with self.mixed(3, 4, start) as source, self.mixed(1, 2, start // SEEDS_PER_CLUSTER) as target:
                 for seed in range(start, min(start + SEEDS_PER_CLUSTER, seeds.stop)):
                     with self.subTest(seed=seed):
                         self.check(random.Random(seed), source, target)

@@ -135,7 +135,7 @@ class RedisTests(ReplaceCase):
         self.assertIn("{redis}0/extra", records(self.target))
         self.redis.send(["MGET", "text", "extra"])
         self.assertIn("was interrupted", self.kv(f"{RESTORE} --overwrite a.kvsnap", 1))
-        self.kv("kv put plain 1; kv snapshot save half.kvsnap")
+        self.assertIn("is being restored", self.kv("kv put plain 1; kv snapshot save half.kvsnap"))
         self.kv(f"{REPLACE} a.kvsnap")
         self.assertEqual(self.redis.read(), [b"saved", None])
         self.assertEqual(blocked.read(), ITEMS[-1])

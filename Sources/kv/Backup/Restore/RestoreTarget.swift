@@ -35,16 +35,23 @@ struct RestoreTarget: Sendable {
     func scan(_ prefix: [UInt8], _ visit: ([Stored]) async throws -> Void) async throws {
         let text = String(decoding: prefix, as: UTF8.self)
         var cursor: String?
+        var limit: Int = List.pageLength
         repeat {
-            let path: String = options.query(
-                "/keys", [("prefix", text), ("limit", "1000"), ("cursor", cursor), ("values", "true")])
             let page: KeysDocument = try await Retry(for: .seconds(60)).run {
                 "cannot compare the cluster with the snapshot: \($0). Check `kv status`, and run the same command again"
             } _: {
+                let asked: Int = limit
+                // A page of large values may never arrive in time over a slow link, so a retry asks for less.
+                limit = max(asked / 10, 1)
+                let path: String = options.query(
+                    "/keys", [("prefix", text), ("limit", String(asked)), ("cursor", cursor), ("values", "true")])
                 let page = try await client.document(path, as: KeysDocument.self)
-                if page.incomplete.isEmpty { return page }
-                throw CommandFailure(
-                    .noQuorum, "\(counted(page.incomplete.count, "partition")) could not be listed", isTransient: true)
+                guard page.incomplete.isEmpty else {
+                    let cause: String = "\(counted(page.incomplete.count, "partition")) could not be listed"
+                    throw CommandFailure(.noQuorum, cause, isTransient: true)
+                }
+                limit = min(asked + asked / 4 + 1, List.pageLength)
+                return page
             }
             try await visit(page.keys.map(Self.stored))
             cursor = page.nextCursor
