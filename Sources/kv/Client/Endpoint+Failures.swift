@@ -29,6 +29,7 @@ extension Endpoint {
         }
         var failure = Endpoint.failure(status: answer.status, problem, isWrite: isWrite)
         failure.status = answer.status
+        failure.problemCode = problem.code
         failure.hadNoEffect = problem.outcome == "not_applied" && failure.code != .outcomeUnknown
         return failure
     }

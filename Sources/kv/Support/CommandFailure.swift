@@ -31,6 +31,8 @@ struct CommandFailure: Error, Hashable {
     var hadNoEffect = false
     /// The HTTP status, if a kv server rejected the request.
     var status: Int?
+    /// The `code` of the server's problem document. Unlike `status`, it survives a failover to other endpoints.
+    var problemCode: String?
 
     init(_ code: Code, _ message: String, isTransient: Bool = false) {
         self.code = code
@@ -48,6 +50,7 @@ struct CommandFailure: Error, Hashable {
         self.init(
             failures.first { $0.code != .error }?.code ?? .error, messages.joined(separator: "\n  "),
             isTransient: failures.contains(where: \.isTransient))
+        problemCode = failures.lazy.compactMap(\.problemCode).first
     }
 
     /// `nil` for errors that the argument parser handles: wrong usage, help, and exit codes.

@@ -17,6 +17,14 @@ import Testing
         #expect(failure?.message == #"T: a\u{a}b"#)
     }
 
+    @Test(arguments: ["damaged", "storage_failed", "overloaded"])
+    func `only an unreadable key may be replaced without a check`(code: String) async throws {
+        let server = try await FakeServer(.problem(503, code))
+        let redis = RedisWriteGuard(reader: KeyReader(try TargetOptions.parse(["--url", server.url])))
+        let isAllowed = (try? await redis.checkWrite("{user}1/name")) != nil
+        #expect(isAllowed == (code != "overloaded"))
+    }
+
     @Test func `an expired CA takes precedence over the server's certificate`() {
         func problem(_ server: Int?, _ authority: Int?) -> String {
             CertificateDates.problem(serverExpiry: server, authorityExpiry: authority, now: 100) ?? "none"

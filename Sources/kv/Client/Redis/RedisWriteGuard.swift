@@ -59,8 +59,13 @@ struct RedisWriteGuard: Sendable {
     }
 
     private func head(_ key: String) async throws -> (tree: UInt64, version: String)? {
-        guard let entry = try await reader.get(key) else { return nil }
-        return entry.bytes.flatMap(RedisRecordValue.tree).map { ($0, entry.version) }
+        do {
+            guard let entry = try await reader.get(key) else { return nil }
+            return entry.bytes.flatMap(RedisRecordValue.tree).map { ($0, entry.version) }
+        } catch let failure as CommandFailure where ["storage_failed", "damaged"].contains(failure.problemCode) {
+            // Only a write can replace a record that has no intact replica.
+            return nil
+        }
     }
 
     /// The comparison matters: after a RENAME, the task would free the pages of the renamed collection.
@@ -81,7 +86,7 @@ struct RedisWriteGuard: Sendable {
                 .post, path, headers: [("content-type", "application/json")],
                 body: Array(try JSONEncoder().encode(transaction)))
             return try reader.client.decode(TransactedDocument.self, from: answer).committed
-        } catch var failure as CommandFailure where failure.status == 403 || failure.status == 507 {
+        } catch var failure as CommandFailure where ["forbidden", "disk_full"].contains(failure.problemCode) {
             failure.message += ". The key is a large Redis collection; use DEL in a Redis client"
             throw failure
         }
