@@ -105,7 +105,8 @@ extension NodesDocument {
             table.add(
                 node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
                 BenchFormat.thousands(Int64(clamping: node.keys)), node.sizeText,
-                String(node.replicas), String(node.leading), node.lastHeartbeatMsAgo.map { "\($0) ms ago" } ?? "never",
+                String(node.replicas), String(node.leading),
+                node.lastHeartbeatMsAgo.map { "\($0) ms ago" } ?? "not by this controller",
                 node.reasons.joined(separator: "; "))
         }
         return table
