@@ -13,6 +13,7 @@ struct CopyFault {
     init(_ cluster: SimulatedCluster) { (self.cluster, time) = (cluster, cluster.time) }
 
     func run() {
+        cluster.settle()
         let originals: [NodeHost] = time.random.chance(0.5) ? cluster.hosts : [time.random.pick(cluster.hosts)]
         let copies: [NodeHost] = makeCopies(of: originals)
         let members: [NodeInfo] = cluster.controller.map?.nodes ?? []
@@ -22,15 +23,10 @@ struct CopyFault {
         let isDisturbed: Bool = copies.count == 1 && time.random.chance(0.6)
         if isDisturbed { disturb(copies[0]) }
 
-        for _ in 0..<30 { step(copies) }
+        for _ in 0..<100 where time.violations.isEmpty && !areRejected(copies) { step(copies) }
+        if !areRejected(copies) { time.fail(.invariants, "the copies were not rejected and named in the status") }
         if !isDisturbed, countDisconnections() != disconnections { time.fail(.invariants, "a copy broke a link") }
         if cluster.controller.map?.nodes != members { time.fail(.invariants, "a copy changed the cluster's nodes") }
-        for copy in copies where copy.process?.exchange.copies.isCopy != true {
-            time.fail(.invariants, "the copy of \(copy.name) was not rejected")
-        }
-        if cluster.controller.call({ $0.health().reasons.contains { $0.contains("copy") } }) == false {
-            time.fail(.invariants, "the status does not mention the copies")
-        }
 
         // A rejected copy must not take the place of a node that is silent.
         originals[0].crash(downFor: 1_800_000)
@@ -59,7 +55,7 @@ struct CopyFault {
             originals[0].crash(downFor: 10_000)
             time.run(for: 1_000_000)
         }
-        time.run(for: 2_000_000)
+        cluster.settle()
         return copies
     }
 
@@ -70,6 +66,7 @@ struct CopyFault {
             time.random.pick(cluster.hosts).process?.endpoint.resetConnection()
             time.run(for: 90_000)
         }
+        time.run(for: 2_000_000)
         cluster.controller.crash()
         cluster.controller.start()
         copy.process?.isMuted = false
@@ -88,6 +85,11 @@ struct CopyFault {
         for process in cluster.hosts.compactMap(\.process) {
             if let reason = process.core.cluster.refusal { time.fail(.invariants, "\(process.name): \(reason)") }
         }
+    }
+
+    private func areRejected(_ copies: [NodeHost]) -> Bool {
+        copies.allSatisfy { $0.process?.exchange.copies.isCopy == true }
+            && cluster.controller.call { $0.health().reasons.contains { $0.contains("runs on a copy") } } == true
     }
 
     private func countDisconnections() -> Int {

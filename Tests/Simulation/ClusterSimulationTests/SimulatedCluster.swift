@@ -99,6 +99,12 @@ final class SimulatedCluster {
         time.end()
     }
 
+    /// Runs until the cluster has converged, and the controller has heard every process since.
+    func settle() {
+        require { missingResponse ?? problem(draining: nil) }
+        time.run(for: 1_000_000)
+    }
+
     /// A fault that runs alone, on a cluster that has converged.
     private func finalFault(of profile: ClusterProfile) -> (() -> Void)? {
         switch profile {

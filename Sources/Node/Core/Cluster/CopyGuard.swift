@@ -30,7 +30,9 @@ final class CopyGuard: Sendable {
     /// - Parameter reply: `nil` if there was none.
     /// - Returns: the identity to show to peers, if it changes. One without a cluster has no links.
     func linkIdentity(_ identity: NodeIdentity, after reply: HeartbeatReply?) -> NodeIdentity? {
-        state.locked { state in
+        // A relayed map does not show whether there is a controller.
+        if let reply, reply.isRelay == true, reply.controller == nil { return nil }
+        return state.locked { state in
             let suspends: Bool = state.isCopy || reply?.suspendsLinks == true && reply?.cluster == identity.cluster
             guard suspends != state.areLinksSuspended else { return nil }
             state.areLinksSuspended = suspends
