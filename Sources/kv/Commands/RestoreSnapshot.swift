@@ -46,7 +46,7 @@ struct RestoreSnapshot: AsyncParsableCommand {
     var above: String?
 
     @Option(
-        help: ArgumentHelp("Where to buffer a pipe, if that is needed. Defaults to TMPDIR.", valueName: "dir"),
+        help: ArgumentHelp("Where to buffer a pipe, and partitions over 32 MiB. Defaults to TMPDIR.", valueName: "dir"),
         completion: .directory)
     var tempDir: String?
 
@@ -63,8 +63,9 @@ struct RestoreSnapshot: AsyncParsableCommand {
 
     func run() async throws {
         let input = try SnapshotInput(file)
-        let cluster = try await RestoreTarget(target)
-        let source = try RestoreSource(input, temporaryDirectory: tempDir ?? TargetOptions.variable("TMPDIR") ?? "/tmp")
+        let directory: String = tempDir ?? TargetOptions.variable("TMPDIR") ?? "/tmp"
+        let cluster = try await RestoreTarget(target, temporaryDirectory: directory)
+        let source = try RestoreSource(input, temporaryDirectory: directory)
         let restore = Restore(
             source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep,
             prefix: try scope(of: source.head))

@@ -107,14 +107,12 @@ final class RedisRestore {
         let hasOtherRoot: Bool = interrupted == nil && root?.value != databases[name]?.root?.value
         var isMixed: Bool = hasOtherRoot && root != nil
         if !isMixed {
-            try await target.scan(Array(name.utf8)) { page in
-                for entry in page.map(\.entry) {
-                    guard let record = RedisRecord(entry), record.role == .structure || record.role == .value,
-                        survey.index.compare(entry) != .same
-                    else { continue }
-                    if hasOtherRoot || record.role == .structure || survey.index.isStructure(entry.key) {
-                        isMixed = true
-                    }
+            try await target.scan(Array(name.utf8)) { stored in
+                guard let record = RedisRecord(stored.entry), record.role == .structure || record.role == .value,
+                    survey.index.compare(stored.entry) != .same
+                else { return }
+                if hasOtherRoot || record.role == .structure || survey.index.isStructure(stored.entry.key) {
+                    isMixed = true
                 }
             }
         }

@@ -13,15 +13,13 @@ struct RestoreComparison {
     /// What a restore would do, and the number of existing keys that differ.
     func plan() async throws -> (table: Table, different: KeySample) {
         var (same, different, extra): (Int, KeySample, KeySample) = (0, KeySample(), KeySample())
-        try await scan { page in
-            for (stored, comparison) in page {
-                if mode == .replace, let record = RedisRecord(stored.entry) { redis?.add(stored: record) }
-                switch comparison {
-                case .same: same += 1
-                case .different: different.add(stored.entry.key)
-                case .extra: extra.add(stored.entry.key)
-                case .ignored: break
-                }
+        try await scan { stored, comparison in
+            if mode == .replace, let record = RedisRecord(stored.entry) { redis?.add(stored: record) }
+            switch comparison {
+            case .same: same += 1
+            case .different: different.add(stored.entry.key)
+            case .extra: extra.add(stored.entry.key)
+            case .ignored: break
             }
         }
         var table = Table("change", "keys", "examples")
@@ -34,12 +32,9 @@ struct RestoreComparison {
 
     /// Deletes the keys that the snapshot does not have, and returns their number.
     func deleteExtraKeys() async throws -> Int {
-        var deleted: Int = 0
-        try await scan { page in
-            let extra: [RestoreTarget.Stored] = page.filter { $0.comparison == .extra }.map(\.stored)
-            deleted += try await RestoreTarget.map(extra) { [target] in try await target.delete($0) }.count { $0 }
-        }
-        return deleted
+        var extra: [RestoreTarget.Obsolete] = []
+        try await scan { if $1 == .extra { extra.append(RestoreTarget.Obsolete($0)) } }
+        return try await RestoreTarget.map(extra) { [target] in try await target.delete($0) }.count { $0 }
     }
 
     /// Reads the keys back, and adds those that another client has changed to `counts`.
@@ -48,11 +43,8 @@ struct RestoreComparison {
             counts.changed.add(entry.key)
             if let record = RedisRecord(entry) { counts.damaged.insert(record.database) }
         }
-        try await scan { page in
-            for (stored, comparison) in page where comparison == .different || comparison == .extra && mode == .replace
-            {
-                report(stored.entry)
-            }
+        try await scan { stored, comparison in
+            if comparison == .different || comparison == .extra && mode == .replace { report(stored.entry) }
         }
         let now: UInt64 = WallClock.milliseconds()
         let missing: Int = survey.index.missingCount(now: now)
@@ -67,17 +59,15 @@ struct RestoreComparison {
         counts.changed.count = total
     }
 
-    private func scan(
-        _ visit: ([(stored: RestoreTarget.Stored, comparison: SnapshotIndex.Comparison)]) async throws -> Void
-    ) async throws {
+    private func scan(_ visit: (RestoreTarget.Stored, SnapshotIndex.Comparison) -> Void) async throws {
         survey.index.beginScan()
         guard let prefix = mode == .replace ? survey.scope : survey.commonPrefix else { return }
         let bar = ProgressBar()
         defer { bar.end() }
         var count: UInt64 = 0
-        try await target.scan(prefix) { page in
-            try await visit(page.filter { survey.covers($0.entry) }.map { ($0, compare($0.entry)) })
-            count += UInt64(page.count)
+        try await target.scan(prefix) { stored in
+            if survey.covers(stored.entry) { visit(stored, compare(stored.entry)) }
+            count += 1
             bar.show("comparing", count, of: 0)
         }
     }

@@ -1,6 +1,7 @@
 import KVClient
 import KVDocuments
 import KVProtocols
+import KVServer
 import KVSnapshot
 
 /// The cluster that a snapshot is restored into.
@@ -8,6 +9,19 @@ struct RestoreTarget: Sendable {
     struct Stored: Sendable {
         let entry: ImportEntry
         let version: KVProtocols.Version
+    }
+
+    /// A key to delete, without its value.
+    struct Obsolete: Sendable {
+        let key: Key
+        let version: KVProtocols.Version
+        let valueHash: Int
+        let expiresAt: UInt64
+
+        init(_ stored: Stored) {
+            (key, version) = (stored.entry.key, stored.version)
+            (valueHash, expiresAt) = (SnapshotIndex.hash(stored.entry.value), stored.entry.expiresAt)
+        }
     }
 
     /// The first cluster level whose nodes accept expiry times and pause a Redis database during a restore.
@@ -19,10 +33,11 @@ struct RestoreTarget: Sendable {
     let name: String
     /// `nil` below cluster level 8.
     let support: BackupSupport?
+    let temporaryDirectory: String
     private let options: TargetOptions
 
-    init(_ options: TargetOptions) async throws {
-        (self.options, client) = (options, options.client())
+    init(_ options: TargetOptions, temporaryDirectory: String) async throws {
+        (self.options, self.temporaryDirectory, client) = (options, temporaryDirectory, options.client())
         // A wrong address must not look like a temporarily busy cluster.
         name = try await client.document("/health", as: ClusterNameDocument.self).cluster
         support = try await BackupSupport.fetch(from: client)
@@ -31,29 +46,42 @@ struct RestoreTarget: Sendable {
 
     var hasFullLevel: Bool { support?.level ?? 0 >= Self.fullLevel }
 
-    /// Visits the keys with a prefix, a page at a time.
-    func scan(_ prefix: [UInt8], _ visit: ([Stored]) async throws -> Void) async throws {
+    /// Visits the keys with a prefix. It uses the pages of backups, because JSON can make a value six times as long.
+    func scan(_ prefix: [UInt8], _ visit: (Stored) -> Void) async throws {
         let text = String(decoding: prefix, as: UTF8.self)
-        var cursor: String?
-        var limit: Int = List.pageLength
-        repeat {
-            let page: KeysDocument = try await Retry(for: .seconds(60)).run {
-                "cannot compare the cluster with the snapshot: \($0). Check `kv status`, and run the same command again"
-            } _: {
-                let asked: Int = limit
-                // A page of large values may never arrive in time over a slow link, so a retry asks for less.
-                limit = max(asked / 10, 1)
-                let path: String = options.query(
-                    "/keys", [("prefix", text), ("limit", String(asked)), ("cursor", cursor), ("values", "true")])
-                let page = try await client.document(path, as: KeysDocument.self)
-                guard page.incomplete.isEmpty else {
-                    let cause: String = "\(counted(page.incomplete.count, "partition")) could not be listed"
-                    throw CommandFailure(.noQuorum, cause, isTransient: true)
+        let retry = Retry(for: .seconds(60))
+        do {
+            guard let support else { return try await list(text, retry, visit) }
+            let download = PartitionDownload(
+                client: client, target: options, prefix: text.isEmpty ? nil : text,
+                temporaryDirectory: temporaryDirectory, retry: retry)
+            for partition in 0..<support.partitions {
+                let pages: PageSpool = try await download.fetch(partition) { _ in }.pages
+                try pages.replay { page in
+                    let now: UInt64 = WallClock.milliseconds()
+                    for saved in try BackupPage(page).records() where saved.isLive(at: now) {
+                        visit(Stored(entry: ImportEntry(saved), version: saved.record.version))
+                    }
                 }
-                limit = min(asked + asked / 4 + 1, List.pageLength)
-                return page
             }
-            try await visit(page.keys.map(Self.stored))
+        } catch let failure as CommandFailure {
+            throw CommandFailure(
+                failure.code,
+                "cannot read the cluster to compare it with the snapshot: \(failure.message). Fix that, and run the same "
+                    + "command again")
+        }
+    }
+
+    private func list(_ prefix: String, _ retry: Retry, _ visit: (Stored) -> Void) async throws {
+        var cursor: String?
+        repeat {
+            let path: String = options.query(
+                "/keys",
+                [("prefix", prefix), ("limit", String(List.pageLength)), ("cursor", cursor), ("values", "true")])
+            let page: KeysDocument = try await SaveSnapshot.page(retry) {
+                try await client.document(path, as: KeysDocument.self)
+            }
+            for document in page.keys { visit(try Self.stored(document)) }
             cursor = page.nextCursor
         } while cursor != nil
     }
@@ -66,10 +94,10 @@ struct RestoreTarget: Sendable {
     }
 
     /// Returns `false` if the key has been written since it was listed. It is then kept.
-    func delete(_ stored: Stored) async throws -> Bool {
-        let key: String = stored.entry.key.description
+    func delete(_ stored: Obsolete) async throws -> Bool {
+        let key: String = stored.key.description
         var version: KVProtocols.Version = stored.version
-        return try await retrying(stored.entry.key) {
+        return try await retrying(stored.key) {
             do throws(StoreError) {
                 try await store.delete(key, ifVersion: version)
                 return true
@@ -77,7 +105,8 @@ struct RestoreTarget: Sendable {
                 guard error.kind == .conflict else { throw error }
             }
             guard let current = try await store.get(key) else { return true }
-            guard current.value == stored.entry.value, current.expiresAt ?? 0 == stored.entry.expiresAt else {
+            guard SnapshotIndex.hash(current.value) == stored.valueHash, current.expiresAt ?? 0 == stored.expiresAt
+            else {
                 return false
             }
             // A failover can change the version alone.

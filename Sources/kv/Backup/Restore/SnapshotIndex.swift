@@ -58,7 +58,7 @@ struct SnapshotIndex {
             && (item.expiresAt == 0 || item.expiresAt > now + Self.clockToleranceMilliseconds)
     }
 
-    private static func hash(_ value: [UInt8]) -> Int {
+    static func hash(_ value: [UInt8]) -> Int {
         var hasher = Hasher()
         value.withUnsafeBytes { hasher.combine(bytes: $0) }
         return hasher.finalize()
