@@ -176,7 +176,8 @@ class FullDiskTests(Case):
         for command in (["SET", "k", 1], ["RPUSH", "list", 1], ["EVAL", "return redis.call('set', 'k', 1)", 0]):
             self.assert_error(redis.call(*command), "OOM")
         self.assertEqual(contents(redis), [MEMBERS] * 4)
-        self.assertEqual([redis.call("DEL", "list", "set"), redis.call("UNLINK", "hash", "zset")], [2, 2])
+        self.assertEqual([redis.call("DEL", "list", "set"), redis.call("UNLINK", "hash")], [2, 1])
+        self.assertEqual(redis.call("FLUSHDB"), "OK")
         self.assertEqual(redis.call("DBSIZE"), 0)
         eventually(lambda: count_records(cluster, "!p/") == 0, "the pages are deleted")
 
