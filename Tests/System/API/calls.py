@@ -72,6 +72,7 @@ def keys(ask, node):
     ask("GET", key, 304, headers={"If-None-Match": ask("GET", key, 200).headers["ETag"]})
     ask("GET", key, 412, "condition_failed", headers={"If-Match": first})
     ask("GET", key, 400, "bad_condition", headers={"If-Match": "no tag"})
+    ask("PUT", key + "?expires_at=4102444800000", 200, body=b"raw", headers={"Content-Type": "text/plain"})
     ask("PUT", key + "?ttl=600", 200, body=b"raw", headers={"Content-Type": "text/plain"})
     ask("PUT", key + "?trace=true", 200, body={"value": "traced", "keep_ttl": True})
     ask("PUT", key, 400, "malformed_json", body={"value": "two", "ttl": 1, "keep_ttl": True})
