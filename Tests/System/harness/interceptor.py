@@ -9,7 +9,7 @@ from .ports import LOOPBACK
 
 
 class Interceptor(http.server.ThreadingHTTPServer):
-    """Calls `on_write(body, send)` for POST, PUT and DELETE. `send()` forwards the request, now or later, and returns the
+    """Calls `on_write(body, send)` for each write. `send()` forwards the request, now or later, and returns the
     response. The hook returns that response, or None to close the connection. `hidden` paths return 404."""
 
     request_queue_size = 128
