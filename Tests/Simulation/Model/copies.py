@@ -129,9 +129,11 @@ class Copies(RandomWalk):
 
     def deliver(self):
         """Nobody reads the response. Only the owner's late heartbeats can be mistaken for a sign of life."""
-        if self.late and (heartbeat := self.late.pop(self.random.randrange(len(self.late)))).process is self.owner:
-            if heartbeat.is_confirmed and heartbeat.position >= self.known.position:
-                self.heard_at, self.report = self.now, heartbeat
+        if not self.late:
+            return
+        heartbeat = self.late.pop(self.random.randrange(len(self.late)))
+        if heartbeat.process is self.owner and heartbeat.is_confirmed and heartbeat.position >= self.known.position:
+            self.heard_at, self.report = self.now, heartbeat
 
     def send(self, process):
         verdict = self.judge(self.describe(process))
@@ -174,7 +176,8 @@ class Copies(RandomWalk):
         if self.rival is None or self.rival["process"] is not process:
             self.rival = {"process": process, "sent": heartbeat.sent, "report": self.report}
         elif self.report is not self.rival["report"] and self.report is not None:
-            if self.rival["sent"] < self.report.sent < heartbeat.sent or not self.follows("interleave"):
+            is_interleaved = self.rival["sent"] < self.report.sent < heartbeat.sent
+            if is_interleaved or not self.follows("interleave"):
                 return "copy"
         return "refused" if is_outdated and self.follows("refuse") else "wait"
 
