@@ -106,6 +106,8 @@ def lists(ask, node):
     puts += [{"op": "increment", "key": f"{prefix}number"}, {"op": "increment", "key": f"{prefix}number", "by": 2}]
     others = [{"op": op, "key": f"{prefix}{name}"} for op in ("get", "delete") for name in ("c", "nothing")]
     ask("POST", f"/batch?timeout=5000&node={node}", 200, body={"operations": puts + others})
+    # This comes first, because the tombstone is soon purged.
+    ask("GET", f"/replicas?key={prefix}c", 200)
     ask("POST", "/batch", 400, "malformed_json", body={"operations": [{"op": "put", "key": "a"}]})
     ask("POST", "/batch", 413, "body_too_large", body=b" " * (4 << 20), headers=JSON)
     ask("POST", "/batch", 415, "form_body", body=b"a=b", headers=FORM)
@@ -116,7 +118,6 @@ def lists(ask, node):
     ask("GET", "/keys?limit=0", 400, "bad_parameter")
     ask("GET", "/keys?cursor=no+cursor", 400, "bad_cursor")
     ask("GET", f"/replicas?key={prefix}b&node={node}", 200)
-    ask("GET", f"/replicas?key={prefix}c", 200)
     ask("GET", "/replicas?key=nothing", 404, "not_found")
     ask("GET", "/replicas", 400, "missing_parameter")
     transactions(ask, node, "{" + prefix + "}")
