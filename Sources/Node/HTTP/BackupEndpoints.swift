@@ -45,7 +45,7 @@ struct BackupEndpoints {
             records: reply.records)
         return Response(
             status: .ok, headers: [.contentType: "application/octet-stream"],
-            body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes)))
+            body: .inPieces(ByteBuffer(bytes: bytes)))
     }
 
     /// `POST /restore/floor`

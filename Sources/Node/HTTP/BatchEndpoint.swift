@@ -26,7 +26,7 @@ struct BatchEndpoint {
         let bytes = answers.reduce(0) { $0 + ($1?.outcome.valueBytes ?? 0) }
         let body = await LargeWork.run(bytes: bytes) { Self.encode(answers, to: items, lease: request.lease) }
         return Response(
-            status: .ok, headers: [.contentType: HTTPField.json.value], body: ResponseBody(byteBuffer: body))
+            status: .ok, headers: [.contentType: HTTPField.json.value], body: .inPieces(body))
     }
 
     private static func encode(_ answers: [Answer?], to items: [NamedOperation], lease: MemoryLease) -> ByteBuffer {

@@ -74,6 +74,6 @@ extension Listing {
         for partition in incomplete.sorted() { json.integer(partition.rawValue) }
         json.endArray()
         json.endObject()
-        return ResponseBody(byteBuffer: json.finish())
+        return .inPieces(json.finish())
     }
 }

@@ -5,6 +5,8 @@ extension NodeStorage {
     /// The estimated memory of all changes that the backend lacks.
     public var overlayBytes: Int { view.overlayBytes }
 
+    package var overlayLimitBytes: Int { settings.overlayLimitBytes }
+
     /// Whether clients' writes should wait: the overlay is at its limit, or frequent rewrites of one key make the
     /// journal grow far beyond it.
     public var isOverLimit: Bool {

@@ -307,6 +307,28 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         if ends { close(context: context, mode: .all, promise: nil) }
     }
 
+    /// Like `send`, in `BodyPieces`. The document's lease pays for the body.
+    /// - Parameter completion: called after the last piece, unless the connection closes first.
+    func sendInPieces(_ document: Document, requestID: String, ends: Bool, completion: @escaping () -> Void) {
+        let head = common.bytes(of: document, requestID: requestID, isHead: true, ends: ends)
+        encoder?.write(NIOAny(head), promise: nil)
+        sendPiece(of: document, at: 0) { [self] in
+            answered()
+            if ends, let context { close(context: context, mode: .all, promise: nil) }
+            completion()
+        }
+    }
+
+    private func sendPiece(of document: Document, at offset: Int, completion: @escaping () -> Void) {
+        guard let context, let encoder else { return }
+        guard offset < document.body.count else { return completion() }
+        let (range, loop) = (BodyPieces.range(at: offset, of: document.body.count), context.eventLoop)
+        lastActivity = .now()
+        encoder.writeAndFlush(NIOAny(document.piece(range))).assumeIsolated().whenSuccess { [self] in
+            loop.assumeIsolated().execute { self.sendPiece(of: document, at: range.upperBound, completion: completion) }
+        }
+    }
+
     /// Counts a large write against the response budget until the socket has taken it or the connection has closed.
     private func charging(
         _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext

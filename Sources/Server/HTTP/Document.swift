@@ -55,8 +55,10 @@ package struct Document: Sendable {
         if let server { headers.append(HTTPField(name: .kvServedBy, value: server)) }
         if let contentType { headers.append(HTTPField(name: .contentType, value: contentType.rawValue)) }
         headers.append(contentsOf: fields)
-        return Response(status: status, headers: headers, body: ResponseBody(byteBuffer: ByteBuffer(bytes: body)))
+        return Response(status: status, headers: headers, body: BodyPieces.body(count: body.count) { piece($0) })
     }
+
+    func piece(_ range: Range<Int>) -> ByteBuffer { body[range].withUnsafeBytes { ByteBuffer(bytes: $0) } }
 
     /// Whether RFC 9110 forbids a body, and with it `Content-Length`.
     private var isBodiless: Bool { status == .noContent || status == .notModified }

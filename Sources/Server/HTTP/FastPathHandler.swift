@@ -227,13 +227,20 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         bodyLease = nil
         guard case .answering(let isHead) = state, let context, context.channel.isActive else { return }
         // No other request begins while the answer is being written, during which the channel may close.
-        connection.send(
-            document, requestID: id, isHead: isHead, ends: endsWhenAnswered || common.windingDown.isUnderWay)
+        let (ends, status) = (endsWhenAnswered || common.windingDown.isUnderWay, document.status.code)
+        guard isHead || document.body.count <= BodyPieces.length else {
+            return connection.sendInPieces(document, requestID: id, ends: ends) { [self] in didSend(status: status) }
+        }
+        connection.send(document, requestID: id, isHead: isHead, ends: ends)
+        didSend(status: status)
+    }
+
+    private func didSend(status: Int) {
         if case .answering = state { state = .open }
         common.metrics.count(
-            label: current?.label ?? 0, status: document.status.code,
+            label: current?.label ?? 0, status: status,
             microseconds: UInt64((NIODeadline.now() - started).nanoseconds / 1_000))
-        if !isAdvancing { resume(context) }
+        if !isAdvancing, let context { resume(context) }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {

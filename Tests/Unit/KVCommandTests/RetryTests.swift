@@ -100,7 +100,7 @@ import Testing
         }
         #expect(clock.pauses == 120)
         #expect(failure?.code == .outcomeUnknown)
-        #expect(failure?.message.hasPrefix("the key could not be written: late") == true)
+        #expect(failure?.message.hasPrefix("\"the key\" could not be written: late") == true)
     }
 
     @Test func `an import that runs out of time names the key and exits with status 1`() async throws {

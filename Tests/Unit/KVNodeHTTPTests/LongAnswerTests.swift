@@ -25,6 +25,17 @@ import Testing
         }
     }
 
+    @Test(arguments: ["", "?timeout=5000"])
+    func `both request paths send the pieces of a long body in order`(query: String) async throws {
+        let value = (0..<5).flatMap { [UInt8](repeating: UInt8(65 + $0), count: (1 << 20) + 1) }
+        try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
+            node.answer(.value(.of("k", value)))
+            let response = try await http("GET", "/kv/k" + query, ["Accept": "application/octet-stream"])
+            let isWhole = Array(response.body.utf8) == value
+            #expect(response.status == 200 && isWhole)
+        }
+    }
+
     @Test func `a client that has ended its side gets its answers`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.answer(.value(.of("k", LongAnswerTests.long)))

@@ -63,10 +63,27 @@ import Testing
         #expect(node.outcome(of: .get(try Key("b"))) == .absent)
     }
 
+    @Test func `a full write buffer accepts a little for each partition, and again after a flush`() throws {
+        var allowance = WriteAllowance(bufferLimit: 40 << 10, partitions: 2)
+        let admitted = [(0, 20), (0, 6), (0, 6), (1, 6)].map { partition, kibibytes in
+            allowance.admit(.put("a", bytes: kibibytes << 10), in: PartitionID(UInt16(partition)))
+        }
+        #expect(admitted == [false, true, false, true])
+
+        let node = try SteppedCore(overlayBytes: 100 << 10)
+        for _ in 0..<2 {
+            #expect(node.outcome(of: .put("a", bytes: 110 << 10))?.isApplied == true)
+            #expect(node.outcome(of: .put("b", bytes: 30 << 10))?.isApplied == true)
+            #expect(node.outcome(of: .put("c", bytes: 30 << 10)) == .refused(.overloaded))
+            node.flush()
+        }
+    }
+
     @Test func `on a full disk, deletes pass a full write buffer`() throws {
         let node = try SteppedCore(overlayBytes: 100 << 10)
         let delete = Operation.delete(try Key("b"), .none)
         #expect(node.outcome(of: .put("a", bytes: 110 << 10))?.isApplied == true)
+        #expect(node.outcome(of: .put("d", bytes: (50 << 10) - 512))?.isApplied == true)
         #expect(node.outcome(of: delete) == .refused(.overloaded))
         node.core.turn([.storage(Self.full)])
         #expect(node.outcome(of: .put("c", bytes: 1)) == .refused(.full))

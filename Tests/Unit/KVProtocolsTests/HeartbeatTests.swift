@@ -49,6 +49,12 @@ import Testing
         (latency.commit, latency.read, latency.journalSync) = (summary, summary, summary)
         latency.committedOperations = 35
         heartbeat.latency = latency
+        (heartbeat.isUnconfirmed, heartbeat.isCopy, heartbeat.hearsCluster) = (true, true, true)
+        heartbeat.authorityEnd = 36
+        heartbeat.audit = [
+            AuditRecord(
+                id: "a", timeMs: 37, action: "token.add", target: "b", token: "c", client: "d", via: "e", outcome: "ok")
+        ]
         try arrives(heartbeat)
     }
 
@@ -60,6 +66,7 @@ import Testing
         reply.isYielding = true
         reply.compaction = 10
         (reply.tokens, reply.ballot, reply.isRelay) = (ledger, Ballot(counter: 8, node: NodeID(9)), true)
+        (reply.audited, reply.suspendsLinks, reply.isCopy) = (true, true, true)
         try arrives(reply)
     }
 }

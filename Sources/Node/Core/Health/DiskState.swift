@@ -18,6 +18,7 @@ final class DiskState {
     /// outcome, and its key can't be read until they can.
     private var fullPeers: [NodeID: UInt64] = [:]
     private var noticeSentAt: UInt64?
+    private var allowance: WriteAllowance
     private var journalWatch = JournalWatch()
     private var isDegradationLogged = false
     private var isPoolFailureLogged = false
@@ -26,6 +27,8 @@ final class DiskState {
         (self.context, storage, self.cluster, self.peers, self.probe) = (
             context, context.storage, cluster, peers, probe
         )
+        allowance = WriteAllowance(
+            bufferLimit: context.storage.overlayLimitBytes, partitions: context.settings.partitions)
     }
 
     /// Whether nothing can be stored at the moment.
@@ -59,15 +62,21 @@ final class DiskState {
     /// Why this node, as the leader, must not propose the write.
     /// - Parameter mayStoreNotes: whether the write comes from an application; see `ReclaimNote`.
     func refusal(
-        of operation: Operation, in membership: @autoclosure () -> Membership,
+        of operation: Operation, in partition: PartitionID, membership: @autoclosure () -> Membership,
         mayStoreNotes: @autoclosure () -> Bool = false
     ) -> Refusal? {
         var areNotes: Bool { mayStoreNotes() && acceptsNotes && operation.storesOnlyNotes }
         if storage.isDamaged { return .failed }
         if refusesWrites, !(storage.isDiskLow && (operation.freesSpace || areNotes)) { return .full }
         if !fullPeers.isEmpty, lacksSpace(in: membership()), !fullPeersAccept(operation), !areNotes { return .full }
-        // On a full disk, only deletes can make the space that the write buffer needs for its flush.
-        if storage.isOverLimit { return refusesWrites && !storage.isFarOverLimit ? nil : .overloaded }
+        if storage.isOverLimit {
+            guard !storage.isFarOverLimit else { return .overloaded }
+            // On a full disk, only deletes can make the space that the write buffer needs for its flush.
+            if refusesWrites { return nil }
+            guard !storage.isStuck, allowance.admit(operation, in: partition) else { return .overloaded }
+        } else {
+            allowance.renew()
+        }
         // The margin keeps a leader from proposing a write that followers with the same free space would drop.
         return storage.isAheadOfFreeSpace || storage.hasSpace(for: operation.storedBytes * 5 / 4) || areNotes
             ? nil : .full

@@ -105,7 +105,8 @@ final class OperationRunner {
     private func admitWrite(_ id: UInt64, _ operation: Operation, in partition: PartitionID) -> Bool {
         guard let replica = replicas[partition], replica.machine.isLeading else { return true }
         var isApplication: Bool { if case .application? = router[id]?.origin { true } else { false } }
-        if let refusal = disk.refusal(of: operation, in: replica.machine.state.membership, mayStoreNotes: isApplication)
+        if let refusal = disk.refusal(
+            of: operation, in: partition, membership: replica.machine.state.membership, mayStoreNotes: isApplication)
         {
             finish(id, .refused(refusal))
             return false

@@ -86,7 +86,9 @@ package final class Keyspace {
     /// Call this before building a string or element, so that a huge length allocates nothing.
     package func checkLength(_ length: Int) throws {
         guard length > records.limits.valueBytes else { return }
-        let text = "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_value_bytes)"
+        let text =
+            "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_value_bytes"
+            + (records.limits.valueBytes < records.limits.writtenBytes / 2 ? ")" : ", up to this size for Redis)")
         // Redis rejects such a length too, and continues the transaction.
         if length > CommandLimits.redisStringBytes { throw CommandError(text) }
         throw CommandAbort.tooLarge(text)

@@ -31,7 +31,8 @@ package final class SubscriptionQuota {
             wanted.count(topic, 1, isDistinct: subscribers[topic] == nil)
             guard wanted.topics <= limits.topics, wanted.patterns <= limits.patterns else {
                 throw CommandError(
-                    "a listener supports at most \(limits.topics) channels and \(limits.patterns) patterns")
+                    "a listener supports at most \(limits.topics) channels and \(limits.patterns) patterns, counted separately for each read-only token"
+                )
             }
         }
         guard wanted.wildcardBytes <= limits.wildcardBytes else {

@@ -1,0 +1,30 @@
+package import HummingbirdCore
+package import NIOCore
+
+/// Splits a large response body. Copying or encrypting it in one turn would stall the event loop, so each piece is
+/// written only when the socket has taken the previous one.
+enum BodyPieces {
+    /// A value of the default maximum size fits into one piece.
+    static let length: Int = 2 << 20
+
+    static func range(at offset: Int, of count: Int) -> Range<Int> { offset..<min(offset + length, count) }
+
+    static func body(count: Int, piece: @escaping @Sendable (Range<Int>) -> ByteBuffer) -> ResponseBody {
+        guard count > length else { return ResponseBody(byteBuffer: piece(0..<count)) }
+        return ResponseBody(contentLength: count) { writer in
+            for offset in stride(from: 0, to: count, by: length) {
+                try await writer.write(piece(range(at: offset, of: count)))
+            }
+            try await writer.finish(nil)
+        }
+    }
+}
+
+extension ResponseBody {
+    /// For a body that may be large.
+    package static func inPieces(_ buffer: ByteBuffer) -> ResponseBody {
+        BodyPieces.body(count: buffer.readableBytes) {
+            buffer.getSlice(at: buffer.readerIndex + $0.lowerBound, length: $0.count) ?? ByteBuffer()
+        }
+    }
+}
