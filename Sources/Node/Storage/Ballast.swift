@@ -22,6 +22,7 @@ public final class Ballast: Sendable {
     private let hand = Mutex(())
     private let short = Atomic<Bool>(false)
     private let halved = Atomic<Bool>(false)
+    private let missingPieces: Atomic<Int> = Atomic(0)
     private let unflushedLimit = Atomic<Int>(.max)
     private let measured = Mutex<(freeBytes: Int, ballastBytes: Int)?>(nil)
 
@@ -36,6 +37,9 @@ public final class Ballast: Sendable {
 
     /// Whether half of the reserve was used up, so that the rest is for deletes.
     public var isHalved: Bool { halved.load(ordering: .relaxed) }
+
+    /// How much of the reserve was freed and has not been restored.
+    var usedBytes: Int { missingPieces.load(ordering: .relaxed) * Ballast.pieceBytes }
 
     /// How many bytes of writes may be waiting for the journal and the backend, as of the last `measureFreeSpace`.
     ///
@@ -65,11 +69,13 @@ public final class Ballast: Sendable {
             do throws(StorageError) {
                 let pieces = try pieces().sorted()
                 guard !pieces.isEmpty else { return false }
-                let half = Ballast.pieces(of: try disk.room(in: folder)) / 2
+                let wanted = Ballast.pieces(of: try disk.room(in: folder))
+                let half = wanted / 2
                 let given = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.share)
                 if pieces.count - given.count <= half { halved.store(true, ordering: .relaxed) }
                 guard !given.isEmpty else { return false }
                 short.store(true, ordering: .relaxed)
+                missingPieces.store(max(wanted - pieces.count + given.count, 0), ordering: .relaxed)
                 for name in given { try disk.remove("\(path)/\(name)") }
                 // Some file systems free the space only once the removal is durable.
                 try disk.syncFolder(path)
@@ -104,7 +110,9 @@ public final class Ballast: Sendable {
                 let wanted = Ballast.pieces(of: room)
                 // The engine's reusable space is enough, even if the files can't be created.
                 if reusable >= UInt64(2 * wanted * Ballast.pieceBytes) { endShortage() }
-                if try makePieces(wanted, room) { endShortage() }
+                guard try makePieces(wanted, room) else { return }
+                missingPieces.store(0, ordering: .relaxed)
+                endShortage()
             } catch {
                 // The disk has less room than it reported, for instance because of a quota. The next call tries again.
             }
@@ -125,6 +133,7 @@ public final class Ballast: Sendable {
             let count = try pieces().count
             guard count < wanted else { return }
             short.store(true, ordering: .relaxed)
+            missingPieces.store(wanted - count, ordering: .relaxed)
             halved.store(count <= wanted / 2, ordering: .relaxed)
             fill()
         } catch {

@@ -11,6 +11,10 @@ struct Degradation {
     /// The error when the engine does not return from a batch; as of the last tick that checked.
     private(set) var hangDegradation: StorageError?
     private var lowDegradation: StorageError?
+    /// The most that the backend has stored since the disk became low.
+    private var peakStoredBytes: UInt64 = 0
+    /// Whether the disk is still low although more than half of the data has been deleted.
+    private(set) var isLowAfterDeletes: Bool = false
     /// Set while a peer keeps sending a write that does not fit.
     private var oversized: (error: StorageError, untilMilliseconds: UInt64)?
     /// The engine's notice, as of the last `statistics`.
@@ -54,8 +58,13 @@ struct Degradation {
     }
 
     /// Compares the free bytes with the reserve. The disk stays low until a quarter more than the reserve is free.
-    mutating func noteRoom(_ bytes: UInt64, reserve: UInt64) {
-        let needed = reserve + reserve / 4
+    /// That margin is waived once most of the data is deleted, because a small disk may not have it even when empty.
+    /// - Parameter stored: the bytes that the backend's data takes.
+    mutating func noteRoom(_ bytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
+        peakStoredBytes = lowDegradation == nil ? stored : max(peakStoredBytes, stored)
+        let hasShrunk = stored < peakStoredBytes / 2
+        let needed = hasShrunk ? reserve : reserve + reserve / 4
+        isLowAfterDeletes = hasShrunk && bytes < needed
         if bytes < (lowDegradation == nil ? reserve : needed) {
             lowDegradation = StorageError(
                 .full,

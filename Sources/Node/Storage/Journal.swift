@@ -70,6 +70,8 @@ final class Journal {
     var segmentCount: Int { segments.count }
     var bytes: UInt64 { segments.reduce(0) { $0 + UInt64($1.file.length) } }
 
+    var spareBytes: UInt64 { UInt64(spares.count * segmentBytes) }
+
     /// The longest frame that needs no new space from the disk.
     var allocatedRoom: Int { spares.contains { $0.written > 0 } ? segmentBytes - SegmentHeader.length : room }
 
@@ -141,6 +143,19 @@ final class Journal {
         // The new names must be durable before a header overwrites content that the old names still refer to.
         try files.sync()
         segments.removeFirst(count)
+    }
+
+    /// Returns the space of the files that were kept for reuse to the disk.
+    func removeSpares() throws(StorageError) {
+        while let spare = spares.last {
+            do {
+                try files.remove(spare.name)
+            } catch  where error.code == .readOnly || error.code == .full {
+                // The caller asks again for as long as the disk is low.
+                return
+            }
+            spares.removeLast()
+        }
     }
 
     private func letGo(_ segment: JournalSegment) throws(StorageError) {

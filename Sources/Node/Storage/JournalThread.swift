@@ -19,12 +19,14 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var segments: Int
         var bytes: UInt64
         var allocatedRoom: Int
+        var spareBytes: UInt64
     }
 
     private struct State {
         var queue: [JournalFrame] = []
         var free: [JournalFrame] = []
         var released: UInt64?
+        var removesSpares: Bool = false
         var isStopping = false
         var figures: Figures
         var syncTimes = DurationHistogram()
@@ -67,7 +69,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         self.ballast = ballast
         let figures = Figures(
             durable: journal.durable, segments: journal.segmentCount, bytes: journal.bytes,
-            allocatedRoom: journal.allocatedRoom)
+            allocatedRoom: journal.allocatedRoom, spareBytes: journal.spareBytes)
         monitor = Monitor(State(figures: figures))
         if driver == .threads { thread = try WorkerThread("kv-journal") { [self] in run() } }
     }
@@ -95,6 +97,11 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     /// Lets the thread recycle segments when it is free.
     func release(upTo position: UInt64) {
         monitor.update { $0.released = position }
+    }
+
+    /// Lets the thread remove the segments that are kept for reuse, as part of a release.
+    func removeSpares() {
+        monitor.update { ($0.removesSpares, $0.released) = (true, $0.released ?? 0) }
     }
 
     /// Waits until all submitted frames are durable.
@@ -203,7 +210,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             state.pacing.synced(entries: durable - state.figures.durable)
             state.figures = Figures(
                 durable: durable, syncs: journal.syncs, segments: journal.segmentCount, bytes: journal.bytes,
-                allocatedRoom: journal.allocatedRoom)
+                allocatedRoom: journal.allocatedRoom, spareBytes: journal.spareBytes)
             return state.error.take() != nil
         }
         if wasFull { notify(.spaceReturned) }
@@ -213,10 +220,12 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     private func release(_ position: UInt64) -> WorkerStep {
         do {
             try journal.release(upTo: position)
+            if monitor.look({ exchange(&$0.removesSpares, with: false) }) { try journal.removeSpares() }
             monitor.update {
                 $0.figures.segments = journal.segmentCount
                 $0.figures.bytes = journal.bytes
                 $0.figures.allocatedRoom = journal.allocatedRoom
+                $0.figures.spareBytes = journal.spareBytes
             }
             return .worked
         } catch {

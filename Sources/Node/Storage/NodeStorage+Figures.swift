@@ -42,6 +42,16 @@ extension NodeStorage {
         return forJournal <= free && needed - reusableBytes <= free - forJournal
     }
 
+    /// How many bytes the journal can take on a full disk, and still leave a quarter of the ballast to deletes.
+    package var journalSpaceForValues: Int {
+        guard let (free, size) = folder.ballast.space else { return 0 }
+        // A disk that has used ballast and reports much free space is limited by a quota or by inodes.
+        let usable = folder.ballast.isShort ? min(free, size / 8) : free
+        let unallocated = usable - size / 4 + (size - folder.ballast.usedBytes)
+        // A frame goes either into an existing segment or into a new one.
+        return max(unallocated, journal.figures.allocatedRoom + min(unallocated, 0))
+    }
+
     /// Makes the disk count as full for a few seconds, because a peer's write failed `hasSpace`.
     package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
 
@@ -91,6 +101,9 @@ extension NodeStorage {
         let bytes = figures.bytesFree + figures.bytesReusable
         let reserve = UInt64(max(0, settings.reserveBytes))
         guard reserve > 0, backend.capabilities.durable else { return }
-        degradations.noteRoom(bytes, reserve: reserve)
+        let stored = figures.bytesOnDisk - min(figures.bytesReusable, figures.bytesOnDisk)
+        degradations.noteRoom(bytes, reserve: reserve, stored: stored)
+        // Otherwise the journal keeps its spares, because on a full disk it could not allocate them again.
+        if degradations.isLowAfterDeletes, bytes + journal.figures.spareBytes >= reserve { journal.removeSpares() }
     }
 }

@@ -1,5 +1,6 @@
 import KVProtocols
 import KVReplication
+import KVTransport
 import Testing
 
 @testable import KVNode
@@ -115,5 +116,64 @@ import Testing
         }
         let messages = [try accept("a", bytes: 0), try accept("a", bytes: nil), try accept("{db}!root", bytes: 100)]
         #expect(messages.map(node.core.disk.isTooFull) == [true, false, false])
+    }
+
+    /// A follower whose flush has found the disk full. It can spare 768 KiB of its ballast.
+    private func fullFollower() throws -> SteppedCore {
+        let node = try SteppedCore(members: [1, 2, 3])
+        node.core.turn([.peer(.connected(NodeID(2))), .peer(.connected(NodeID(3))), .storage(Self.full)])
+        node.setFreeBytes(0)
+        return node
+    }
+
+    /// Whether the node takes the message from its leader.
+    private func takes(_ message: Message, _ node: SteppedCore) throws -> Bool {
+        let epoch = try #require(node.core.replicas[SteppedCore.partition]).machine.state.membership.epoch
+        let header = Header(epoch: epoch, ballot: Ballot(counter: 4, node: NodeID(2)), purgeEpoch: 0)
+        let dropped = node.core.inbox.dropped
+        node.core.inbox.receive(message, header, in: SteppedCore.partition, from: NodeID(2))
+        node.run()
+        return node.core.inbox.dropped == dropped
+    }
+
+    private func write(_ name: String, bytes: Int) throws -> KeyRecord {
+        let (key, version) = (try Key(name), Version(ballot: Ballot(counter: 4, node: NodeID(2)), sequence: 2))
+        return KeyRecord(key: key, record: Record(key: key, version: version, value: Array(repeating: 1, count: bytes)))
+    }
+
+    @Test(arguments: [true, false])
+    func `a full follower stores the values that have no quorum without it`(isPeerLost: Bool) throws {
+        let node = try fullFollower()
+        let (value, listed) = (try accept("a", bytes: 300 << 10), try write("b", bytes: 150 << 10))
+        let register = Message.register(
+            Register(version: listed.record.version, entries: [Register.Entry(expected: [], writes: [listed])]))
+        #expect(try [takes(value, node), takes(register, node)] == [false, false])
+        if isPeerLost { node.core.turn([.peer(.disconnected(NodeID(3)))]) } else { node.core.disk.noteFull(NodeID(3)) }
+        #expect(try !takes(.copyAll(round: 1, [write("c", bytes: 300 << 10)]), node))
+        #expect(try [takes(value, node), takes(register, node)] == [true, true])
+    }
+
+    @Test func `values that a quorum needs leave a quarter of the ballast to deletes`() throws {
+        let node = try fullFollower()
+        node.core.turn([.peer(.disconnected(NodeID(3)))])
+        #expect(try !takes(accept("a", bytes: 800 << 10), node))
+        #expect(try takes(accept("b", bytes: 400 << 10), node))
+        let next = try accept("c", bytes: 400 << 10)
+        #expect(try [takes(next, node), takes(accept("d", bytes: nil), node)] == [false, true])
+        // By now the disk's figures would include the first value.
+        node.skip(3_000)
+        #expect(try takes(next, node))
+    }
+
+    @Test func `the journal removes its spare segments on request`() throws {
+        let node = try SteppedCore()
+        for name in ["a", "b", "c"] { #expect(node.outcome(of: .put(name, bytes: 150 << 10))?.isApplied == true) }
+        node.skip(10_000)
+        node.flush()
+        #expect(node.storage.journal.figures.spareBytes == 512 << 10)
+        node.storage.journal.removeSpares()
+        node.run()
+        #expect(node.storage.journal.figures.spareBytes == 0)
+        #expect(node.outcome(of: .put("d", bytes: 150 << 10))?.isApplied == true)
     }
 }

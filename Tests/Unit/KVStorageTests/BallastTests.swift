@@ -221,10 +221,12 @@ import Testing
         disk.state.withLock { $0.room.bytes = 0 }
         let second = try folder(disk)
         #expect(second.ballast.isShort && second.ballast.isHalved)
+        #expect(first.ballast.usedBytes == 4 << 20 && second.ballast.usedBytes == 4 << 20)
         second.release()
         disk.state.withLock { $0.room.bytes = 1 << 40 }
         let third = try folder(disk)
         #expect(!third.ballast.isShort && !third.ballast.isHalved)
+        #expect(third.ballast.usedBytes == 0)
         #expect(try pieces(disk) == 32)
     }
 

@@ -44,6 +44,21 @@ import Testing
         #expect(isLow == [false, true, true, false, false])
     }
 
+    @Test func `the reserve is enough once most of the data is deleted`() {
+        var degradation = Degradation(path: "data")
+        let steps: [(free: UInt64, stored: UInt64)] = [
+            (99, 10), (89, 20), (110, 10), (99, 9), (100, 9), (99, 9), (110, 9),
+        ]
+        var (isLow, isLowAfterDeletes): ([Bool], [Bool]) = ([], [])
+        for step in steps {
+            degradation.noteRoom(step.free, reserve: 100, stored: step.stored)
+            isLow.append(degradation.isDiskLow(isBallastShort: false))
+            isLowAfterDeletes.append(degradation.isLowAfterDeletes)
+        }
+        #expect(isLow == [true, true, true, true, false, true, true])
+        #expect(isLowAfterDeletes == [false, false, false, true, false, false, false])
+    }
+
     @Test func `a low disk reports its current free space and the amount that it needs`() {
         var degradation = Degradation(path: "data")
         for megabytes: UInt64 in [37, 159] { degradation.noteRoom(megabytes << 20, reserve: 128 << 20) }

@@ -19,6 +19,7 @@ final class DiskState {
     private var fullPeers: [NodeID: UInt64] = [:]
     private var noticeSentAt: UInt64?
     private var allowance: WriteAllowance
+    private var quorumAllowance: QuorumAllowance = QuorumAllowance()
     private var journalWatch = JournalWatch()
     private var isDegradationLogged = false
     private var isPoolFailureLogged = false
@@ -103,6 +104,25 @@ final class DiskState {
         return true
     }
 
+    /// Whether to store a message although `isTooFull`, because the nodes with space are no write quorum.
+    ///
+    /// The leader then admits no new values, so this one was in flight or left by an earlier leader. Until it is
+    /// committed it blocks transactions on its keys and scans of its partition, and so the deletes that would free
+    /// space. It needs space only in the journal: a flush that finds the disk full applies later deletes first.
+    func makesException(for message: Message, in membership: @autoclosure () -> Membership?) -> Bool {
+        // No commit waits for a repair.
+        if case .copyAll = message { return false }
+        guard refusesWrites, !storage.isDamaged, !storage.isOverLimit, journalWatch.stalledMilliseconds == 0,
+            let bytes = message.storedBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
+        else { return false }
+        forgetOldNotices()
+        let withSpace = membership.everyone.filter { peers.connected.contains($0) && fullPeers[$0] == nil }
+        guard !membership.isWriteQuorum(withSpace, policy: policy) else { return false }
+        return quorumAllowance.take(max(bytes, message.bytes), from: storage, now: context.now)
+    }
+
+    private func forgetOldNotices() { fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime } }
+
     /// Older releases drop every transaction on a full disk, which would leave it without an outcome and its keys
     /// locked.
     private func fullPeersAccept(_ operation: Operation) -> Bool {
@@ -112,7 +132,7 @@ final class DiskState {
 
     /// Whether the full disks of peers keep a value from reaching a write quorum.
     func lacksSpace(in membership: Membership) -> Bool {
-        fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime }
+        forgetOldNotices()
         guard let policy = cluster.map?.unsizedPolicy else { return false }
         let reachable = membership.everyone.filter { $0 == cluster.me || peers.connected.contains($0) }
         // Even with the full disks there may be no quorum: then that is the reason to give.

@@ -88,7 +88,10 @@ final class PeerInbox {
     private func deliver(_ message: Message, _ header: Header, in partition: PartitionID, from node: NodeID) {
         guard cluster.refusal == nil else { return }
         if let level = message.storedLevel, !cluster.mayStore(level: level) { return }
-        guard !disk.isTooFull(for: message) else { return dropped += 1 }
+        guard
+            !disk.isTooFull(for: message)
+                || disk.makesException(for: message, in: replicas[partition]?.machine.state.membership)
+        else { return dropped += 1 }
         replicas.step(partition, .message(from: node, header, message))
     }
 
