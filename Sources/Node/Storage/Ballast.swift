@@ -72,9 +72,10 @@ public final class Ballast: Sendable {
                 let wanted = Ballast.pieces(of: try disk.room(in: folder))
                 let half = wanted / 2
                 let given = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.share)
+                // Also if nothing is left to give: a node that drops values must report a full disk.
+                short.store(true, ordering: .relaxed)
                 if pieces.count - given.count <= half { halved.store(true, ordering: .relaxed) }
                 guard !given.isEmpty else { return false }
-                short.store(true, ordering: .relaxed)
                 missingPieces.store(max(wanted - pieces.count + given.count, 0), ordering: .relaxed)
                 for name in given { try disk.remove("\(path)/\(name)") }
                 // Some file systems free the space only once the removal is durable.

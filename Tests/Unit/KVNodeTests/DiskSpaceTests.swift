@@ -164,16 +164,4 @@ import Testing
         node.skip(3_000)
         #expect(try takes(next, node))
     }
-
-    @Test func `the journal removes its spare segments on request`() throws {
-        let node = try SteppedCore()
-        for name in ["a", "b", "c"] { #expect(node.outcome(of: .put(name, bytes: 150 << 10))?.isApplied == true) }
-        node.skip(10_000)
-        node.flush()
-        #expect(node.storage.journal.figures.spareBytes == 512 << 10)
-        node.storage.journal.removeSpares()
-        node.run()
-        #expect(node.storage.journal.figures.spareBytes == 0)
-        #expect(node.outcome(of: .put("d", bytes: 150 << 10))?.isApplied == true)
-    }
 }

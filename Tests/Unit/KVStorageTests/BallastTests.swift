@@ -211,6 +211,19 @@ import Testing
         #expect(try pieces(disk) == 32)
     }
 
+    @Test func `a disk that fills up again before the ballast is restored is reported as full`() throws {
+        let disk = SimulatedDisk()
+        disk.state.withLock { $0.room = Self.roomy }
+        let ballast = try folder(disk).ballast
+        ballast.fill()
+        while ballast.give(keepingHalf: true) {}
+        disk.state.withLock { $0.room.bytes = 0 }
+        ballast.fill(reusable: 16 << 20)
+        #expect(!ballast.isShort && !ballast.isHalved)
+        #expect(!ballast.give(keepingHalf: true))
+        #expect(ballast.isShort && ballast.isHalved)
+    }
+
     @Test func `a shortage outlives the process`() throws {
         let disk = SimulatedDisk()
         disk.state.withLock { $0.room = Self.roomy }

@@ -63,6 +63,25 @@ import Testing
         #expect(found.values[57] == Self.content(57, 100))
     }
 
+    @Test func `spare segments are removed on request`() throws {
+        let files = SimulatedDisk.withJournal()
+        let journal = try Self.open(files)
+        for first in stride(from: UInt64(1), through: 91, by: 10) {
+            try Self.write(journal, Self.frames(from: first, [3, 7], padding: 100))
+        }
+        let thread = try JournalThread(journal, driver: .caller, retryMilliseconds: 1) { _ in }
+        func spares() throws -> Int { try files.journal.names().filter { $0.hasPrefix("spare-") }.count }
+        thread.release(upTo: 100)
+        thread.runWhileBusy()
+        let kept = try spares()
+        #expect(kept > 0 && thread.figures.spareBytes == UInt64(kept * Self.segmentBytes))
+        thread.removeSpares()
+        thread.runWhileBusy()
+        #expect(try spares() == 0 && thread.figures.spareBytes == 0)
+        try Self.write(journal, Self.frames(from: 101, [30, 30], padding: 100))
+        #expect(try Self.recover(files, applied: 100).recovery.lastPosition == 160)
+    }
+
     @Test func `all waiting frames become one write and one sync`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
