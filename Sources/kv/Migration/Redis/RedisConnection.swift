@@ -41,22 +41,19 @@ struct RedisConnection: Sendable {
             let context = url.usesTLS ? try NIOSSLContext(configuration: tls) : nil
             // A certificate for an IP address is checked against the socket's address.
             let name = (try? SocketAddress(ipAddress: url.address.host, port: 0)) == nil ? url.address.host : nil
-            let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-                .channelInitializer { channel in
+            // The handler is kept from the start, because a failed handshake removes it from the channel.
+            connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+                .connect(host: url.address.host, port: url.address.port) { channel in
                     channel.eventLoop.makeCompletedFuture {
-                        let handlers = channel.pipeline.syncOperations
+                        let (handlers, pipeline) = (channel.pipeline.syncOperations, RedisPipeline())
                         if let context {
                             try handlers.addHandler(NIOSSLClientHandler(context: context, serverHostname: name))
                         }
-                        try handlers.addHandler(RedisPipeline())
+                        try handlers.addHandler(pipeline)
+                        return RedisConnection(
+                            url: url, channel: channel, pipeline: NIOLoopBound(pipeline, eventLoop: channel.eventLoop))
                     }
                 }
-                .connect(host: url.address.host, port: url.address.port).get()
-            let pipeline = try await channel.eventLoop.submit {
-                NIOLoopBound(
-                    try channel.pipeline.syncOperations.handler(type: RedisPipeline.self), eventLoop: channel.eventLoop)
-            }.get()
-            connection = RedisConnection(url: url, channel: channel, pipeline: pipeline)
         } catch {
             throw CommandFailure(.error, "cannot connect to \(url): \(error)")
         }
