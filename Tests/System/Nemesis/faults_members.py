@@ -93,6 +93,13 @@ class Leave(Drain):
             self.stay()
             self.cluster.away.discard(self.victim)
             return f"was {node['state']}; told to stay"
+        try:
+            # A removed name needs consent to return. The invitation must outlast a clock that is a day ahead.
+            self.cluster.ask(f"/join?name={self.victim}&ttl={30 * 86_400}", "POST")
+        except OSError as error:
+            # A controller without a record of the removal admits the configured name anyway.
+            if "is taken" not in str(error):
+                raise Impossible(str(error)) from None
         self.server(self.victim).kill()
         self.cluster.wipe(self.victim)
         self.server(self.victim).start()
