@@ -33,6 +33,7 @@ final class Journal {
     private(set) var syncNanoseconds: UInt64 = 0
     private let clock: NodeClock
     private var hasFreedRest = false
+    private var hasTriedSpare: Bool = false
 
     /// Takes the result of `JournalRecovery` and starts a new segment after it, so that the rest of a torn write can
     /// never be mistaken for a frame.
@@ -73,7 +74,7 @@ final class Journal {
     var spareBytes: UInt64 { UInt64(spares.count * segmentBytes) }
 
     /// The longest frame that needs no new space from the disk.
-    var allocatedRoom: Int { spares.contains { $0.written > 0 } ? segmentBytes - SegmentHeader.length : room }
+    var allocatedRoom: Int { spares.contains(where: \.isAllocated) ? segmentBytes - SegmentHeader.length : room }
 
     /// Writes the frames in order and syncs, with one write and one sync if they fit into the segment. Removes durable
     /// frames from `frames` and passes them to `done`.
@@ -145,8 +146,25 @@ final class Journal {
         segments.removeFirst(count)
     }
 
+    /// Allocates a second file if there is only one. A segment can be released only after the next has begun, so a
+    /// journal with one file depends on the ballast once the disk is full.
+    func addSpare() throws(StorageError) {
+        guard segments.count + spares.count < 2, !hasTriedSpare else { return }
+        // Under a quota, each failed attempt could briefly take the space that other writes need.
+        hasTriedSpare = true
+        // No segment has this number.
+        let name: String = Journal.spareName(0)
+        do {
+            try files.create(name, length: segmentBytes).close()
+            spares.append(JournalSpare(name: name, isAllocated: true))
+        } catch  where error.code == .readOnly || error.code == .full {
+            // The next segment is then allocated when it is needed, which reports a full disk.
+        }
+    }
+
     /// Returns the space of the files that were kept for reuse to the disk.
     func removeSpares() throws(StorageError) {
+        hasTriedSpare = false
         while let spare = spares.last {
             do {
                 try files.remove(spare.name)
@@ -164,7 +182,7 @@ final class Journal {
         }
         let spare = Journal.spareName(segment.header.number)
         try files.rename(segment.header.name, to: spare)
-        spares.append(JournalSpare(name: spare, written: segment.written))
+        spares.append(JournalSpare(name: spare, written: segment.written, isAllocated: segment.written > 0))
     }
 
     /// Leaves one empty segment, if the backend has everything, so that the next opening reads only its header. Nothing
@@ -229,7 +247,7 @@ final class Journal {
         while let spare = spares.popLast() {
             let file = try files.open(spare.name)
             do throws(StorageError) {
-                if spare.written == 0 { try file.reserve() }
+                if !spare.isAllocated { try file.reserve() }
                 return (spare, file)
             } catch {
                 file.close()

@@ -106,4 +106,6 @@ struct JournalSpare {
     var name: String
     /// See `JournalSegment.written`; 0 when this process did not write it.
     var written = 0
+    /// Whether the file is known to have no holes.
+    var isAllocated: Bool = false
 }

@@ -22,11 +22,13 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var spareBytes: UInt64
     }
 
+    enum SpareChange { case add, remove }
+
     private struct State {
         var queue: [JournalFrame] = []
         var free: [JournalFrame] = []
         var released: UInt64?
-        var removesSpares: Bool = false
+        var spareChange: SpareChange?
         var isStopping = false
         var figures: Figures
         var syncTimes = DurationHistogram()
@@ -99,9 +101,9 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         monitor.update { $0.released = position }
     }
 
-    /// Lets the thread remove the segments that are kept for reuse, as part of a release.
-    func removeSpares() {
-        monitor.update { ($0.removesSpares, $0.released) = (true, $0.released ?? 0) }
+    /// Lets the thread change the files that are kept for reuse, as part of a release.
+    func changeSpares(_ change: SpareChange) {
+        monitor.update { ($0.spareChange, $0.released) = (change, $0.released ?? 0) }
     }
 
     /// Waits until all submitted frames are durable.
@@ -220,7 +222,11 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
     private func release(_ position: UInt64) -> WorkerStep {
         do {
             try journal.release(upTo: position)
-            if monitor.look({ exchange(&$0.removesSpares, with: false) }) { try journal.removeSpares() }
+            switch monitor.look({ $0.spareChange.take() }) {
+            case .add: try journal.addSpare()
+            case .remove: try journal.removeSpares()
+            case nil: break
+            }
             monitor.update {
                 $0.figures.segments = journal.segmentCount
                 $0.figures.bytes = journal.bytes

@@ -100,10 +100,17 @@ extension NodeStorage {
         reusableBytes = Int(clamping: figures.bytesReusable)
         let bytes = figures.bytesFree + figures.bytesReusable
         let reserve = UInt64(max(0, settings.reserveBytes))
-        guard reserve > 0, backend.capabilities.durable else { return }
+        guard backend.capabilities.durable else { return }
+        let files: JournalThread.Figures = journal.figures
+        if files.segments == 1, files.spareBytes == 0,
+            figures.bytesFree >= reserve + reserve / 4 + 2 * UInt64(clamping: settings.segmentBytes)
+        {
+            journal.changeSpares(.add)
+        }
+        guard reserve > 0 else { return }
         let stored = figures.bytesOnDisk - min(figures.bytesReusable, figures.bytesOnDisk)
         degradations.noteRoom(bytes, reserve: reserve, stored: stored)
         // Otherwise the journal keeps its spares, because on a full disk it could not allocate them again.
-        if degradations.isLowAfterDeletes, bytes + journal.figures.spareBytes >= reserve { journal.removeSpares() }
+        if degradations.isLowAfterDeletes, bytes + files.spareBytes >= reserve { journal.changeSpares(.remove) }
     }
 }

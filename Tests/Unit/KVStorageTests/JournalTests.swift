@@ -75,11 +75,27 @@ import Testing
         thread.runWhileBusy()
         let kept = try spares()
         #expect(kept > 0 && thread.figures.spareBytes == UInt64(kept * Self.segmentBytes))
-        thread.removeSpares()
+        thread.changeSpares(.remove)
         thread.runWhileBusy()
         #expect(try spares() == 0 && thread.figures.spareBytes == 0)
         try Self.write(journal, Self.frames(from: 101, [30, 30], padding: 100))
         #expect(try Self.recover(files, applied: 100).recovery.lastPosition == 160)
+    }
+
+    @Test func `with a spare, the journal needs no new file however much is written`() throws {
+        let files = SimulatedDisk.withJournal()
+        let journal = try Self.open(files)
+        try journal.addSpare()
+        try journal.addSpare()
+        #expect(try files.journal.names().count == 2)
+        #expect(journal.allocatedRoom == Self.segmentBytes - SegmentHeader.length)
+        files.state.withLock { $0.filesLeft = 0 }
+        for first in stride(from: UInt64(1), through: 191, by: 10) {
+            try Self.write(journal, Self.frames(from: first, [10], padding: 100))
+            try journal.release(upTo: first + 9)
+        }
+        let found = try Self.recover(files, applied: 199)
+        #expect(found.recovery.nextNumber > 3 && found.values == [200: Self.content(200, 100)])
     }
 
     @Test func `all waiting frames become one write and one sync`() throws {
