@@ -15,7 +15,7 @@ struct Integrity: Sendable {
     private var ranges: RangeSums
     /// The ranges verified last. Repairs and failovers visit keys in order, so that one scan serves many keys.
     private var cached: (after: Key?, page: WalkPage)?
-    private(set) var isAuditing: Bool
+    private var isAuditing: Bool
     private var auditedUpTo: Key?
     /// Whether a request or a move waits for the remaining scans.
     private var isAwaited = false
@@ -33,6 +33,8 @@ struct Integrity: Sendable {
     }
 
     var isQuarantined: Bool { quarantine != nil }
+    /// Routine audits do not count, because they can follow each other without a pause.
+    var isAuditAwaited: Bool { isAuditing && isAwaited }
     /// Grows with each page of a long range that is being split.
     var rangeCount: Int { ranges.count }
 

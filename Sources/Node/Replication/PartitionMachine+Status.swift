@@ -35,7 +35,7 @@ extension PartitionMachine {
         var keepingUp =
             leadership.keepingUp(everyone: electorate.everyone, timeout: 2 * replica.settings.retransmit)
             & replica.reachable
-        if isQuarantined || replica.state.membership.isShrinking && replica.integrity.isAuditing {
+        if isQuarantined || replica.state.membership.isShrinking && replica.integrity.isAuditAwaited {
             keepingUp &= ~replica.mine
         }
         return electorate.nodes.filter { electorate.bit(of: $0) & keepingUp == 0 }

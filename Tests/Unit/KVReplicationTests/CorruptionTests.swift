@@ -234,4 +234,15 @@ extension Script {
         script.run(milliseconds: 100)
         #expect(script.isQuarantined(1))
     }
+
+    @Test func `routine audits do not delay dropping a replica`() throws {
+        let script = Script.verifying()
+        script.ask(.put(x, "kept"))
+        let smaller = try #require(script.machines[NodeID(1)]?.state.membership.moving(to: [NodeID(1), NodeID(2)]))
+        script.configure(smaller, on: [1, 2, 3])
+        script.run(milliseconds: 100)
+        script.step(NodeID(1), .beginAudit(isUrgent: false))
+        #expect(script.machines[NodeID(1)]?.auditWork == .background)
+        #expect(script.machines[NodeID(1)]?.isLeading == true && script.machines[NodeID(1)]?.lagging == [])
+    }
 }
