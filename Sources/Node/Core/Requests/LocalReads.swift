@@ -17,6 +17,14 @@ final class LocalReads {
         case keys(PartitionID, ListRequest, (Result<KeyPage?, StorageError>) -> Void)
         case localPage(ListRequest, @Sendable (ListReply) -> Void)
         case leaderPage([PartitionID], ListRequest, deadline: UInt64, @Sendable (PeerReply?) -> Void)
+
+        /// Whether it scans several partitions for an HTTP client.
+        var isPage: Bool {
+            switch self {
+            case .localPage, .leaderPage: true
+            case .record, .records, .keys: false
+            }
+        }
     }
 
     /// Beyond these limits a read blocks the event loop instead of waiting.
@@ -25,11 +33,18 @@ final class LocalReads {
     /// A barrier behind a value that no quorum has space for never passes, and a prefix delete needs the page anyway.
     private static let fullBarrierMilliseconds: UInt64 = 500
 
+    /// Once a turn has taken this long, further pages wait for the next one, so that heartbeats pass between them.
+    private static let pageTurnMilliseconds: UInt64 = 20
+
     private let context: CoreContext
     private let replicas: Replicas
     private let operations: OperationRunner
     private let auditor: Auditor
     private var waiting: [(job: Job, attempt: Int, fetches: [Fetch])] = []
+    /// The pages that wait for a later turn, oldest first.
+    private var postponed: [Job] = []
+    /// When the last turn that scanned a page began.
+    private var pageTurn: UInt64?
 
     init(context: CoreContext, replicas: Replicas, operations: OperationRunner, auditor: Auditor) {
         (self.context, self.replicas, self.operations, self.auditor) = (context, replicas, operations, auditor)
@@ -75,7 +90,7 @@ final class LocalReads {
 
     /// Lists this node's replicas, which may be stale.
     func listLocally(_ request: ListRequest, completion: @escaping @Sendable (ListReply) -> Void) {
-        run(.localPage(request, completion), attempt: 1)
+        startPage(.localPage(request, completion))
     }
 
     /// Lists partitions that this node leads. The page is returned only after a barrier in each of them, which shows
@@ -84,15 +99,32 @@ final class LocalReads {
         _ partitions: [PartitionID], _ request: ListRequest, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
-        run(.leaderPage(partitions, request, deadline: deadline, completion), attempt: 1)
+        startPage(.leaderPage(partitions, request, deadline: deadline, completion))
+    }
+
+    private var isTurnSpent: Bool {
+        pageTurn == context.now && context.clock.monotonicMilliseconds() >= context.now + Self.pageTurnMilliseconds
+    }
+
+    private func startPage(_ job: Job) {
+        guard isTurnSpent || !postponed.isEmpty, postponed.count < Self.maximumWaiting else {
+            return run(job, attempt: 1)
+        }
+        postponed.append(job)
     }
 
     func resumePrefetched() {
+        resumeFetched()
+        // As a second attempt, a page is dropped if its deadline has passed.
+        while !postponed.isEmpty, !isTurnSpent { run(postponed.removeFirst(), attempt: 2) }
+    }
+
+    private func resumeFetched() {
         guard !waiting.isEmpty else { return }
         let all = waiting
         waiting = []
         for entry in all {
-            if entry.fetches.reversed().allSatisfy(\.isDone) {
+            if entry.fetches.reversed().allSatisfy(\.isDone), !(entry.job.isPage && isTurnSpent) {
                 run(entry.job, attempt: entry.attempt + 1)
             } else {
                 waiting.append(entry)
@@ -102,8 +134,8 @@ final class LocalReads {
 
     /// Fails the waiting reads, as the node stops.
     func end() {
-        for entry in waiting {
-            switch entry.job {
+        for job in waiting.map(\.job) + postponed {
+            switch job {
             case .record(_, _, let completion): completion(.failure(CoreLoop.stopped))
             case .records(_, _, let completion): completion(.failure(CoreLoop.stopped))
             case .keys(_, _, let completion): completion(.failure(CoreLoop.stopped))
@@ -111,10 +143,11 @@ final class LocalReads {
             case .leaderPage(_, _, _, let completion): completion(nil)
             }
         }
-        waiting = []
+        (waiting, postponed) = ([], [])
     }
 
     private func run(_ job: Job, attempt: Int) {
+        if job.isPage { pageTurn = context.now }
         let mayBlock = attempt >= Self.maximumAttempts || waiting.count >= Self.maximumWaiting
         switch job {
         case .record(let partition, let key, let completion):
