@@ -164,6 +164,13 @@ class RedisDriver:
         self._loaded.add(name)
 
     def _require(self, action, encoded):
+        """A slow backend cannot flush as fast as the data arrives, and then rejects a command without applying it."""
+        deadline = time.monotonic() + PATIENCE
         result = send(self._addresses[-1], self._pipeline(encoded))
+        while (
+            result.outcome is Outcome.OVERLOADED and result.detail.startswith("LOADING") and time.monotonic() < deadline
+        ):
+            time.sleep(0.5)
+            result = send(self._addresses[-1], self._pipeline(encoded))
         if result.outcome is not Outcome.SERVED:
             raise OSError(f"{action} failed: {result.detail}")
