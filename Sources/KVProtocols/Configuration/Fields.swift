@@ -97,7 +97,8 @@ struct Fields {
     ) -> Located<Int>? {
         guard let node = members[name] else { return filled(name, fallback) }
         guard case .integer(let number) = node.value else {
-            log.report(path(of: name), "expected an integer, found \(node.kind)", at: node.origin)
+            let found: String = if case .number = node.value { "a decimal point or an exponent" } else { node.kind }
+            log.report(path(of: name), "expected an integer, found \(found)", at: node.origin)
             return nil
         }
         guard let value = Int(exactly: number), range.contains(value) else {
