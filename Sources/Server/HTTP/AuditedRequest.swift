@@ -2,6 +2,7 @@ package import HTTPTypes
 internal import HummingbirdCore
 internal import KVProtocols
 internal import KVSecurity
+internal import KVSystem
 internal import Logging
 internal import NIOCore
 
@@ -33,6 +34,8 @@ package final class AuditedRequest {
     package var isForwarded = false
     package private(set) var client = ""
     private var via: String?
+    /// Whether a prefix delete has a cursor, which any client can make up.
+    private var mayContinue: Bool = false
 
     /// `nil` for a request that is not audited.
     package init?(_ method: HTTPRequest.Method, path: Substring, query: Substring?) {
@@ -49,8 +52,9 @@ package final class AuditedRequest {
             action = "node.\(parts.count == 2 ? "remove" : parts[2].replacing("-", with: "_"))"
             fields.insert("name=\(Self.decoded(parts[1].utf8))", at: 0)
         } else {
-            // Only the first request of an action counts: the first page, and the first partition.
-            if path == "/keys", isSet("dry_run") || parameters["cursor", default: ""] != "" { return nil }
+            if path == "/keys", isSet("dry_run") { return nil }
+            mayContinue = path == "/keys" && parameters["cursor", default: ""] != ""
+            // A restore raises the floor of every partition, starting with the first.
             if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
             let call = "\(method.rawValue) \(path)"
             action = Self.actions[call] ?? call
@@ -77,6 +81,12 @@ package final class AuditedRequest {
     ) async throws -> Response {
         func record(isCertain: Bool) async {
             let token = common.security.access == nil ? nil : request.grant.name
+            if action == "keys.delete_prefix" {
+                // The port changes with each connection.
+                let sender = "\(token ?? "") \(client.split(separator: ":").dropLast()) \(target)"
+                let isKnown = common.security.audit.notePage(of: sender, now: Clocks.monotonicMilliseconds())
+                if isKnown, mayContinue { return }
+            }
             let record = AuditTrail.log(
                 action, target: target, token: token, client: client, via: via, isCertain: isCertain, to: logger)
             if await !common.deliverAudit(record) { common.security.audit.enqueue(record) }

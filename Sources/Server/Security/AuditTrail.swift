@@ -8,7 +8,11 @@ package final class AuditTrail: Sendable {
     /// While no controller takes the records, older ones are dropped. Their log lines remain.
     static let capacity = 1_000
 
+    /// The pause in milliseconds after which the next page of an action counts as a new action.
+    private static let pagePause: UInt64 = 60_000
+
     private let queue = Mutex<[AuditRecord]>([])
+    private let lastPages = Mutex<[String: UInt64]>([:])
 
     package init() {}
 
@@ -34,6 +38,17 @@ package final class AuditTrail: Sendable {
         queue.locked { queue in
             if queue.count >= Self.capacity { queue.removeFirst() }
             queue.append(record)
+        }
+    }
+
+    /// Notes a request of an action that takes several, such as a prefix delete.
+    /// - Parameter now: monotonic milliseconds.
+    /// - Returns: whether this process has just seen another request of it.
+    package func notePage(of action: String, now: UInt64) -> Bool {
+        lastPages.locked { pages in
+            // Forgetting an action only records it again.
+            if pages.count >= Self.capacity { pages = [:] }
+            return pages.updateValue(now, forKey: action).map { now < $0 + Self.pagePause } ?? false
         }
     }
 
