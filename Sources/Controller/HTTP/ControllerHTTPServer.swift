@@ -64,7 +64,7 @@ public struct ControllerHTTPServer: Service {
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { [service] in await service.clusterID() },
             gate: CertificateGate(
-                members: { [service] in await service.memberNames() }, exception: OutsiderAccess.exception),
+                members: { [service] in await service.members() }, exception: OutsiderAccess.exception),
             deliverAudit: { [service] in await service.record($0) }, onBound: onBound)
         do {
             try await withGracefulShutdownHandler {

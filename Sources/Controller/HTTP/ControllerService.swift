@@ -16,7 +16,7 @@ package protocol ControllerService: Sendable {
     /// In decimal; `nil` before the first map. Any request can ask for it, so it must be cheap.
     func clusterID() async -> String?
     /// The nodes in this process's newest map.
-    func memberNames() async -> [String]
+    func members() async -> [NodeInfo]
     /// Adds an audit event. Returns `false` if this process is not the active controller.
     func record(_ record: AuditRecord) async -> Bool
     func health() async -> HealthDocument
@@ -77,5 +77,5 @@ extension ControllerService {
 
 extension Controller: ControllerService {
     package func clusterID() -> String? { clusterMap.map { String($0.cluster) } }
-    package func memberNames() -> [String] { clusterMap?.nodes.map(\.name) ?? [] }
+    package func members() -> [NodeInfo] { clusterMap?.nodes ?? [] }
 }

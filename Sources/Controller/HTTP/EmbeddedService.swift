@@ -31,7 +31,7 @@ package struct EmbeddedService: ControllerService {
 
     package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
 
-    package func memberNames() -> [String] { directory.status.map?.nodes.map(\.name) ?? [] }
+    package func members() -> [NodeInfo] { directory.status.map?.nodes ?? [] }
     package func record(_ record: AuditRecord) async -> Bool { await controller.active()?.record(record) ?? false }
 
     package func location() async -> ControllerLocation {

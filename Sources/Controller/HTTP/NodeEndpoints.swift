@@ -61,7 +61,7 @@ struct NodeEndpoints {
         try request.allow(.post)
         _ = try QueryParameters(request.query, known: [])
         let body = try await request.body.collect(upTo: Self.maximumHeartbeatLength)
-        let heartbeat: Heartbeat
+        var heartbeat: Heartbeat
         do {
             heartbeat = try JSON.decode(Heartbeat.self, from: body)
         } catch {
@@ -73,6 +73,7 @@ struct NodeEndpoints {
                 "the heartbeat is for \"\(heartbeat.name)\", but the certificate belongs to \"\(request.grant.name)\"; use the node's own certificate"
             )
         }
+        heartbeat.certificateStart = request.certificateStart
         do {
             return try JSON.response(await service.heartbeat(heartbeat))
         } catch let error as ControllerError where error.code == .notActive {

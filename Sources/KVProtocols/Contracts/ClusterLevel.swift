@@ -37,6 +37,8 @@ public enum ClusterLevel {
     package static let compaction = 9
     /// The first level at which every controller knows `isolate_zones`.
     package static let zoneIsolation = 9
+    /// The first level at which the map can exclude a name's earlier certificates.
+    package static let certificateDates = 9
     /// The highest level that this program knows.
     public static let newest = 9
 }

@@ -95,6 +95,9 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     public var isDraining: Bool
     /// `host:port` of its admin API, if it can run the embedded controller.
     package var controlAddress: String?
+    /// Certificates for this name that were issued earlier belong to a removed node or an unused invitation. In seconds
+    /// since 1970. A date, unlike a fingerprint, admits renewed certificates without the controller.
+    package var certifiedSince: Int?
 
     public init(
         id: NodeID, name: String, address: String, peerAddress: String, incarnation: UInt64, boot: UInt64,
@@ -115,5 +118,6 @@ public struct NodeInfo: Hashable, Sendable, Codable {
         case peerAddress = "peer_address"
         case isDraining = "draining"
         case controlAddress = "control_address"
+        case certifiedSince = "certified_since"
     }
 }

@@ -56,6 +56,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var audit: [AuditRecord]?
     /// Present if the node joined with `kv node --join`.
     package var ticket: JoinTicket?
+    /// See `NodeInfo.certifiedSince`. It is not sent: the receiver takes it from the connection.
+    package var certificateStart: Int?
     /// Present in a secured cluster.
     package var tokens: TokenReport?
     /// The settings behind `settingsChecksum`, every few seconds. A controller on a joined node has no other source.

@@ -55,7 +55,7 @@ public struct NodeHTTPServer: Service {
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { await service.status().clusterID.map { String($0) } },
             // The only error is that there is no map yet.
-            gate: CertificateGate(members: { (try? await service.backups.map())?.nodes.map(\.name) ?? [] }),
+            gate: CertificateGate(members: { (try? await service.backups.map())?.nodes ?? [] }),
             onBound: onBound)
     }
 

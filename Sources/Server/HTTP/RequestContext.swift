@@ -26,6 +26,9 @@ package struct RequestContext {
     package internal(set) var isStillGranted: @Sendable () -> Bool = { true }
     package var streamClient: EventStreams.Client { .init(grant: grant, isStillGranted: isStillGranted) }
 
+    /// When the certificate that authenticates the sender became valid, in seconds since 1970.
+    package internal(set) var certificateStart: Int?
+
     /// Set for an administrative or destructive request.
     package internal(set) var audit: AuditedRequest?
 

@@ -212,4 +212,10 @@ extension Channel {
             return []  // the connection is not encrypted
         }
     }
+
+    /// When the peer's certificate became valid, in seconds since 1970. `nil` whenever `certifiedNames` is empty for
+    /// lack of a certificate. On the channel's event loop only.
+    package func certificateStart() -> Int? {
+        (try? pipeline.syncOperations.nioSSL_peerCertificate()).map { Int($0.notValidBefore) }
+    }
 }

@@ -88,13 +88,6 @@ struct Invite: AsyncParsableCommand {
                 """)
         }
         try folder.checkAuthority()
-        if folder.has("\(name).crt") {
-            Output.note(
-                """
-                warning: the earlier certificate for \(name) becomes valid when this node joins; if you do not trust \
-                its holder, choose another name
-                """)
-        }
         try folder.invite(
             .init(name: name, hosts: [address.lowercased(), "localhost", "127.0.0.1", "::1"] + sharedHosts))
         return try .init(

@@ -40,7 +40,7 @@ final class ScriptedController: ControllerService {
     }
 
     func clusterID() -> String? { "7" }
-    func memberNames() -> [String] { [] }
+    func members() -> [NodeInfo] { [] }
 
     func record(_ record: AuditRecord) -> Bool {
         script.withLock { $0.audited.append(record) }

@@ -24,11 +24,13 @@ final class Gatekeeper {
     /// - Returns: the final reply, or `nil` if the sender is a member that may receive the map.
     func screen(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) -> HeartbeatReply? {
         if heartbeat.isCopy == true { return rejectCopy(heartbeat) }
-        if monitor.noteBlockage(heartbeat, now: now) {
+        let isRemoved: Bool = store.state.node(named: heartbeat.name)?.isRemoved == true
+        if !isRemoved, monitor.noteBlockage(heartbeat, now: now) {
             return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
         }
-        // Copies may have published maps of their own, which say nothing about this controller's state.
-        if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
+        // Copies may have published maps of their own, which say nothing about this controller's state. A removed node
+        // must not be able to pause changes; if its removal is what the state has wrong, the members will show that.
+        if recoveryNeed != nil || !(isRemoved || admission.mayBeCopy(heartbeat, monitor.view)) {
             recovery.compare(heartbeat, monitor.view, now: now, events: store.events)
         }
         if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }

@@ -25,6 +25,11 @@ struct NodeRegistry {
             record.isDraining = old.isDraining && !old.isRemoved
             record.isRemoving = old.isRemoving && !old.isRemoved
         }
+        if let old, !old.isRemoved {
+            record.certifiedSince = old.certifiedSince
+        } else if store.clusterMap?.level ?? 0 >= ClusterLevel.certificateDates {
+            record.certifiedSince = heartbeat.certificateStart
+        }
         try store.commit { [record] state, map in
             state.nodes.removeAll { $0.name == record.name }
             state.nodes.append(record)

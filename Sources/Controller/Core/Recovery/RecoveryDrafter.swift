@@ -126,6 +126,7 @@ struct RecoveryDrafter {
             (record.retired, record.isRemoving) = (known.retired, known.isRemoving)
         }
         record.isDraining = map.node(heartbeat.node)?.isDraining ?? false
+        record.certifiedSince = map.node(heartbeat.node)?.certifiedSince
         if isPutBack {
             record.renewal = NodeRecord.Renewal(incarnation: heartbeat.incarnation, fence: epoch)
             record.incarnation = UInt64.random(in: 1...UInt64.max, using: &random)

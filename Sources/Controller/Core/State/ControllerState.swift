@@ -86,6 +86,8 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var isRemoved = false
     /// The ID of the invitation with which the node joined.
     var invitation: UInt64?
+    /// See `NodeInfo.certifiedSince`.
+    var certifiedSince: Int?
     /// Former incarnations of this node's folder, which must not return as this node.
     var retired: [UInt64] = []
 
@@ -128,6 +130,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
         address = info.address
         peerAddress = info.peerAddress
         controlAddress = info.controlAddress
+        certifiedSince = info.certifiedSince
         zone = info.zone
         isDraining = info.isDraining
     }
@@ -137,6 +140,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
             id: id, name: name, address: address, peerAddress: peerAddress, incarnation: incarnation, boot: boot,
             zone: zone, isDraining: isDraining)
         info.controlAddress = controlAddress
+        info.certifiedSince = certifiedSince
         return info
     }
 }
