@@ -37,6 +37,11 @@ struct RestoreSnapshot: AsyncParsableCommand {
     @Flag(help: "Check the restore and print its changes without applying them.")
     var dryRun = false
 
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Add the snapshot's tokens and revocations. By default, only if the cluster shares a token with it.")
+    var tokens: Bool?
+
     @Option(help: "Restore only keys with this prefix. Defaults to the prefix that the snapshot was saved with.")
     var prefix: String?
 
@@ -66,9 +71,12 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let directory: String = tempDir ?? TargetOptions.variable("TMPDIR") ?? "/tmp"
         let cluster = try await RestoreTarget(target, temporaryDirectory: directory)
         let source = try RestoreSource(input, temporaryDirectory: directory)
+        // Restoring some of the keys is not a reason to change who has access.
+        let plan = try await SnapshotTokens(target).plan(
+            source.head.tokens, choice: tokens ?? prefix.map { _ in false })
         let restore = Restore(
             source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep,
-            prefix: try scope(of: source.head))
+            prefix: try scope(of: source.head), tokens: plan)
         guard dryRun || replace && !yes else {
             return try await restore.run(above: above.flatMap { KVProtocols.Version($0) }?.ballot.counter)
         }

@@ -13,7 +13,8 @@ struct SaveSnapshot: AsyncParsableCommand {
         commandName: "save", abstract: "Save a snapshot of a cluster, a node or a stopped node's data directory.",
         discussion: """
             A cluster snapshot contains a point-in-time copy of each partition, so it never contains part of a \
-            transaction. Writes continue while it is saved.
+            transaction. Writes continue while it is saved. With an admin token and without --prefix, it also \
+            contains the hashes of the cluster's tokens, and their revocations.
 
             With --node, the snapshot contains that node's replicas. With --data-dir, it contains a stopped node's \
             records, including tombstones and versions. Both can be stale and contain parts of transactions.
@@ -92,10 +93,11 @@ struct SaveSnapshot: AsyncParsableCommand {
     private func save(to output: SnapshotOutput) async throws -> SnapshotEnd {
         let client = target.client(node: node)
         let health = try await client.document("/health", as: ClusterNameDocument.self)
-        let head = SnapshotHead(
+        var head = SnapshotHead(
             source: node == nil ? .cluster : .node, name: node ?? health.cluster, createdAt: WallClock.milliseconds(),
             prefix: prefix ?? "")
         if node == nil {
+            if head.prefix.isEmpty { head.tokens = await SnapshotTokens(target).fetch() }
             if let support = try await BackupSupport.fetch(from: client) {
                 return try await savePartitions(head, support, from: client, to: output)
             }

@@ -8,7 +8,8 @@ extension Security {
     struct SaveTokens: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "save", abstract: "Save the tokens' hashes and the revocations to a file.",
-            discussion: "Snapshots do not include tokens. The file contains no secrets.")
+            discussion: "The file contains no secrets. A snapshot includes the same if it is saved with an admin token."
+        )
 
         @OptionGroup var options: TokenOptions
         @Argument(help: "The file to write.", completion: .file()) var file: String

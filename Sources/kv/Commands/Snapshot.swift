@@ -47,7 +47,8 @@ struct InspectSnapshot: AsyncParsableCommand {
             let document = InspectSnapshot.Document(
                 source: head.source.rawValue, name: head.name, createdAt: head.createdAt, prefix: head.prefix,
                 records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: content,
-                isPointInTime: head.isPointInTime == true)
+                isPointInTime: head.isPointInTime == true, tokens: head.tokens?.tokens.count,
+                revocations: head.tokens?.revoked.count)
             return Terminal.write(Output.json(Array(try encoder.encode(document))))
         }
         let date = Date(timeIntervalSince1970: Double(head.createdAt) / 1_000)
@@ -60,6 +61,9 @@ struct InspectSnapshot: AsyncParsableCommand {
         table.add("bytes of keys and values", String(end.bytes))
         table.add("content", content)
         table.add("point-in-time", head.isPointInTime == true ? "per partition" : "no")
+        if let ledger = head.tokens {
+            table.add("tokens", "\(ledger.tokens.count) valid, \(ledger.revoked.count) revoked")
+        }
         table.print()
     }
 
@@ -74,9 +78,11 @@ struct InspectSnapshot: AsyncParsableCommand {
         /// Hexadecimal; equal for equal keys and values.
         var content: String
         var isPointInTime: Bool
+        var tokens: Int?
+        var revocations: Int?
 
         private enum CodingKeys: String, CodingKey {
-            case source, name, prefix, records, tombstones, bytes, content
+            case source, name, prefix, records, tombstones, bytes, content, tokens, revocations
             case createdAt = "created_at"
             case isPointInTime = "point_in_time"
         }

@@ -31,7 +31,7 @@ struct TokenOptions: ParsableArguments {
 }
 
 /// Uses the admin API.
-private struct ClusterTokens: TokenStore {
+struct ClusterTokens: TokenStore {
     private let target: TargetOptions
     private let client: CommandClient
 

@@ -64,6 +64,8 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     public var isPointInTime: Bool?
     /// The first component of the versions that partition 0 was assigning, which the records alone may not reveal.
     public var counter: UInt64?
+    /// The cluster's token hashes and revocations, if an administrator saved all of its keys.
+    package var tokens: TokenLedger?
 
     public init(source: Source, name: String, createdAt: UInt64, prefix: String = "") {
         self.source = source
@@ -73,7 +75,7 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case format, source, name, prefix, counter
+        case format, source, name, prefix, counter, tokens
         case isPointInTime = "point_in_time"
         case createdAt = "created_at"
     }

@@ -3,11 +3,13 @@
 import pathlib
 import shutil
 import subprocess
+import time
 
 from case import Case
 from harness import certificates
 from harness.embedded import EmbeddedCluster
 from harness.http import SECURITY, request
+from harness.joining import join
 
 
 class Certificates(Case):
@@ -32,6 +34,25 @@ class Certificates(Case):
                 self.assertEqual([certificates.status(port, tls, path) for tls in (removed, spare)], [403, 403], path)
         with certificates.connect(cluster.control["worker1"], removed) as connection:
             self.assertEqual(certificates.ask(connection, "/health"), (200, '{"cluster":""}\n'))
+
+    def test_a_reused_name_does_not_revive_its_earlier_certificate(self):
+        cluster = self.start(EmbeddedCluster, nodes=1, secure=True)
+        self.kv("put", "key", "secret")
+        self.kv("invite", "extra", "--address", "127.0.0.1")
+        withdrawn, issued = certificates.context(self.security, "extra"), int(time.time())
+        self.kv("remove", "extra")
+        self.until(lambda: int(time.time()) > issued, "a later second, which is the resolution of a certificate")
+        self.kv("invite", "extra", "--address", "127.0.0.1")
+        join(cluster, "extra", "extra.invite")
+        self.await_leading("extra")
+        current = certificates.context(self.security, "extra")
+        self.kv("security", "init", "--renew", "--config", cluster.path)
+        renewed = certificates.context(self.security, "extra")
+        for port in (cluster.http["worker1"], cluster.control["worker1"], cluster.http["extra"]):
+            statuses = [certificates.status(port, tls, "/kv/key") for tls in (withdrawn, current, renewed)]
+            self.assertEqual(statuses, [403, 200, 200])
+        with certificates.connect(cluster.control["worker1"], withdrawn) as connection:
+            self.assertEqual(certificates.ask(connection, "/internal/heartbeat", "POST")[0], 403)
 
     def test_the_ca_is_replaced_without_a_restart(self):
         cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
@@ -95,6 +116,40 @@ class Administration(Case):
         cluster.start()
         self.assertEqual([self.status(token, "worker1") for token in (admin, app)], [401, 200])
 
+    def test_a_snapshot_restores_tokens_into_the_cluster_that_they_belong_to(self):
+        cluster = self.start(nodes=1, secure=True)
+        admin, first = self.environment["KV_TOKEN"], (self.security / "tokens.json").read_text()
+        app, root = self.kv("security", "add", "app"), self.kv("security", "add", "root", "--rights", "admin")
+        self.use(root)
+        self.kv("security", "remove", "admin")
+        self.kv("put", "key", "value")
+        self.kv("snapshot", "save", "all.kvsnap")
+        self.assertRegex(self.kv("snapshot", "inspect", "all.kvsnap"), "tokens +2 valid, 1 revoked")
+        self.use(app)
+        self.kv("snapshot", "save", "keys.kvsnap")
+        self.assertNotIn("tokens", self.kv("snapshot", "inspect", "keys.kvsnap"))
+
+        cluster.kill()
+        shutil.rmtree(self.folder / "data")
+        (self.security / "tokens.json").write_text(first)
+        self.use(admin)
+        cluster.start()
+        restore = ("snapshot", "restore", str(self.folder / "all.kvsnap"), "--timeout", "60s")
+        self.kv("snapshot", "restore", "keys.kvsnap", "--tokens", fails="has no tokens")
+        self.assertIn("add app, root; revoke admin", self.kv(*restore, "--dry-run"))
+        self.kv(*restore, "--no-tokens")
+        self.kv(*restore, "--prefix", "k")
+        self.assertEqual([self.status(token, "worker1") for token in (admin, app)], [200, 401])
+        self.kv(*restore)
+        self.assertEqual([self.status(token, "worker1") for token in (admin, app, root)], [401, 200, 200])
+
+        cluster.kill()
+        self.start(nodes=1, secure=True)
+        self.kv(*restore)
+        self.assertEqual(self.status(app, "worker1"), 401)
+        self.kv(*restore, "--tokens")
+        self.assertEqual(self.status(app, "worker1"), 200)
+
     def test_each_action_is_audited_once_with_its_client(self):
         cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
         active = cluster.await_active()
@@ -109,24 +164,26 @@ class Administration(Case):
             (cluster.control[active], "POST /join?name=a", "node.invite", "name=a"),
             (cluster.control[other], "DELETE /nodes/a", "node.remove", "name=a"),
             (cluster.http[other], "DELETE /keys?prefix=b", "keys.delete_prefix", "prefix=b"),
+            (cluster.http[other], "DELETE /keys?prefix=c&cursor=Yw", "keys.delete_prefix", "prefix=c"),
             (cluster.control[other], "DELETE /keys?prefix=%0A%3Cb%3E", "keys.delete_prefix", "prefix=\n<b>"),
         ):
             with certificates.connect(address, SECURITY.context) as connection:
                 method, path = call.split()
                 self.assertLess(certificates.ask(connection, path, method, headers)[0], 300)
                 expected.append((action, target, "{}:{}".format(*connection.sock.getsockname())))
+        self.assertEqual(request(cluster.http[other], "DELETE", "/keys?prefix=c&cursor=YzE", headers)[0], 200)
 
         def audited():
             return [event["audit"] for event in cluster.ask("/events")["events"] if event["kind"] == "audit"]
 
-        self.until(lambda: len(audited()) >= 6, "the events")
+        self.until(lambda: len(audited()) >= 7, "the events")
         by_root = [(each["action"], each["target"], each["client"]) for each in audited() if each["token"] == "root"]
         self.assertCountEqual(by_root, expected)
         by_admin = [each["action"] for each in audited() if each["token"] == "admin"]
         self.assertCountEqual(by_admin, ["token.add", "snapshot.restore"])
         logs = "".join(pathlib.Path(server.log).read_text() for server in cluster.servers.values())
-        self.assertEqual([logs.count(f"kv.audit={each['id']}") for each in audited()], [1] * 6)
-        self.assertEqual(logs.count("NOTICE audit "), 6)
+        self.assertEqual([logs.count(f"kv.audit={each['id']}") for each in audited()], [1] * 7)
+        self.assertEqual(logs.count("NOTICE audit "), 7)
         self.assertNotIn(secret, logs + self.kv("events"))
         self.assertIn("prefix=\\u{a}<b>", self.kv("events"))
 

@@ -17,11 +17,15 @@ final class Restore {
     private let mode: RestoreMode
     private let survey: SnapshotSurvey
     private let writer: RestoreWriter
+    private let tokens: SnapshotTokens.Plan
     private var redis: RedisRestore?
 
     /// - Parameter prefix: of the keys to restore.
-    init(_ source: RestoreSource, into target: RestoreTarget, mode: RestoreMode, prefix: [UInt8]) {
-        (self.source, self.target, self.mode) = (source, target, mode)
+    init(
+        _ source: RestoreSource, into target: RestoreTarget, mode: RestoreMode, prefix: [UInt8],
+        tokens: SnapshotTokens.Plan
+    ) {
+        (self.source, self.target, self.mode, self.tokens) = (source, target, mode, tokens)
         survey = SnapshotSurvey(scope: prefix, isExpiryExact: target.hasFullLevel)
         writer = RestoreWriter(target, survey, mode: mode)
     }
@@ -48,7 +52,7 @@ final class Restore {
         let keys: String = survey.scope.isEmpty ? "all keys" : "the prefix \(ImportReport.quoted(survey.scope))"
         Output.line("\(keys) of cluster \(target.name), from a snapshot of \(source.head.name) created \(created)")
         table.print()
-        var problems: [String] = skippedDatabases
+        var problems: [String] = skippedDatabases + tokens.preview()
         if let size = survey.largest, let reason = try await target.rejection(of: size) {
             problems.append(
                 "the cluster would reject \(ImportReport.quoted(size.key.bytes)), the largest key: \(reason)")
@@ -113,13 +117,15 @@ final class Restore {
         var counts: RestoreCounts = writer.counts
         if mode == .replace { counts.deleted = try await comparison.deleteExtraKeys() }
         try await comparison.verify(&counts, source: source)
-        let problems: [String] = try await redis?.resumeAll(except: counts.damaged) ?? []
+        var problems: [String] = try await redis?.resumeAll(except: counts.damaged) ?? []
         Output.note(counts.summary(mode))
         if counts.shortened > 0 {
             Output.note(
                 "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
                     + "cluster level \(RestoreTarget.fullLevel)")
         }
+        // This comes last, because it can revoke the token that runs the restore.
+        problems += await tokens.apply()
         if let failure = counts.failure(mode, others: problems + skippedDatabases) { throw failure }
     }
 }

@@ -1,0 +1,111 @@
+import KVDocuments
+import KVProtocols
+import KVSecurity
+
+/// Copies a cluster's token hashes and revocations to and from a snapshot.
+///
+/// Keys can be saved and restored while the controller is down, so a failure here never stops them.
+struct SnapshotTokens {
+    /// What a restore does with the snapshot's tokens.
+    enum Plan {
+        case nothing
+        case skip(reason: String)
+        case fail(reason: String)
+        case restore(TokenLedger, into: ClusterTokens, changes: String)
+
+        /// Prints the changes.
+        /// - Returns: the problems that the restore would end with.
+        func preview() -> [String] {
+            switch self {
+            case .nothing: break
+            case .skip(let reason): Output.note("the snapshot's tokens are not restored: \(reason)")
+            case .fail(let reason): return ["cannot restore the snapshot's tokens: \(reason)"]
+            case .restore(_, _, let changes): Output.line("tokens: \(changes)")
+            }
+            return []
+        }
+
+        /// - Returns: the problems.
+        func apply() async -> [String] {
+            guard case .restore(let saved, let cluster, let changes) = self else { return preview() }
+            do {
+                _ = try await cluster.restore(saved)
+                Output.note("tokens: \(changes)")
+                return []
+            } catch {
+                return Plan.failure(error).preview()
+            }
+        }
+
+        fileprivate static func failure(_ error: any Error) -> Plan {
+            .fail(reason: "\(SnapshotTokens.cause(of: error)). Repeat the restore, or add --no-tokens")
+        }
+    }
+
+    private let target: TargetOptions
+
+    init(_ target: TargetOptions) { self.target = target }
+
+    /// `nil` without security or an admin token, and after a warning if the controller does not provide them.
+    func fetch() async -> TokenLedger? {
+        do {
+            return try await isAdministrator() == true ? try await ClusterTokens(target).backup() : nil
+        } catch {
+            Output.note("warning: the snapshot does not include the cluster's tokens: \(Self.cause(of: error))")
+            return nil
+        }
+    }
+
+    /// - Parameter choice: `--tokens` or `--no-tokens`.
+    /// - Throws: if `--tokens` cannot be followed.
+    func plan(_ saved: TokenLedger?, choice: Bool?) async throws(CommandFailure) -> Plan {
+        guard choice != false else { return .nothing }
+        guard let saved else {
+            if choice == nil { return .nothing }
+            throw CommandFailure(.error, "the snapshot has no tokens; omit --tokens, or use `kv security restore`")
+        }
+        let plan: Plan
+        do { plan = try await compare(saved, isForced: choice == true) } catch { plan = .failure(error) }
+        if choice == true, case .skip(let reason) = plan {
+            throw CommandFailure(.error, "cannot restore the snapshot's tokens: \(reason)")
+        }
+        return plan
+    }
+
+    private func compare(_ saved: TokenLedger, isForced: Bool) async throws -> Plan {
+        if let problem = saved.backupProblem { throw CommandFailure(.error, problem) }
+        guard let isAdministrator = try await isAdministrator() else {
+            return .skip(reason: "this cluster does not use tokens")
+        }
+        guard isAdministrator else { return .skip(reason: "that needs an admin token") }
+        let cluster = ClusterTokens(target)
+        let current: TokenLedger = try await cluster.backup()
+        guard isForced || !Self.fingerprints(of: saved).isDisjoint(with: Self.fingerprints(of: current)) else {
+            return .skip(reason: "they belong to another cluster; to add them anyway, use --tokens")
+        }
+        let merged: TokenLedger = current.merging(saved)
+        guard merged.digest != current.digest else { return .nothing }
+        let (before, revoked) = (Set(current.tokens), Set(merged.revoked))
+        let groups: [(String, [TokenLedger.Token])] = [
+            ("add", merged.tokens.filter { !before.contains($0) }),
+            ("revoke", current.tokens.filter { revoked.contains($0.fingerprint) }),
+        ]
+        let changes: [String] = groups.filter { !$1.isEmpty }.map { "\($0) \($1.map(\.name).joined(separator: ", "))" }
+        return .restore(
+            saved, into: cluster,
+            changes: changes.isEmpty ? "keep earlier revocations" : changes.joined(separator: "; "))
+    }
+
+    /// `nil` in a cluster without security.
+    private func isAdministrator() async throws -> Bool? {
+        guard TargetOptions.variable("KV_TOKEN") != nil else { return nil }
+        let grant: GrantDocument = try await target.client().document("/whoami", as: GrantDocument.self)
+        return grant.name.isEmpty ? nil : grant.rights == Grant.Rights.admin.rawValue
+    }
+
+    private static func fingerprints(of ledger: TokenLedger) -> Set<String> {
+        Set(ledger.tokens.map(\.fingerprint) + ledger.revoked)
+    }
+
+    private static func cause(of error: any Error) -> String { CommandFailure(error)?.message ?? "\(error)" }
+}
