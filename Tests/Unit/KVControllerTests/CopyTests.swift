@@ -73,6 +73,13 @@ import Testing
         #expect(try send(isNext: false).verdict == .refused)
     }
 
+    @Test mutating func aRemovedNodeCannotPauseChanges() throws {
+        try cluster.core.remove("worker2")
+        try cluster.run(10_000)
+        #expect(try send(isNext: false) { $0.mapEpoch = 1_000 }.verdict == .refused)
+        #expect(!cluster.core.health().needsRecovery)
+    }
+
     @Test mutating func aRecoveryRemembersRemovedNames() throws {
         try cluster.core.remove("worker2")
         try cluster.run(10_000)

@@ -72,6 +72,9 @@ final class SteppedCore {
         core.turn(shared.events.withLock { exchange(&$0, with: []) }.map { .storage($0) })
     }
 
+    /// Returns a function that moves the clock without taking a turn, as slow work does.
+    var spend: @Sendable (UInt64) -> Void { { [shared] in shared.milliseconds.add($0, ordering: .relaxed) } }
+
     /// It also measures the real disk.
     func flush() {
         for _ in 0..<3 {
