@@ -11,7 +11,7 @@ package struct AdmittedWatch: Sendable {
     let place: StreamLimit.Place
     let mayContinue: @Sendable () -> Bool
 
-    package func makeIDs(for grant: Grant) -> WatchIDs { WatchIDs(node: node, isReadOnly: grant.reader != nil) }
+    package func makeIDs(for grant: Grant) -> WatchIDs { WatchIDs(node: node, reader: grant.reader) }
 
     /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
     /// Call it only once.

@@ -21,19 +21,21 @@ import Testing
 
     @Test func readOnlyTokensDoNotEvictTheCheckpointsOfOthers() {
         var checkpoints = WatchCheckpoints(maximumBytes: 2_000)
-        let id = WatchCheckpoints.newID(isReadOnly: false)
-        checkpoints.save([1], as: id)
-        for _ in 0..<100 { checkpoints.save([2], as: WatchCheckpoints.newID(isReadOnly: true)) }
-        #expect(checkpoints[id] == [1])
+        let quiet = [nil, "quiet"].map(WatchCheckpoints.newID)
+        for id in quiet { checkpoints.save([1], as: id) }
+        let flood = (0..<300).map { WatchCheckpoints.newID(reader: "busy\($0 % 5)") }
+        for id in flood { checkpoints.save([2], as: id) }
+        #expect(quiet.map { checkpoints[$0] } == [[1], [1]])
+        #expect(flood.count { checkpoints[$0] != nil } <= 4_000 / 128)
     }
 
     @Test func checkpointsInUseAreNotEvicted() {
         var checkpoints = WatchCheckpoints(maximumBytes: 2_000)
         for id in 1...100 as ClosedRange<UInt64> {
-            checkpoints.save([UInt8(id)], as: id)
-            #expect(checkpoints[1] == [1])
-            checkpoints.save([1], as: 1)
+            checkpoints.save([UInt8(id)], as: id << 8)
+            #expect(checkpoints[1 << 8] == [1])
+            checkpoints.save([1], as: 1 << 8)
         }
-        #expect(checkpoints[2] == nil && checkpoints[100] == [100])
+        #expect(checkpoints[2 << 8] == nil && checkpoints[100 << 8] == [100])
     }
 }

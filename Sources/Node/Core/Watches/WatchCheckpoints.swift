@@ -1,39 +1,54 @@
+import KVProtocols
+
 /// The encoded cursors that short watch IDs refer to, from this node's watches and those of its peers. They are kept in
 /// memory only, because a missing one merely causes a reset.
 ///
-/// The checkpoints of read-only tokens have odd numbers and their own pool, so they cannot evict those of others.
+/// The lowest byte of a checkpoint's number selects its pool: 0 for clients that may write, and otherwise a hash of the
+/// read-only token. The largest pool is evicted first, so a token that creates many checkpoints loses only its own.
 struct WatchCheckpoints {
+    /// Two generations approximate LRU eviction: open watches save their checkpoint again every few seconds.
     private struct Pool {
-        /// Also bounds the number of entries, if they are tiny.
-        private static let overhead = 128
+        var recent: [UInt64: [UInt8]] = [:]
+        var older: [UInt64: [UInt8]] = [:]
+        var recentBytes: Int = 0
+        var olderBytes: Int = 0
 
-        let maximumBytes: Int
-        /// Two generations approximate LRU eviction: open watches save their checkpoint again every few seconds.
-        private var recent: [UInt64: [UInt8]] = [:]
-        private var older: [UInt64: [UInt8]] = [:]
-        private var recentBytes = 0
+        var bytes: Int { recentBytes + olderBytes }
 
-        init(maximumBytes: Int) { self.maximumBytes = maximumBytes }
-
-        subscript(id: UInt64) -> [UInt8]? { recent[id] ?? older[id] }
-
-        mutating func save(_ cursor: [UInt8], as id: UInt64) {
-            let cost = cursor.count + Self.overhead
-            guard recent[id] == nil, cost <= maximumBytes / 2 else { return }
-            if recentBytes + cost > maximumBytes / 2 { (older, recent, recentBytes) = (recent, [:], 0) }
-            recent[id] = cursor
-            recentBytes += cost
-        }
+        mutating func age() { self = Pool(older: recent, olderBytes: recentBytes) }
     }
 
-    private var pools: [Pool]
+    /// Also bounds the number of entries, if they are tiny.
+    private static let overhead: Int = 128
 
-    /// - Parameter maximumBytes: of each pool.
-    init(maximumBytes: Int = 32 << 20) { pools = Array(repeating: Pool(maximumBytes: maximumBytes), count: 2) }
+    private let poolBytes: Int
+    private var pools: [UInt64: Pool] = [:]
 
-    static func newID(isReadOnly: Bool) -> UInt64 { UInt64.random(in: 1..<1 << 62) * 2 + (isReadOnly ? 1 : 0) }
+    /// - Parameter maximumBytes: of each pool. All pools together have twice as much.
+    init(maximumBytes: Int = 32 << 20) { poolBytes = maximumBytes }
 
-    subscript(id: UInt64) -> [UInt8]? { pools[Int(id % 2)][id] }
+    /// - Parameter reader: the name of the token, if it is read-only.
+    static func newID(reader: String?) -> UInt64 {
+        let pool: UInt64 = reader.map { 1 + UInt64(CRC32C.checksum(Array($0.utf8))) % 255 } ?? 0
+        return UInt64.random(in: 1..<1 << 55) << 8 | pool
+    }
 
-    mutating func save(_ cursor: [UInt8], as id: UInt64) { pools[Int(id % 2)].save(cursor, as: id) }
+    subscript(id: UInt64) -> [UInt8]? { pools[id & 0xFF].flatMap { $0.recent[id] ?? $0.older[id] } }
+
+    mutating func save(_ cursor: [UInt8], as id: UInt64) {
+        let cost: Int = cursor.count + Self.overhead
+        guard pools[id & 0xFF]?.recent[id] == nil, cost <= poolBytes / 2 else { return }
+        var pool: Pool = pools.removeValue(forKey: id & 0xFF) ?? Pool()
+        if pool.recentBytes + cost > poolBytes / 2 { pool.age() }
+        pool.recent[id] = cursor
+        pool.recentBytes += cost
+        pools[id & 0xFF] = pool
+        while pools.values.reduce(0, { $0 + $1.bytes }) > 2 * poolBytes,
+            let largest = pools.lazy.filter({ $0.key != 0 }).max(by: {
+                ($0.value.bytes, $0.key) < ($1.value.bytes, $1.key)
+            })?.key
+        {
+            pools[largest]?.age()
+        }
+    }
 }

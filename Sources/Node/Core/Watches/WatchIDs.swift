@@ -12,11 +12,12 @@ package struct WatchIDs: Sendable {
     private static let refreshMilliseconds: UInt64 = 5_000
 
     private let node: any NodeService
-    private let isReadOnly: Bool
+    private let reader: String?
     private var checkpoint: (id: UInt64, cursor: WatchCursor)?
     private var savedAt: UInt64 = 0
 
-    package init(node: any NodeService, isReadOnly: Bool) { (self.node, self.isReadOnly) = (node, isReadOnly) }
+    /// - Parameter reader: the name of the token, if it is read-only.
+    package init(node: any NodeService, reader: String?) { (self.node, self.reader) = (node, reader) }
 
     /// Must also be called every few seconds while the cursor is unchanged. O(partitions).
     /// - Returns: bytes for `WatchCursor.init(bytes:)`, and the length of the full cursor as a measure of the work.
@@ -29,7 +30,7 @@ package struct WatchIDs: Sendable {
         var id = cursor.bytes(since: checkpoint)
         let isTooLong = id.count > Self.maximumBytes
         if isTooLong {
-            checkpoint = (WatchCheckpoints.newID(isReadOnly: isReadOnly), cursor)
+            checkpoint = (WatchCheckpoints.newID(reader: reader), cursor)
             id = cursor.bytes(since: checkpoint)
         }
         if let checkpoint, isTooLong || now >= savedAt + Self.refreshMilliseconds {
