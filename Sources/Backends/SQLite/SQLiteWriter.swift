@@ -17,6 +17,7 @@ final class SQLiteWriter: @unchecked Sendable {
     private static let busyTimeout: Int32 = 250
 
     let connection: SQLiteConnection
+    private var growth: SQLiteGrowth = SQLiteGrowth()
     /// Pages in the log, written by SQLite's hook at each commit.
     private let logPages = UnsafeMutablePointer<Int32>.allocate(capacity: 1)
     /// The length of the log from which on a checkpoint waits for readers again: while a reader stays, not every batch
@@ -121,13 +122,16 @@ final class SQLiteWriter: @unchecked Sendable {
     private func transaction(_ body: () throws(SQLiteError) -> Void) throws(Failure) {
         do throws(SQLiteError) {
             try connection.statement(.begin).run()
+            try growth.begin(on: connection)
             try body()
+            try growth.allocate(on: connection)
         } catch {
             try rollBack(after: error)
             throw .rolledBack(error)
         }
         do throws(SQLiteError) {
             try connection.statement(.commit).run()
+            growth.commit()
         } catch {
             try rollBack(after: error)
             // The disk fills up before the commit mark is written; a failed sync reports another code. Only when the

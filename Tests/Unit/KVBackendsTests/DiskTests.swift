@@ -115,6 +115,23 @@ private final class SmallDisk {
     }
 
     @Test(
+        "sqlite accepts deletes, and then values, on a disk that its values have filled",
+        .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"))
+    func deletesOnAFullDisk() throws {
+        let disk = try #require(try SmallDisk(megabytes: 12))
+        let store = try TestFolder(in: disk.folder.path)
+        let backend = try #require(Engine.named("sqlite")).open(store)
+        let value = [UInt8](repeating: 0x5A, count: 256 << 10)
+        let keys = try (0..<100).map { try Key("key-\($0)") }
+        let stored = keys.prefix { key in code { try backend.put(key, value) } == nil }
+        #expect(20..<100 ~= stored.count)
+        for key in stored { try backend.put(key, nil, 2) }
+        for key in stored { try backend.put(key, value, 3) }
+        for key in stored { #expect(try backend.value(key) == value) }
+        try backend.close()
+    }
+
+    @Test(
         "sqlite gives its log's room back when the disk has little left",
         .enabled(if: SmallDisk.isAvailable, "needs root and tmpfs"))
     func longLog() throws {

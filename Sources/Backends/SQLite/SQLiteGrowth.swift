@@ -1,0 +1,42 @@
+#if SQLite
+import CSQLite
+
+/// Allocates a transaction's new pages in the database file before it commits to the log.
+///
+/// SQLite allocates them only at the next checkpoint. If the disk is full by then, the log can never be restarted, and
+/// the deletes that would free pages have nowhere to go.
+struct SQLiteGrowth {
+    /// The size of the database at the last commit, and in the open transaction.
+    private var committedPages: Int64?
+    private var pendingPages: Int64?
+
+    /// Call at the start of a transaction.
+    mutating func begin(on connection: SQLiteConnection) throws(SQLiteError) {
+        if committedPages == nil { committedPages = try connection.integer("PRAGMA page_count") }
+    }
+
+    /// Call before the commit. After an error, the transaction must be rolled back.
+    mutating func allocate(on connection: SQLiteConnection) throws(SQLiteError) {
+        let pages: Int64 = try connection.integer("PRAGMA page_count")
+        pendingPages = pages
+        guard pages > committedPages ?? 0 else { return }
+        // The log gets its space first: a transaction that fails then leaves that space to deletes.
+        let flushed: Int32 = sqlite3_db_cacheflush(connection.handle)
+        guard flushed == SQLITE_OK else {
+            var error: SQLiteError = SQLiteError(code: flushed, connection: connection.handle)
+            error.message = String(cString: sqlite3_errstr(flushed))
+            throw error
+        }
+        // SQLite ignores the hint unless a chunk size is set.
+        var pageBytes: Int32 = Int32(clamping: try connection.integer("PRAGMA page_size"))
+        var bytes: Int64 = pages * Int64(pageBytes)
+        sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_CHUNK_SIZE, &pageBytes)
+        // It does not tell why an allocation failed, but the log has just accepted writes, so space is the likely cause.
+        guard sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_SIZE_HINT, &bytes) == SQLITE_OK else {
+            throw SQLiteError(code: SQLITE_FULL, connection: nil)
+        }
+    }
+
+    mutating func commit() { committedPages = pendingPages }
+}
+#endif
