@@ -17,11 +17,11 @@ struct PeerBoots {
 
     /// - Parameters:
     ///   - reached: the boot counter on the established connection to the peer's address.
-    ///   - hasOtherCaller: whether a connection from another host is established.
-    func objection(toCaller boot: UInt64, reached: UInt64?, hasOtherCaller: Bool) -> Objection? {
+    ///   - isOtherProcess: whether the caller is not the process on that connection. A copy can have the same counter.
+    func objection(toCaller boot: UInt64, reached: UInt64?, isOtherProcess: Bool) -> Objection? {
         guard boot >= highest else { return .rolledBack }
         guard let reached else { return nil }
-        return boot > reached || hasOtherCaller ? .duplicate : nil
+        return boot > reached || isOtherProcess ? .duplicate : nil
     }
 
     mutating func accept(caller boot: UInt64) { highest = max(highest, boot) }

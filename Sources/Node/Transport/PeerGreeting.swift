@@ -26,9 +26,16 @@ struct PeerHello: Hashable {
     /// The node that the sender expects at the other end.
     var meant: NodeID
     /// Grows with each connection that a process dials, so that the older of two connections has the lower number.
+    /// Its upper half is a random ID of the process. A welcome has only that half.
     var generation: UInt64
     /// The level of the sender's cluster map.
     var level = ClusterLevel.oldest
+
+    /// The first `generation` of a new process.
+    static func firstGeneration() -> UInt64 { UInt64.random(in: 1..<1 << 31) << 32 }
+
+    /// The part of a `generation` that identifies the process.
+    static func process(of generation: UInt64) -> UInt64 { generation & ~0xFFFF_FFFF }
 
     func frame(_ kind: PeerFrameKind, allocator: ByteBufferAllocator) -> ByteBuffer {
         let name = Array(identity.name.utf8.prefix(PeerHello.maximumNameLength))

@@ -11,7 +11,7 @@ extension PeerHub {
         else { return }
         link.redial?.cancel()
         link.redial = nil
-        lastGeneration = max(lastGeneration + 1, NIODeadline.now().uptimeNanoseconds)
+        lastGeneration += 1
         let generation = lastGeneration
         link.dialling = generation
         if let literal = PeerNames.literal(link.address.host) { return connect(link, [literal]) }

@@ -26,7 +26,8 @@ extension PeerHub {
         link.seen = connection.channel.remoteAddress
         replaced?.close()
         let answer = PeerHello(
-            identity: identity, meant: hello.identity.node, generation: hello.generation, level: level)
+            identity: identity, meant: hello.identity.node, generation: PeerHello.process(of: lastGeneration),
+            level: level)
         connection.say(answer.frame(.welcome, allocator: connection.channel.allocator))
         report(link)
         // A restarted peer waits only briefly for this node's mark, so the link must not wait for the next redial.
@@ -130,9 +131,10 @@ extension PeerHub {
         let other: NodeIdentity = hello.identity
         guard let link = links[other.node] else { return nil }
         let host: String? = connection.channel.remoteAddress?.ipAddress
+        let isOtherHost: Bool = link.incoming.map { $0.channel.remoteAddress?.ipAddress != host } ?? false
         switch link.boots.objection(
             toCaller: other.boot, reached: link.outgoing.flatMap { $0.isEstablished ? $0.boot : nil },
-            hasOtherCaller: link.incoming.map { $0.channel.remoteAddress?.ipAddress != host } ?? false)
+            isOtherProcess: link.isReached(hello.generation).map { !$0 } ?? isOtherHost)
         {
         case nil: return nil
         case .rolledBack: return Self.rollback(of: other, after: link.boots.highest)

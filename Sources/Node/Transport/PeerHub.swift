@@ -36,7 +36,7 @@ final class PeerHub: @unchecked Sendable {
     var connections: [ObjectIdentifier: PeerConnection] = [:]
     /// Current dials, by number.
     var dials: [UInt64: EventLoopFuture<any Channel>] = [:]
-    var lastGeneration: UInt64 = 0
+    var lastGeneration: UInt64 = PeerHello.firstGeneration()
     /// Current work on other threads, by number.
     var tasks: [UInt64: EventLoopFuture<Void>] = [:]
     private var lastTask: UInt64 = 0
@@ -125,7 +125,9 @@ final class PeerHub: @unchecked Sendable {
     func closeOtherBoots(of link: PeerLink) {
         let boot: UInt64 = link.boots.highest
         if let outgoing = link.outgoing, outgoing.isEstablished, outgoing.boot != boot { outgoing.close() }
-        if let incoming = link.incoming, incoming.boot != boot { incoming.close() }
+        if let incoming = link.incoming, incoming.boot != boot || link.isReached(incoming.generation) == false {
+            incoming.close()
+        }
     }
 
     // MARK: - What the node hears

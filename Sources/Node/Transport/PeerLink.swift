@@ -48,6 +48,14 @@ final class PeerLink {
     /// Whether both directions work: requests over one are answered over the other.
     var isUp: Bool { outgoing?.isEstablished == true && incoming != nil }
 
+    /// Whether the caller with this `PeerHello.generation` is the process that responds at the peer's address. `nil`
+    /// without a connection to it, or if it runs release 0.2.0 or older, whose welcome only repeats the hello's number.
+    func isReached(_ generation: UInt64) -> Bool? {
+        guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.process(of: outgoing.generation)
+        else { return nil }
+        return outgoing.generation == PeerHello.process(of: generation)
+    }
+
     /// Forgets the addresses of a peer that has moved.
     func forgetAddresses() {
         (worked, seen) = (nil, nil)

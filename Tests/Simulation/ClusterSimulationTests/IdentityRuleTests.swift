@@ -8,9 +8,9 @@ import Testing
 @Suite struct IdentityRuleTests {
     @Test func aCallerThatWasNeverReachedDoesNotOutrankTheNode() {
         var boots = PeerBoots(5)
-        #expect(boots.objection(toCaller: 6, reached: 5, hasOtherCaller: false) == .duplicate)
-        #expect(boots.objection(toCaller: 5, reached: 5, hasOtherCaller: true) == .duplicate)
-        #expect(boots.objection(toCaller: 6, reached: nil, hasOtherCaller: true) == nil)
+        #expect(boots.objection(toCaller: 6, reached: 5, isOtherProcess: false) == .duplicate)
+        #expect(boots.objection(toCaller: 5, reached: 5, isOtherProcess: true) == .duplicate)
+        #expect(boots.objection(toCaller: 6, reached: nil, isOtherProcess: true) == nil)
         boots.accept(caller: 6)
         let results: [Bool] = [5, 6, 5].map { boots.reach($0) }
         #expect(results == [true, true, false])

@@ -38,7 +38,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         weak var receiver: Link?
         /// The boot counters of both ends.
         var boots: (sender: UInt64, receiver: UInt64) = (0, 0)
-        var isFromCopy = false
+        var copies: (sender: Bool, receiver: Bool) = (false, false)
         var isEstablished = false
         var inFlight: [(due: UInt64, messages: [PeerMessage])] = []
         var silentSince: UInt64?
@@ -195,7 +195,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         }
         let objection = back.boots.objection(
             toCaller: identity.boot, reached: back.outgoing?.boots.receiver,
-            hasOtherCaller: back.incoming.map { $0.isFromCopy != (copy != nil) } ?? false)
+            isOtherProcess: back.outgoing?.copies.receiver != (copy != nil))
         if objection != nil, let mark = back.mark {
             onEvent(.received(from: link.peer.id, [.journal(.remembered(mark))]))
         }
@@ -205,7 +205,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         closeOtherBoots(of: link)
         if let replaced = back.incoming, replaced.sender !== link { close(replaced) }
         let connection = Connection()
-        (connection.boots, connection.isFromCopy) = ((identity.boot, other.identity.boot), copy != nil)
+        connection.boots = (identity.boot, other.identity.boot)
+        connection.copies = (copy != nil, other.copy != nil)
+        if link.incoming?.copies.sender != connection.copies.receiver { link.incoming.take().map(close) }
         (connection.sender, connection.receiver, link.outgoing, back.incoming) = (link, back, connection, connection)
         connection.wire = network.bandwidth.map { bandwidth in
             Wire(bytesPerSecond: bandwidth, time: time) { [weak self, weak connection] messages, bytes in

@@ -12,6 +12,7 @@ refuse      a directory that lacks writes may vote while the controller waits fo
 interleave  any heartbeat that arrives during the wait proves a copy
 sticky      a rejected copy is judged again by later heartbeats
 linked      the peer accepts a higher boot counter while it is connected to the node's address
+process     the peer accepts another process with the boot counter of the one that it is connected to
 reached     the peer remembers the boot counter of a caller that it never reached
 """
 
@@ -56,7 +57,7 @@ class Heartbeat(typing.NamedTuple):
 
 
 class Copies(RandomWalk):
-    rules = ("wait", "takeover", "refuse", "interleave", "sticky", "linked", "reached")
+    rules = ("wait", "takeover", "refuse", "interleave", "sticky", "linked", "process", "reached")
     steps = 400
 
     def __init__(self, seed, broken=()):
@@ -189,7 +190,9 @@ class Copies(RandomWalk):
         boot = process.disk.boot
         if boot < self.highest or (self.link and boot > self.link.disk.boot and self.follows("linked")):
             return
-        self.require(not self.link or boot == self.link.disk.boot, "a caller displaced the peer's link")
+        if self.link and boot == self.link.disk.boot and process is not self.link and self.follows("process"):
+            return
+        self.require(not self.link or process is self.link, "a caller displaced the peer's link")
         self.highest = boot
 
     def dial(self):

@@ -137,6 +137,22 @@ import Testing
         }
     }
 
+    @Test func `a copy with the same boot counter on the same host does not take the link`() async throws {
+        try await withGroup { group in
+            let (original, node) = (TestNode(1, group: group), TestNode(2, group: group))
+            let (_, port) = try await connect(original, node)
+            let answer = try await BareConnection.open(port: port, group: group).exchange([
+                hello(from: 1, to: 2, generation: .max), frame([confirm(1)]),
+            ])
+            #expect(answer.isEmpty || answer[4] == 3)
+            await node.log.turnedAway("copy of its data directory")
+            original.send([2], to: 2)
+            #expect(rounds(await node.log.messages(1)) == [2])
+            await original.network.shutdown()
+            await node.network.shutdown()
+        }
+    }
+
     @Test func `a silent peer is reported and its connections are closed`() async throws {
         try await withGroup { group in
             var settings = PeerNetworkSettings()
