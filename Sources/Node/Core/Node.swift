@@ -22,6 +22,8 @@ public final class Node: Sendable {
     let bond: ControllerBond
     let exchange: HeartbeatExchange
     let disk: DiskSize
+    /// Monotonic milliseconds.
+    let createdAt: UInt64 = Clocks.monotonicMilliseconds()
     let latencyWindow = Mutex(LatencyWindow())
     let systemAccess: SystemAccess
     /// The level in the newest map.

@@ -1,5 +1,6 @@
 package import KVProtocols
 package import KVReplication
+import KVSystem
 import KVTransport
 
 /// Reaches the application of any partition. Safe from any thread.
@@ -19,12 +20,15 @@ package protocol ApplicationGateway: Sendable {
     /// The partition's number of replicas and write quorum; `nil` without a cluster map.
     func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)?
 
-    /// Reports, on any thread, whether the links to too many replicas of the key's partition have been missing for
-    /// longer than a node takes to start.
+    /// Reports, on any thread, whether the cluster map, or the links to too many replicas of the key's partition, have
+    /// been missing for longer than a node takes to start.
     func checkLinks(to key: Key, completion: @escaping @Sendable (_ isCutOff: Bool) -> Void)
 }
 
 extension Node: ApplicationGateway {
+    /// A node that has no cluster map after this long is waiting for an operator or for other nodes.
+    private static let joinMilliseconds: UInt64 = 10_000
+
     package func call(
         at key: Key, _ request: [UInt8], timeoutMilliseconds: UInt64, onLeaderLoss: @escaping @Sendable () -> Void,
         completion: @escaping @Sendable (ApplicationReply) -> Void
@@ -43,7 +47,7 @@ extension Node: ApplicationGateway {
 
     private func isCutOff(_ report: CoreReport, from key: Key) -> Bool {
         if isCutOff(report) { return true }
-        guard let map = report.map else { return false }
+        guard let map = report.map else { return Clocks.monotonicMilliseconds() >= createdAt + Self.joinMilliseconds }
         let membership = map.partitions[Int(key.partition(of: settings.partitions).rawValue)]
         let missing = network.troubles.filter { $0.isLasting && $0.kind == .unreachable }.map(\.peer.node)
         return !membership.isWriteQuorum(
