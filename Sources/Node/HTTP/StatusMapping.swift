@@ -97,7 +97,7 @@ enum StatusMapping {
         case .overloaded:
             problem = .serviceUnavailable(
                 "overloaded",
-                "a node has reached its limit of waiting operations or of memory for responses; retry later, or read less per request"
+                "a node has reached its limit of waiting operations, unflushed writes or memory for responses; retry later, or send smaller requests"
             )
         case .tooLarge:
             return Problem(

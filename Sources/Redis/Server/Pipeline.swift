@@ -207,7 +207,10 @@ final class Pipeline {
         case .uncertain: CommandError(code: "UNCERTAIN", "the write may take effect now, later or never")
         case .unavailable where hasApplied: aborted
         case .unavailable:
-            CommandError(code: "LOADING", "the database is unavailable and the command was not applied; retry later")
+            CommandError(
+                code: "LOADING",
+                "the database is unavailable and the command was not applied; retry later, or repeat its restore if that was interrupted"
+            )
         case .suspected:
             CommandError(
                 code: "BUSY",

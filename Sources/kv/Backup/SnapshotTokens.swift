@@ -79,7 +79,10 @@ struct SnapshotTokens {
         }
         guard isAdministrator else { return .skip(reason: "that needs an admin token") }
         let cluster = ClusterTokens(target)
-        let current: TokenLedger = try await cluster.backup()
+        let current: TokenLedger
+        do { current = try await cluster.backup() } catch let failure as CommandFailure where failure.status == 404 {
+            return .skip(reason: "that needs release 0.3.0 or later on the controller")
+        }
         guard isForced || !Self.fingerprints(of: saved).isDisjoint(with: Self.fingerprints(of: current)) else {
             return .skip(reason: "they belong to another cluster; to add them anyway, use --tokens")
         }
