@@ -1,8 +1,8 @@
 """What a client sees while the database has no leader."""
 
-from harness.resp import Error
-from harness.waiting import eventually
-from support import Case, SharedCase, metrics
+from harness.resp import Connection, Error
+from harness.waiting import eventually, problem_of
+from support import Case, SharedCase, metrics, new_cluster
 
 
 class QuorumTests(Case):
@@ -31,6 +31,17 @@ class QuorumTests(Case):
             return None if isinstance(reply, Error) else reply
 
         self.assertEqual(eventually(read, "a read succeeds"), [b"1", None])
+
+    def test_a_node_that_never_joined_fails_its_probes(self):
+        cluster = new_cluster()
+        self.addCleanup(cluster.kill)
+        cluster.servers["worker1"].start()
+        eventually(lambda: problem_of(lambda: Connection(cluster.redis()).close()) is None, "the listener starts")
+        redis = self.connect(cluster.redis())
+        eventually(lambda: isinstance(redis.call("PING"), Error), "PING fails")
+        self.assertEqual(redis.call("ROLE")[0], b"slave")
+        cluster.start()
+        eventually(lambda: redis.call("PING") == "PONG", "PING succeeds")
 
 
 class ScanTests(SharedCase):
