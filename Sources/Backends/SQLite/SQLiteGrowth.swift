@@ -31,7 +31,7 @@ struct SQLiteGrowth {
         var pageBytes: Int32 = Int32(clamping: try connection.integer("PRAGMA page_size"))
         var bytes: Int64 = pages * Int64(pageBytes)
         sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_CHUNK_SIZE, &pageBytes)
-        // It does not tell why an allocation failed, but the log has just accepted writes, so space is the likely cause.
+        // It does not report the cause of a failure. The log has just accepted writes, so that is probably space.
         guard sqlite3_file_control(connection.handle, nil, SQLITE_FCNTL_SIZE_HINT, &bytes) == SQLITE_OK else {
             throw SQLiteError(code: SQLITE_FULL, connection: nil)
         }

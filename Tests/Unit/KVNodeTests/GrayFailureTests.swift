@@ -102,9 +102,15 @@ import Testing
     @Test(arguments: [[0, 1], [0]]) func watchEndsWhenALeaderIsUnreachable(peers: [Int]) async throws {
         let cluster = try TestCluster(nodes: 3, failAfter: 2_000, cuts: peers.map { TestCluster.Cut(from: $0, to: 2) })
         let members = try cluster.startAll()
-        try await eventually("the first node leads") { await members[0].node.status().leading > 0 }
-        try await eventually("the third node has a map") { await members[2].node.status().mapEpoch > 0 }
-        try await members[2].node.watch(WatchRequest(prefix: [], values: true, after: nil)) { _ in }
+        func leading(_ index: Int) async -> Int { await members[index].node.status().leading }
+        // If the first node starts late, the third can win all its partitions, and the cut prevents a handover.
+        try await eventually("the first node leads, or the other two lead everything") {
+            let counts = await [leading(0), leading(1), leading(2)]
+            return counts[0] > 0 || counts[2] > 0 && counts[1] + counts[2] == TestCluster.partitions
+        }
+        let watcher = await leading(0) > 0 ? members[2] : members[0]
+        try await eventually("the watcher has a map") { await watcher.node.status().mapEpoch > 0 }
+        try await watcher.node.watch(WatchRequest(prefix: [], values: true, after: nil)) { _ in }
         try await eventually("the node is isolated only if both peers miss it") {
             await members[2].node.status().conditions.map(\.code) == (peers.count == 2 ? [.isolated] : [])
         }

@@ -7,8 +7,8 @@ import Testing
     private let ledger = TokenLedger(
         tokens: [.init(name: "a", sha256: "b", rights: "read", prefix: "c")], revoked: ["d"])
 
-    private func arrives<Message: Codable & Equatable>(_ message: Message) throws {
-        for (name, value) in Mirror(reflecting: message).children {
+    private func arrives<Message: Codable & Equatable>(_ message: Message, local: String = "") throws {
+        for (name, value) in Mirror(reflecting: message).children where name != local {
             let isAbsent =
                 Mirror(reflecting: value).displayStyle == .optional && Mirror(reflecting: value).children.isEmpty
             #expect(!isAbsent, "the test sends no \(name ?? "")")
@@ -55,7 +55,10 @@ import Testing
             AuditRecord(
                 id: "a", timeMs: 37, action: "token.add", target: "b", token: "c", client: "d", via: "e", outcome: "ok")
         ]
-        try arrives(heartbeat)
+        try arrives(heartbeat, local: "certificateStart")
+        // A sender must not be able to state the date of its own certificate.
+        heartbeat.certificateStart = 38
+        #expect(try JSONDecoder().decode(Heartbeat.self, from: JSONEncoder().encode(heartbeat)).certificateStart == nil)
     }
 
     @Test func `every member of a reply arrives`() throws {
