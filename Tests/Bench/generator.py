@@ -1,16 +1,20 @@
-"""Builds and runs the load generator in native/, which drives kvstore and etcd from the same event loop."""
+"""Builds and runs the load generator in native/, which drives kvstore, etcd and Redis from the same event loop."""
 
 import functools
 import json
 import os
 import shutil
 import subprocess
+from collections.abc import Callable
+from typing import Any
 
 from harness.processes import output
 from harness.program import ROOT
 from machine import BenchError, cpu_seconds
+from servers import Cluster
 
 CLIENTS = 64
+Result = dict[str, Any]
 
 
 def compile_c(name, *arguments):
@@ -23,18 +27,38 @@ def compile_c(name, *arguments):
 
 
 @functools.cache
-def binary():
-    return compile_c("generator", "generator.c", "http.c", "grpc.c", "-lnghttp2")
+def binary(grpc):
+    """Only the build with gRPC needs libnghttp2."""
+    sources = ("generator.c", "http.c", "batch.c", "resp.c")
+    return compile_c("generator-grpc", *sources, "grpc.c", "-lnghttp2") if grpc else compile_c("generator", *sources)
 
 
-def generate(cluster, what, keys, seconds, warm_up, protocol, routes=b"", rate=0, value_bytes=100, once=range(0)):
+def generate(
+    cluster,
+    what,
+    keys,
+    seconds,
+    warm_up,
+    protocol,
+    routes=b"",
+    rate=0,
+    value_bytes=100,
+    once=range(0),
+    clients=CLIENTS,
+    depth=1,
+    ports=None,
+):
     """Runs gets, puts or txns on uniformly random keys. Raises BenchError if any response is an error or is wrong.
 
     Clients are spread over the nodes, unless `routes` gives a node index for each key. `rate` schedules a fixed number
     of requests per second. `once` is a range of a fixed permutation of the keys: each of its keys is requested once,
-    and the run ends early if they run out."""
-    plan = (protocol, what, CLIENTS, keys, value_bytes, warm_up, seconds, rate, once.start, len(once), *cluster.ports)
-    command = [binary(), *map(str, plan)]
+    and the run ends early if they run out. `ports` replaces the cluster's ports.
+
+    MODES in native/generator.c lists the protocols. Over RESP, each client sends pipelines of `depth` commands. Counts
+    and rates are then of commands, and latencies are of whole pipelines."""
+    times = round(warm_up * 1_000), round(seconds * 1_000)
+    plan = (protocol, what, clients, depth, keys, value_bytes, *times, rate, once.start, len(once))
+    command = [binary(grpc=protocol.startswith("grpc")), *map(str, (*plan, *(ports or cluster.ports)))]
     done = subprocess.run(command, input=routes, capture_output=True, timeout=warm_up + seconds + 60)
     if done.returncode != 0:
         raise BenchError(f"{cluster.name}, {what} over {protocol}: {done.stderr.decode(errors='replace')}")
@@ -45,11 +69,17 @@ def run(cluster, what, keys, seconds, warm_up, protocol, to_leader=False, rate=0
     """Like `generate`, and also waits for the backends to flush, so that the CPU time includes deferred work."""
     cluster.await_healthy()
     routes = cluster.routes(keys) if to_leader else b""
-    before = cpu_seconds(cluster.pids)
-    result = generate(cluster, what, keys, seconds, warm_up, protocol, routes, rate)
+    result = with_cpu_time(cluster, lambda: generate(cluster, what, keys, seconds, warm_up, protocol, routes, rate))
     # etcd's responses do not name the leader, so `forwarded` would not reveal an election.
     if to_leader and cluster.kind == "etcd" and cluster.routes(keys) != routes:
         raise BenchError("etcd's leader changed during a leader-direct run; repeat it on an idle machine")
+    return result
+
+
+def with_cpu_time(cluster: Cluster, load: Callable[[], Result]) -> Result:
+    """Runs `load` and adds the CPU time per operation to its result, once the backends have flushed."""
+    before = cpu_seconds(cluster.pids)
+    result = load()
     result["drain_seconds"] = cluster.drain()
     result["server_cpu_micros_per_operation"] = (cpu_seconds(cluster.pids) - before) * 1e6 / result["requests"]
     result["generator_cpu_micros_per_operation"] = result["cpu_seconds"] * 1e6 / result["requests"]

@@ -1,4 +1,4 @@
-// A single-threaded load generator for kvstore (HTTP/1.1) and etcd (gRPC) on 127.0.0.1.
+// A single-threaded load generator for kvstore (HTTP/1.1 and RESP), etcd (gRPC) and Redis on 127.0.0.1.
 // generator.py runs it and documents the arguments. It prints JSON, or exits with status 1 at the first bad response.
 #include "generator.h"
 
@@ -13,15 +13,32 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MAX_CLIENTS = 256, MAX_KEYS = 1000000, MAX_SAMPLES = 1 << 26, VALUES = 64, TIMEOUT_SECONDS = 20 };
+enum { MAX_KEYS = 1000000, MAX_SAMPLES = 1 << 26, VALUES = 64, TIMEOUT_SECONDS = 20 };
 // A prime above MAX_KEYS, so that multiplying by it permutes the keys.
 static const long STRIDE = 2654435761;
+
+static const struct {
+    const char *name;
+    const Protocol *protocol;
+    int shared;  // The connections to each server that all clients share, or 0 if each client has its own.
+    bool pipelines;
+} MODES[] = {
+    {"http", &http_protocol},
+    {"http-batch", &batch_protocol, .shared = 2},
+    {"http-batch-unstreamed", &unstreamed_batch_protocol, .shared = 2},
+    {"grpc", &grpc_protocol},
+    {"grpc-multiplexed", &grpc_protocol, .shared = 1},
+    {"resp", &resp_protocol, .pipelines = true},
+    {"resp-wait", &resp_wait_protocol, .pipelines = true},
+    {"resp-waitaof", &resp_waitaof_protocol, .pipelines = true},
+};
 
 static struct {
     const Protocol *protocol;
     Operation operation;
-    bool multiplexed, routed;
-    long clients, keys, value_bytes, warm_up, seconds, rate, first, limit, servers;
+    bool routed, pipelines;
+    long shared, clients, depth, keys, value_bytes, rate, first, limit, servers;
+    double warm_up, seconds;
     int ports[MAX_SERVERS];
     uint8_t routes[MAX_KEYS];
 } plan;
@@ -78,9 +95,10 @@ void complete(Client *client, bool forwarded) {
     idle[completed++ % plan.clients] = client;
 }
 
-static Connection *connect_to(int port, Client *owner) {
+static Connection *connect_to(int server, Client *owner) {
+    int port = plan.ports[server];
     Connection *connection = &connections[connection_count++];
-    *connection = (Connection){.socket = socket(AF_INET, SOCK_STREAM, 0), .port = port, .owner = owner};
+    *connection = (Connection){socket(AF_INET, SOCK_STREAM, 0), port, server, owner};
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = connection};
     if (connect(connection->socket, (struct sockaddr *)&address, sizeof address) ||
@@ -98,20 +116,30 @@ static void connect_clients(void) {
         Connection *connection = NULL;
         for (int index = 0; index < plan.clients; index++) {
             if (!plan.routed && index % plan.servers != server) continue;
-            if (!connection || !plan.multiplexed) connection = connect_to(plan.ports[server], &clients[index]);
+            if (!connection || !plan.shared) connection = connect_to(server, &clients[index]);
             clients[index].connections[server] = connection;
         }
+        for (int count = 1; connection && count < plan.shared; count++) connect_to(server, NULL);
     }
     for (int index = 0; index < plan.clients; index++) idle[index] = &clients[index];
 }
 
+// Avoids snprintf, because the generator competes with the servers for CPU time.
+static void choose(Client *client, long key) {
+    strcpy(client->key, "bench/000000000000");
+    for (char *digit = client->key + strlen(client->key); key; key /= 10) *--digit = '0' + key % 10;
+    client->value = values[random() % VALUES];
+}
+
+void draw(Client *client) { choose(client, random() % plan.keys); }
+
 static void issue(double started) {
     long key = (plan.limit ? (plan.first + issued) * STRIDE : random()) % plan.keys;
     Client *client = idle[issued++ % plan.clients];
-    snprintf(client->key, sizeof client->key, "bench/%012ld", key);
+    choose(client, key);
     if (plan.operation == TXN) snprintf(client->second_key, sizeof client->second_key, "{bench/%012ld}2", key);
     client->operation = plan.operation;
-    client->value = values[random() % VALUES];
+    client->depth = plan.depth;
     client->value_length = plan.value_bytes;
     client->started = started;
     client->status_ok = false;
@@ -176,7 +204,8 @@ static void report(void) {
     double seconds = ended_early ? last_response - window_start : plan.seconds;
     long never_sent = plan.rate ? plan.rate * plan.seconds - sample_count : 0;
     printf("{\"cpu_seconds\":%f,", (double)clock() / CLOCKS_PER_SEC);
-    printf("\"requests\":%ld,\"per_second\":%f,\"never_sent\":%ld,", completed, in_window / seconds, never_sent);
+    printf("\"requests\":%ld,\"per_second\":%f,", completed * plan.depth, in_window * plan.depth / seconds);
+    printf("\"never_sent\":%ld,", never_sent);
     printf("\"forwarded\":%ld,\"connections\":%d,\"sent_per_member\":[", forwarded_count, connection_count);
     for (int server = 0; server < plan.servers; server++) printf("%s%ld", server ? "," : "", sent[server]);
     printf("],\"latency_micros\":{");
@@ -200,25 +229,35 @@ static int choice(const char *text, const char *const names[3]) {
     fail("%s is not one of %s, %s and %s", text, names[0], names[1], names[2]);
 }
 
+static void read_mode(const char *name) {
+    for (size_t index = 0; index < sizeof MODES / sizeof *MODES; index++) {
+        if (strcmp(name, MODES[index].name)) continue;
+        plan.protocol = MODES[index].protocol;
+        plan.shared = MODES[index].shared;
+        plan.pipelines = MODES[index].pipelines;
+    }
+    if (!plan.protocol) fail("this build has no protocol %s", name);
+}
+
 static void read_plan(int count, char **arguments) {
-    plan.servers = count - 11;
+    plan.servers = count - 12;
     if (plan.servers < 1 || plan.servers > MAX_SERVERS)
-        fail("usage: PROTOCOL OPERATION CLIENTS KEYS VALUE_BYTES WARM_UP SECONDS RATE FIRST LIMIT PORT... < ROUTES");
-    int protocol = choice(*++arguments, (const char *[]){"http", "grpc", "grpc-multiplexed"});
-    plan.protocol = protocol ? &grpc_protocol : &http_protocol;
-    plan.multiplexed = protocol == 2;
+        fail("usage: PROTOCOL OPERATION CLIENTS DEPTH KEYS VALUE_BYTES WARM_UP_MS MS RATE FIRST LIMIT PORT... < ROUTES");
+    read_mode(*++arguments);
     plan.operation = choice(*++arguments, (const char *[]){"get", "put", "txn"});
     plan.clients = number("CLIENTS", *++arguments, 1, MAX_CLIENTS);
+    plan.depth = number("DEPTH", *++arguments, 1, plan.pipelines ? 1000 : 1);
     plan.keys = number("KEYS", *++arguments, 1, MAX_KEYS);
     plan.value_bytes = number("VALUE_BYTES", *++arguments, 1, MAX_VALUE);
-    plan.warm_up = number("WARM_UP", *++arguments, 0, 3600);
-    plan.seconds = number("SECONDS", *++arguments, 1, 3600);
+    plan.warm_up = number("WARM_UP_MS", *++arguments, 0, 3600000) / 1e3;
+    plan.seconds = number("MS", *++arguments, 1, 3600000) / 1e3;
     plan.rate = number("RATE", *++arguments, 0, MAX_SAMPLES);
     plan.first = number("FIRST", *++arguments, 0, plan.keys);
     plan.limit = number("LIMIT", *++arguments, 0, plan.keys - plan.first);
     for (int server = 0; server < plan.servers; server++) plan.ports[server] = number("PORT", *++arguments, 1, 65535);
     long routes = fread(plan.routes, 1, MAX_KEYS, stdin);
     plan.routed = routes > 0;
+    if (plan.depth > 1 && (plan.routed || plan.limit || plan.rate)) fail("a pipeline takes no ROUTES, LIMIT or RATE");
     if (plan.routed && routes != plan.keys) fail("ROUTES must be empty or have one byte for each key");
     for (long key = 0; key < routes; key++)
         if (plan.routes[key] >= plan.servers) fail("the route of key %ld is not the index of a port", key);

@@ -1,23 +1,25 @@
-// The interface between the load generator's event loop and its two protocols.
+// The interface between the load generator's event loop and its protocols.
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-enum { MAX_SERVERS = 12, MAX_VALUE = 16384, MAX_MESSAGE = 2 * MAX_VALUE + 1024 };
+enum { MAX_CLIENTS = 256, MAX_SERVERS = 12, MAX_VALUE = 16384, MAX_MESSAGE = 2 * MAX_VALUE + 1024 };
 typedef enum { GET, PUT, TXN } Operation;
 typedef struct Client Client;
 
 typedef struct {
     int socket, port;
-    Client *owner;  // The client that opened it, which is its only user unless it is multiplexed.
+    int server;     // The index of its port.
+    Client *owner;  // The client that opened it, which is its only user unless it is shared.
     void *session;  // Protocol state.
 } Connection;
 
-// A client has at most one request in flight.
+// A client has at most one request, or one pipeline of `depth` requests, in flight.
 struct Client {
     Connection *connections[MAX_SERVERS];
     Operation operation;
+    int depth;
     char key[32], second_key[40];  // A transaction puts both.
     const char *value;
     size_t value_length;
@@ -34,9 +36,14 @@ typedef struct {
     void (*flush)(Connection *);  // Optional. Called before the event loop waits.
 } Protocol;
 
-extern const Protocol http_protocol, grpc_protocol;
+extern const Protocol http_protocol, batch_protocol, unstreamed_batch_protocol;
+extern const Protocol resp_protocol, resp_wait_protocol, resp_waitaof_protocol;
+// Weak, so that a build without grpc.c does not need libnghttp2.
+extern const Protocol grpc_protocol __attribute__((weak));
 
 _Noreturn void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+// Gives the client a new random key and value, for the next command of a pipeline.
+void draw(Client *);
 void send_all(Connection *, const void *bytes, size_t length);
 // Keeps the response NUL-terminated. Fails if it exceeds MAX_MESSAGE.
 void append_response(Client *, const void *bytes, size_t length);

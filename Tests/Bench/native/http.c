@@ -3,11 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "generator.h"
-
-#define HOST " HTTP/1.1\r\nHost: 127.0.0.1:%d\r\n"
-#define BODY "Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s"
-#define TXN_PUT "{\"op\":\"put\",\"key\":\"%s\",\"value\":\"%s\"}"
+#include "http.h"
 
 static void request(Connection *connection, Client *client) {
     char body[MAX_MESSAGE - 512], *text = client->request;
@@ -19,28 +15,30 @@ static void request(Connection *connection, Client *client) {
         length = snprintf(body, sizeof body, "{\"value\":\"%s\"}", value);
         length = snprintf(text, MAX_MESSAGE, "PUT /kv/%s" HOST BODY, key, port, length, body);
     } else {
-        length = snprintf(body, sizeof body, "{\"then\":[" TXN_PUT "," TXN_PUT "]}", key, value, client->second_key, value);
+        length = snprintf(body, sizeof body, "{\"then\":[" JSON_PUT "," JSON_PUT "]}", key, value, client->second_key, value);
         length = snprintf(text, MAX_MESSAGE, "POST /txn" HOST BODY, port, length, body);
     }
     send_all(connection, text, length);
 }
 
-// The header's value, which ends at the next CR, or NULL. The response's header section must be complete.
-static const char *header(const char *response, const char *name) {
+const char *http_header(const char *response, const char *name) {
     size_t length = strlen(name);
     for (const char *line = strstr(response, "\r\n") + 2; *line != '\r'; line = strstr(line, "\r\n") + 2)
         if (!strncasecmp(line, name, length) && line[length] == ':') return line + length + 1;
     return NULL;
 }
 
+bool is_result_for(const Client *client, const char *json) {
+    if (!strstr(json, client->key)) return false;
+    if (client->operation == PUT) return strstr(json, "\"acks\":");
+    static const char field[] = "\"value\":\"";
+    const char *value = strstr(json, field);
+    return value && strcspn(value + strlen(field), "\"") == client->value_length;
+}
+
 static bool is_valid(const Client *client, const char *body) {
     if (strncmp(client->response, "HTTP/1.1 200", 12) && strncmp(client->response, "HTTP/1.1 201", 12)) return false;
-    if (client->operation == TXN) return strstr(body, "\"committed\":true");
-    if (!strstr(body, client->key)) return false;
-    if (client->operation == PUT) return strstr(body, "\"acks\":");
-    static const char field[] = "\"value\":\"";
-    const char *value = strstr(body, field);
-    return value && strcspn(value + strlen(field), "\"") == client->value_length;
+    return client->operation == TXN ? strstr(body, "\"committed\":true") != NULL : is_result_for(client, body);
 }
 
 static void receive(Connection *connection, const char *bytes, size_t length) {
@@ -48,10 +46,11 @@ static void receive(Connection *connection, const char *bytes, size_t length) {
     append_response(client, bytes, length);
     const char *response = client->response, *end = strstr(response, "\r\n\r\n");
     if (!end) return;
-    const char *body = end + 4, *size = header(response, "content-length");
+    const char *body = end + 4, *size = http_header(response, "content-length");
     if (size && response + client->response_length - body < atol(size)) return;
     if (!size || !is_valid(client, body)) fail("unexpected response for %s: %.800s", client->key, response);
-    const char *leader = header(response, "kv-leader"), *server = header(response, "kv-served-by");
+    const char *leader = http_header(response, "kv-leader"), *server = http_header(response, "kv-served-by");
+    client->status_ok = true;
     complete(client, !leader || !server || strncmp(leader, server, strcspn(leader, "\r") + 1));
 }
 
