@@ -7,8 +7,6 @@ import time
 
 from harness.program import ROOT
 
-TICK = 1 / os.sysconf("SC_CLK_TCK")
-
 
 class BenchError(OSError):
     """Why the benchmark can't go on, or must not be believed."""
@@ -21,12 +19,8 @@ def install(packages):
 
 def cpu_seconds(pids):
     """User and system time that the processes have used, all their threads included."""
-    total = 0
-    for pid in pids:
-        with open(f"/proc/{pid}/stat") as file:
-            fields = file.read().rpartition(")")[2].split()
-        total += int(fields[11]) + int(fields[12])
-    return total * TICK
+    # The clock ID of clock_getcpuclockid(3), which Python lacks. /proc counts in 10 ms, too coarse for short runs.
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 
 
 def memory(pid):

@@ -1,7 +1,6 @@
 """Throughput ratios. Both sides of a ratio use the same load generator and are measured in the same round."""
 
 import itertools
-import random
 import statistics
 
 import redis_load
@@ -9,13 +8,11 @@ import redis_systems
 import report
 from harness.program import say
 from harness.redis_servers import ReferenceRedis
-from harness.waiting import eventually
 from machine import BenchError
 from redis_load import CONNECTIONS, VALUE, call, fill, request
 from rounds import alternate
 
 ROWS = {
-    "set": ("SET / durable Redis", "generated SET", "durable Redis SET", 1),
     "pipeline": ("SET in pipelines of 16 / SET", "pipelined SET", "SET", 3),
     "incr": ("INCR of a hot key / SET", "INCR", "SET", 1),
     "script": ("script on a hot key / SET", "script", "SET", 0.5),
@@ -46,12 +43,6 @@ class Benchmark:
         return self.rate
 
 
-def generated_sets(address, keys, wait):
-    requests = [request(("SET", f"key:{number:012d}", VALUE), wait) for number in random.sample(range(keys), keys)]
-    streams = [itertools.cycle(requests)] * CONNECTIONS
-    return lambda seconds: redis_load.generate(address, streams, seconds).per_second
-
-
 def queue(address, wait):
     """Half of the connections push and half pop. An operation is one job that was pushed and popped."""
     names = (f"queue:{number}" for number in itertools.count())
@@ -77,11 +68,9 @@ def sorted_set(address, members):
 def prepare(given, leader, follower, plain, durable):
     """The loads of the selected rows, as functions from seconds to operations per second."""
     keys = given.keys
-    for address in (leader, plain, durable):
+    for address in (leader, plain):
         fill(address, ("MSET",), keys, lambda number: (f"key:{number:012d}", VALUE))
     makers = {
-        "generated SET": lambda: generated_sets(leader, keys, wait=False),
-        "durable Redis SET": lambda: generated_sets(durable, keys, wait=True),
         "pipelined SET": lambda: Benchmark(leader, SET, keys, pipeline=16),
         "INCR": lambda: Benchmark(leader, ("INCR", "hot"), keys),
         "SET": lambda: Benchmark(leader, SET, keys),
@@ -100,16 +89,16 @@ def prepare(given, leader, follower, plain, durable):
 def measure(given, folder):
     with (
         redis_systems.store(folder) as store,
-        redis_systems.durable_redis(folder) as durable,
+        redis_systems.DurableRedis(f"{folder}/durable").running() as durable,
         ReferenceRedis(f"{folder}/plain") as plain,
     ):
         cluster, leader = store.cluster, store.cluster.leader()
-        loads = prepare(given, cluster.redis(leader), cluster.redis(cluster.followers()[0]), plain.address, durable)
+        follower = cluster.redis(cluster.followers()[0])
+        loads = prepare(given, cluster.redis(leader), follower, plain.address, durable.address)
 
         def run(name, seconds):
             # Deferred work of the previous load must not slow this one.
             store.drain(redis_systems.DRAIN_SECONDS)
-            eventually(lambda: b"aof_rewrite_in_progress:0" in call(durable, "INFO"), "Redis has rewritten its log")
             rate = loads[name](seconds)
             if cluster.leader() != leader:
                 raise BenchError(f"the leader changed during '{name}'; repeat the run on an idle machine")

@@ -33,6 +33,12 @@ def random_value(count):
     return random.randbytes((count + 1) // 2).hex()[:count]
 
 
+@functools.lru_cache(maxsize=4)
+def routes_to(leaders: tuple[int, ...], keys: int) -> bytes:
+    slots = (binascii.crc_hqx(key_name(number).encode(), 0) % SLOTS for number in range(keys))
+    return bytes(leaders[slot * len(leaders) // SLOTS] for slot in slots)
+
+
 class Cluster:
     """What all contestants share. `ports` are where clients ask; `servers` are all processes, `members` those that
     store data, in the order of `ports`."""
@@ -178,9 +184,8 @@ class Store(Cluster):
 
     def routes(self, keys):
         """One byte for each key: the index of its leader in `ports`."""
-        leaders = [self.cluster.nodes.index(partition["leader"]) for partition in self.ask("/map")["partitions"]]
-        slots = (binascii.crc_hqx(key_name(number).encode(), 0) % SLOTS for number in range(keys))
-        return bytes(leaders[slot * len(leaders) // SLOTS] for slot in slots)
+        leaders = (self.cluster.nodes.index(partition["leader"]) for partition in self.ask("/map")["partitions"])
+        return routes_to(tuple(leaders), keys)
 
     def backlog(self):
         return sum(self.metric(port, "kv_overlay_bytes") for port in self.ports)

@@ -147,7 +147,7 @@ COMMANDS = {
     "compaction --backends lmdb sqlite rocksdb": {"backends": ["lmdb", "sqlite", "rocksdb"], "keys": 1_000_000},
     "locks --seconds 0.5": {"seconds": 0.5, "contenders": 20},
     "redis-failover --setups redis kv-local --faults kill": {"setups": ["redis", "kv-local"], "faults": ["kill"]},
-    "redis-protocol ratios --rounds 3 --rows set queue": {"rows": ["set", "queue"], "seconds": 1.5},
+    "redis-protocol ratios --rounds 3 --rows get queue": {"rows": ["get", "queue"], "seconds": 1.5},
     "redis-protocol memory": {"keys": 5_000_000, "folder": f"{ROOT}/.build"},
     "redis-protocol delete --types zset": {"types": ["zset"], "elements": 1_000_000},
     "redis-protocol jobs": {"backends": ["lmdb", "sqlite", "file"], "backlog": 10_000},

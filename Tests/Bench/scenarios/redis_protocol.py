@@ -2,8 +2,9 @@
 
 Clients connect to the leader's node, except in the row `follower`. Rounds alternate the order of the loads, and ratios
 are taken within a round. Plain Redis has no persistence. Durable Redis has `appendfsync always` and one replica, and
-gets `WAIT 1 0` in the same packet as each write. redis-benchmark cannot send that pair, so both sides of the rows `set`
-and `queue` use the generator in redis_load.py. The other rows use redis-benchmark.
+gets `WAIT 1 0` in the same packet as each write. redis-benchmark cannot send that pair, so both sides of the row
+`queue` use the generator in redis_load.py. The other rows use redis-benchmark. `run speed` compares SET with durable
+Redis.
 
 Needs `.ci/install-redis-clients` and an otherwise idle machine."""
 

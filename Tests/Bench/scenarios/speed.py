@@ -1,0 +1,136 @@
+"""Compares rates, CPU time and latency with an older binary, etcd, Redis and Valkey, in about five minutes.
+
+Each kvstore cluster has three nodes. Values have 100 bytes, and every request goes to its leader. All clusters stay up,
+and one at a time is under load, in an order that alternates between rounds. One wrong response fails the run.
+
+loads:
+  put, get                64 clients, each with one HTTP request in flight
+  batch-put, batch-get    64 operations in flight, combined into at most two concurrent requests per node
+  resp-set, resp-get      64 Redis connections, each with one command in flight
+  resp-pipeline           64 Redis connections, each with a pipeline of 16 SETs; latency is per pipeline
+  one-put, -get, -set     one client, for half of --seconds
+  python-put, python-get  64 threads that share one client of the Python library
+
+systems:
+  kv               KV_EXECUTABLE or a new build, with the working tree's Python client; always measured
+  baseline         the binary of --baseline, with the client of --baseline-client if that is given
+  baseline-client  the client of --baseline-client, on kv's cluster
+  etcd             three members, over one multiplexed gRPC connection to the leader, which is its fastest mode
+  redis            `appendfsync always` and one replica; `WAIT 1 0` follows each SET or pipeline
+  valkey           `appendfsync always` and two replicas; `WAITAOF 1 1 0` follows each SET or pipeline
+
+Server CPU time includes the backend flushes after a run. A short run's rate excludes them, so use a larger --seconds
+for a sustained write rate. Installs Debian's etcd, Redis and libnghttp2 if they are needed and missing. Valkey is
+skipped if it is not installed. Use release builds and an otherwise idle machine."""
+
+import argparse
+import json
+import os
+import shutil
+import subprocess
+
+import machine
+import options
+import report
+import speed_loads
+import speed_report
+from generator import Result
+from harness.processes import output
+from harness.program import say
+from machine import BenchError
+from rounds import alternate
+from servers import kv_binary
+from speed_loads import BASELINE, BASELINE_CLIENT, ETCD, KV, LOADS, PEERS, REDIS, SYSTEMS, VALKEY, Case
+from speed_systems import Systems
+
+PROGRAMS = {ETCD: "etcd", REDIS: "redis-server", VALKEY: "valkey-server"}
+PACKAGES = {ETCD: "etcd-server", REDIS: "redis-server"}
+IDLE_CORES = 0.1
+"""The CPU use of an idle cluster above which it distorts the results of other systems."""
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--baseline", metavar="OLD_KV", type=os.path.abspath, help="a kv binary to compare with")
+    parser.add_argument("--baseline-client", metavar="SOURCE", help="a Python client's Git revision or directory")
+    options.some_of(parser, "--loads", LOADS)
+    parser.add_argument("--systems", nargs="+", choices=SYSTEMS, help="(all that are available)")
+    options.backend(parser)
+    options.number(parser, "--rounds", 5)
+    options.number(parser, "--seconds", 1.0, "per run, after a warm-up of a fifth of that", minimum=0.1)
+    options.number(parser, "--keys", 100_000)
+    for system, program in PROGRAMS.items():
+        parser.add_argument(f"--{system}", metavar="BINARY", help=f"({program} from PATH)")
+    parser.add_argument("--json", metavar="FILE", help="also write every run's result to this file")
+    options.folder(parser)
+
+
+def check(given: argparse.Namespace) -> str | None:
+    for system, source in ((BASELINE, given.baseline), (BASELINE_CLIENT, given.baseline_client)):
+        if system in (given.systems or ()) and source is None:
+            return f"--systems {system} needs --{system}"
+    for system in (BASELINE, *PEERS):
+        if (path := getattr(given, system)) and shutil.which(path) is None:
+            return f"--{system}: {path} is not an executable"
+    return "--keys must be at most 1,000,000" if given.keys > 1_000_000 else None
+
+
+def select(given: argparse.Namespace) -> speed_report.Plan:
+    """The cases to run. Installs missing peers, and sets their options to absolute paths."""
+    sources = {BASELINE: given.baseline, BASELINE_CLIENT: given.baseline_client}
+    wanted = {KV, *(system for system in given.systems or SYSTEMS if sources.get(system, True))}
+    used = {case.system for cases in speed_loads.plan(given.loads, wanted).values() for case in cases}
+    programs = {system: getattr(given, system) or PROGRAMS[system] for system in PEERS if system in used}
+    missing = [PACKAGES[system] for system in PACKAGES if system in used and not shutil.which(programs[system])]
+    if ETCD in used and subprocess.run(["pkg-config", "--exists", "libnghttp2"]).returncode != 0:
+        missing.append("libnghttp2-dev")
+    machine.install(missing)
+    for system, program in programs.items():
+        if path := shutil.which(program):
+            setattr(given, system, os.path.abspath(path))
+        else:
+            print(f"Skipping {system}: {program} is not on PATH. Install it, or pass --{system} BINARY.")
+            used.remove(system)
+    return speed_loads.plan(given.loads, used)
+
+
+def describe(given: argparse.Namespace, folder: str, systems: set[str]) -> Result:
+    commands = {KV: [kv_binary(), "version"], BASELINE: [given.baseline, "version"]}
+    commands |= {system: [getattr(given, system), "--version"] for system in PEERS}
+    versions = {system: output(command).splitlines()[0] for system, command in commands.items() if system in systems}
+    found = machine.describe(folder)
+    if found["file_system"] in ("tmpfs", "ramfs"):
+        raise BenchError(f"{folder} is in memory, where syncs are free; choose another directory with --folder")
+    settings = {name: getattr(given, name) for name in ("backend", "keys", "seconds", "baseline_client")}
+    return {"machine": found, "versions": versions, "settings": settings}
+
+
+def measure(given: argparse.Namespace, folder: str) -> None:
+    plan = select(given)
+    # A case that two loads share is run once, under the name of the first.
+    names: dict[Case, str] = {}
+    for name, cases in plan.items():
+        names |= {case: name for case in cases if case not in names}
+    setup = describe(given, folder, {case.system for case in names})
+    print(json.dumps(setup))
+    with Systems(given, folder) as systems:
+
+        def run(case: Case, seconds: float) -> Result:
+            result = systems.run(case, seconds / 2 if case.load.clients == 1 else seconds)
+            rate, cpu = result["per_second"], result["server_cpu_micros_per_operation"]
+            say(f"{names[case]}, {case.system}: {rate:,.0f}/s, {cpu:.1f} µs of server CPU each")
+            return result
+
+        systems.start(names)
+        # Keeps the writeback of the preloaded keys out of the first runs.
+        os.sync()
+        rounds = alternate(names, given.rounds, lambda case: run(case, given.seconds))
+        idle = systems.idle_cores(1)
+    speed_report.show(plan, rounds)
+    print("Idle CPU use, in cores: " + ", ".join(f"{system} {cores:.3f}" for system, cores in idle.items()))
+    if max(idle.values()) > IDLE_CORES:
+        say("WARNING: an idle cluster competed with the measured ones; select fewer --systems or --loads")
+    if given.json:
+        runs = [
+            {"load": names[case], "system": case.system, "rounds": [found[case] for found in rounds]} for case in names
+        ]
+        report.save(setup | {"idle_cores": idle, "runs": runs}, given.json)

@@ -1,0 +1,139 @@
+"""Starts the speed scenario's clusters, and runs one load on one of them."""
+
+import argparse
+import contextlib
+import json
+import os
+import sys
+import time
+from collections.abc import Collection
+
+import client_threads
+import generator
+import redis_systems
+from etcd import Etcd
+from generator import Result
+from harness import resp
+from harness.http import JSON, request
+from harness.ports import LOOPBACK, host_port
+from harness.processes import output
+from harness.program import ROOT, say
+from machine import BenchError, cpu_seconds
+from redis_load import VALUE, checked, fill
+from servers import Cluster, Store, key_name
+from speed_loads import BASELINE, BASELINE_CLIENT, BATCH, ETCD, KV, PYTHON, REDIS, VALKEY, Case
+
+LIBRARY = "Sources/Clients/Python"
+WARM_UP_SHARE = 0.2
+PYTHON_WARM_UP = 0.5
+"""Extra seconds, in which the library's threads start and open their connections."""
+
+
+def python_library(source: str, folder: str) -> str:
+    """The directory that has the `kvstore` package of `source`, which is a directory or a Git revision."""
+    if not os.path.isdir(source):
+        archive = f"{folder}/client.tar"
+        output(["git", "archive", "--output", archive, "--end-of-options", source, LIBRARY], cwd=ROOT)
+        output(["tar", "-xf", archive], cwd=folder)
+        source = folder
+    for path in (source, f"{source}/{LIBRARY}"):
+        if os.path.isfile(f"{path}/kvstore/__init__.py"):
+            return os.path.abspath(path)
+    raise BenchError(f"{source} does not contain the Python client")
+
+
+def master(cluster: Cluster) -> tuple[str, int]:
+    """The address that executes Redis commands without forwarding them."""
+    if isinstance(cluster, Store):
+        return LOOPBACK, cluster.cluster.redis(cluster.cluster.leader())[1]
+    return LOOPBACK, cluster.ports[0]
+
+
+def await_synced_replicas(valkey: Cluster) -> None:
+    """Valkey's replicas report their first sync seconds after they come online."""
+    with resp.Connection(master(valkey)) as connection:
+        checked(connection.call("SET", key_name(0), VALUE))
+        checked(connection.call("WAITAOF", 1, len(valkey.servers) - 1, 0))
+
+
+def streams_batches(cluster: Cluster) -> bool:
+    """Older releases reject the `stream` parameter."""
+    body = json.dumps({"operations": [{"op": "get", "key": key_name(0)}]}).encode()
+    _, _, response = request((LOOPBACK, cluster.ports[0]), "POST", "/batch?stream=true", JSON, body)
+    return b"unknown_parameter" not in response
+
+
+class Systems(contextlib.ExitStack):
+    """The clusters stay up until the context exits, so that runs can be short and close together."""
+
+    def __init__(self, given: argparse.Namespace, folder: str) -> None:
+        super().__init__()
+        self.given, self.folder = given, folder
+        self.clusters: dict[str, Cluster] = {}
+        self.unstreamed: set[str] = set()
+        self.library = self.old_library = f"{ROOT}/{LIBRARY}"
+        if given.baseline_client:
+            self.old_library = python_library(given.baseline_client, folder)
+
+    def start(self, cases: Collection[Case]) -> None:
+        """Starts the clusters that the cases need, and stores the keys through each interface that they use."""
+        for system in dict.fromkeys(case.system for case in cases if case.system != BASELINE_CLIENT):
+            say(f"starting {system}")
+            cluster = self.clusters[system] = self.enter_context(self.running(system))
+            cluster.name = system
+            uses_resp = {case.load.protocol.startswith("resp") for case in cases if case.system == system}
+            if False in uses_resp:
+                cluster.load(self.given.keys)
+            if True in uses_resp:
+                fill(master(cluster), ("MSET",), self.given.keys, lambda number: (key_name(number), VALUE))
+            if system == VALKEY:
+                await_synced_replicas(cluster)
+            cluster.drain()
+            is_batched = any((case.system, case.load.protocol) == (system, BATCH) for case in cases)
+            if is_batched and not streams_batches(cluster):
+                print(f"{system} does not support streamed batches, so it gets plain /batch requests.")
+                self.unstreamed.add(system)
+
+    def running(self, system: str) -> contextlib.AbstractContextManager[Cluster]:
+        given, folder = self.given, f"{self.folder}/{system}"
+        if system == ETCD:
+            return Etcd(given.etcd, folder).running()
+        if system == REDIS:
+            return redis_systems.DurableRedis(folder, given.redis).running()
+        if system == VALKEY:
+            return redis_systems.DurableRedis(folder, given.valkey, replicas=2).running()
+        return redis_systems.store(self.folder, given.backend, given.baseline if system == BASELINE else None, system)
+
+    def idle_cores(self, seconds: float) -> dict[str, float]:
+        """Each cluster's CPU use without load, which the other clusters' runs have to compete with."""
+        before = {name: cpu_seconds(cluster.pids) for name, cluster in self.clusters.items()}
+        time.sleep(seconds)
+        return {name: (cpu_seconds(cluster.pids) - before[name]) / seconds for name, cluster in self.clusters.items()}
+
+    def run(self, case: Case, seconds: float) -> Result:
+        cluster = self.clusters[KV if case.system == BASELINE_CLIENT else case.system]
+        cluster.await_healthy()
+        leaders = self.leaders(cluster, case)
+        result = generator.with_cpu_time(cluster, lambda: self.generate(cluster, case, seconds, *leaders))
+        if self.leaders(cluster, case) != leaders:
+            raise BenchError(f"{case.system}: a leader changed during a run; repeat it on an idle machine")
+        return result
+
+    def leaders(self, cluster: Cluster, case: Case) -> tuple[list[int], bytes]:
+        """The ports and the routes that take each request directly to its leader."""
+        if case.load.protocol.startswith("resp"):
+            return [master(cluster)[1]], b""
+        return cluster.ports, cluster.routes(self.given.keys)
+
+    def generate(self, cluster: Cluster, case: Case, seconds: float, ports: list[int], routes: bytes) -> Result:
+        protocol, what, clients, depth = case.load
+        plan = {"what": what, "keys": self.given.keys, "seconds": seconds, "warm_up": seconds * WARM_UP_SHARE}
+        if protocol == BATCH and case.system in self.unstreamed:
+            protocol = "http-batch-unstreamed"
+        if protocol != PYTHON:
+            plan |= {"protocol": protocol, "clients": clients, "depth": depth, "ports": ports, "routes": routes}
+            return generator.generate(cluster, **plan)
+        plan["warm_up"] += PYTHON_WARM_UP
+        library = self.library if case.system == KV else self.old_library
+        plan |= {"library": library, "threads": clients, "addresses": [host_port((LOOPBACK, port)) for port in ports]}
+        return json.loads(output([sys.executable, client_threads.__file__, json.dumps(plan)], timeout=2 * seconds + 60))
