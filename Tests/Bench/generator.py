@@ -55,7 +55,7 @@ def generate(
     and the run ends early if they run out. `ports` replaces the cluster's ports.
 
     MODES in native/generator.c lists the protocols. Over RESP, each client sends pipelines of `depth` commands. Counts
-    and rates are then of commands, and latencies are of whole pipelines."""
+    and rates are then of commands, and latencies are of whole pipelines. `once` gives each pipeline's first key."""
     times = round(warm_up * 1_000), round(seconds * 1_000)
     plan = (protocol, what, clients, depth, keys, value_bytes, *times, rate, once.start, len(once))
     command = [binary(grpc=protocol.startswith("grpc")), *map(str, (*plan, *(ports or cluster.ports)))]

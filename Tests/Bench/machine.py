@@ -19,6 +19,8 @@ def install(packages):
 
 def cpu_seconds(pids):
     """User and system time that the processes have used, all their threads included."""
+    if None in pids:
+        raise BenchError("a server has exited")
     # The clock ID of clock_getcpuclockid(3), which Python lacks. /proc counts in 10 ms, too coarse for short runs.
     return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 

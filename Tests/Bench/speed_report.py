@@ -16,6 +16,12 @@ METRICS: dict[str, Callable[[Result], float]] = {
     "p50 ms": lambda run: run["latency_micros"]["p50"] / 1_000,
     "p99 ms": lambda run: run["latency_micros"]["p99"] / 1_000,
 }
+CONTEXT = {
+    "client CPU µs/op": "generator_cpu_micros_per_operation",
+    "final flush s": "drain_seconds",
+    "idle cores": "idle_cores",
+}
+"""Columns that help to judge a rate, and have no ratio."""
 
 
 def series(rounds: Rounds, case: Case) -> list[list[float]]:
@@ -27,18 +33,9 @@ def results(plan: Plan, rounds: Rounds) -> Iterator[list[str]]:
     for name, cases in plan.items():
         for case in cases:
             rates, cpu, p50, p99 = series(rounds, case)
-            client = median(found[case]["generator_cpu_micros_per_operation"] for found in rounds)
-            flush = median(found[case]["drain_seconds"] for found in rounds)
             cells = [report.spread(rates, "{:,.0f}".format), report.spread(cpu, "{:.1f}".format)]
-            yield [
-                name,
-                case.system,
-                *cells,
-                f"{median(p50):.2f}",
-                f"{median(p99):.2f}",
-                f"{client:.1f}",
-                f"{flush:.1f}",
-            ]
+            context = ([found[case][field] for found in rounds] for field in CONTEXT.values())
+            yield [name, case.system, *cells, *(f"{median(values):.2f}" for values in (p50, p99, *context))]
 
 
 def ratios(plan: Plan, rounds: Rounds) -> Iterator[list[str]]:
@@ -52,5 +49,5 @@ def ratios(plan: Plan, rounds: Rounds) -> Iterator[list[str]]:
 
 def show(plan: Plan, rounds: Rounds) -> None:
     print(f"Median (range) of {len(rounds)} round{'s' * (len(rounds) != 1)}. Ratios are taken within a round.\n")
-    report.show(["load", "system", *METRICS, "client CPU µs/op", "final flush s"], list(results(plan, rounds)))
+    report.show(["load", "system", *METRICS, *CONTEXT], list(results(plan, rounds)))
     report.show(["load", "ratio", "rate", "server CPU", "p50", "p99"], list(ratios(plan, rounds)))

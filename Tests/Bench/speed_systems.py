@@ -104,26 +104,26 @@ class Systems(contextlib.ExitStack):
             return redis_systems.DurableRedis(folder, given.valkey, replicas=2).running()
         return redis_systems.store(self.folder, given.backend, given.baseline if system == BASELINE else None, system)
 
-    def idle_cores(self, seconds: float) -> dict[str, float]:
-        """Each cluster's CPU use without load, which the other clusters' runs have to compete with."""
-        before = {name: cpu_seconds(cluster.pids) for name, cluster in self.clusters.items()}
-        time.sleep(seconds)
-        return {name: (cpu_seconds(cluster.pids) - before[name]) / seconds for name, cluster in self.clusters.items()}
-
     def run(self, case: Case, seconds: float) -> Result:
         cluster = self.clusters[KV if case.system == BASELINE_CLIENT else case.system]
+        for other in self.clusters.values():
+            other.check()
         cluster.await_healthy()
         leaders = self.leaders(cluster, case)
+        # Idle clusters are measured rather than paused, because a pause causes elections.
+        idle = [pid for other in self.clusters.values() if other is not cluster for pid in other.pids]
+        began, idle_before = time.monotonic(), cpu_seconds(idle)
         result = generator.with_cpu_time(cluster, lambda: self.generate(cluster, case, seconds, *leaders))
+        result["idle_cores"] = (cpu_seconds(idle) - idle_before) / (time.monotonic() - began)
         if self.leaders(cluster, case) != leaders:
             raise BenchError(f"{case.system}: a leader changed during a run; repeat it on an idle machine")
         return result
 
     def leaders(self, cluster: Cluster, case: Case) -> tuple[list[int], bytes]:
         """The ports and the routes that take each request directly to its leader."""
-        if case.load.protocol.startswith("resp"):
-            return [master(cluster)[1]], b""
-        return cluster.ports, cluster.routes(self.given.keys)
+        if isinstance(cluster, Store | Etcd) and not case.load.protocol.startswith("resp"):
+            return cluster.ports, cluster.routes(self.given.keys)
+        return [master(cluster)[1]], b""
 
     def generate(self, cluster: Cluster, case: Case, seconds: float, ports: list[int], routes: bytes) -> Result:
         protocol, what, clients, depth = case.load

@@ -11,10 +11,13 @@ from unittest import mock
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "System"))
 
+import client_threads
 import failover
 import load
 import report
 import scenarios
+import speed_loads
+import speed_report
 from harness.program import ROOT
 from machine import BenchError
 from probe import Client, Probe, longest_gap
@@ -129,6 +132,33 @@ class ReportTests(unittest.TestCase):
         )
 
 
+class SpeedTests(unittest.TestCase):
+    def test_each_peer_gets_its_durable_equivalent(self) -> None:
+        plan = speed_loads.plan(speed_loads.LOADS, speed_loads.SYSTEMS)
+        protocols = {name: {case.system: case.load.protocol for case in cases} for name, cases in plan.items()}
+        ours = {"baseline": "resp", "kv": "resp"}
+        self.assertEqual(protocols["resp-pipeline"], ours | {"redis": "resp-wait", "valkey": "resp-waitaof"})
+        self.assertEqual(protocols["resp-get"], ours | {"redis": "resp", "valkey": "resp"})
+        self.assertEqual(list(protocols["python-put"]), ["baseline", "kv", "baseline-client"])
+        self.assertEqual({case.load.depth for case in plan["resp-pipeline"]}, {16})
+        self.assertEqual(plan["batch-put"][-1], plan["put"][-1])
+
+    def test_ratios_divide_kv_by_the_other_system(self) -> None:
+        def run(rate: float) -> dict[str, object]:
+            latency = {"p50": 1e6 / rate, "p99": 5_000}
+            return {"per_second": rate, "server_cpu_micros_per_operation": rate**2, "latency_micros": latency}
+
+        plan = speed_loads.plan(["put"], ["kv", "etcd"])
+        rounds = [dict(zip(plan["put"], (run(200), run(100)), strict=True))]
+        rows = [["put", "kv / etcd", "2.00", "4.00", "0.50", "1.00"]]
+        self.assertEqual(list(speed_report.ratios(plan, rounds)), rows)
+
+    def test_client_threads_fail_on_a_missing_or_wrong_value(self) -> None:
+        for entry in (None, types.SimpleNamespace(value=b"short")):
+            library = mock.Mock(**{"get.return_value": entry})
+            self.assertRaises(ValueError, client_threads.work, library, "get", 10, float("inf"))
+
+
 COMMANDS = {
     "run": {"scenario": "suite", "rounds": 5, "missed": 10_000, "json": f"{ROOT}/.build/bench.json"},
     "run out.json --quick --etcd sh": {"json": "out.json", "keys": 5_000, "missed": 200, "etcd": "sh"},
@@ -151,10 +181,13 @@ COMMANDS = {
     "redis-protocol memory": {"keys": 5_000_000, "folder": f"{ROOT}/.build"},
     "redis-protocol delete --types zset": {"types": ["zset"], "elements": 1_000_000},
     "redis-protocol jobs": {"backends": ["lmdb", "sqlite", "file"], "backlog": 10_000},
+    "speed": {"rounds": 5, "keys": 100_000, "backend": "lmdb", "baseline": None, "systems": None},
+    "speed --baseline /bin/sh --loads put --systems baseline --seconds 0.5": {"loads": ["put"], "seconds": 0.5},
     "../System/Nemesis/availability r.json --etcd-kills 0 --backend mixed": {"json": "r.json", "kills": 100},
 }
 INVALID = ("run --only latency", "run --keys 5", "run compar", "compare a", "compare a b --rounds 0", "smoke")
 INVALID += ("idle a --nodes 3", "controller", "redis-protocol", "redis-protocol jobs --jobs 0")
+INVALID += ("speed --systems baseline", "speed --valkey /missing", "speed --loads txn", "speed --seconds 0")
 
 
 @mock.patch("os.geteuid", lambda: 0)

@@ -242,7 +242,8 @@ static void read_mode(const char *name) {
 static void read_plan(int count, char **arguments) {
     plan.servers = count - 12;
     if (plan.servers < 1 || plan.servers > MAX_SERVERS)
-        fail("usage: PROTOCOL OPERATION CLIENTS DEPTH KEYS VALUE_BYTES WARM_UP_MS MS RATE FIRST LIMIT PORT... < ROUTES");
+        fail("usage: PROTOCOL OPERATION CLIENTS DEPTH KEYS VALUE_BYTES WARM_UP_MS MS RATE FIRST LIMIT PORT... "
+             "< ROUTES");
     read_mode(*++arguments);
     plan.operation = choice(*++arguments, (const char *[]){"get", "put", "txn"});
     plan.clients = number("CLIENTS", *++arguments, 1, MAX_CLIENTS);
@@ -257,7 +258,7 @@ static void read_plan(int count, char **arguments) {
     for (int server = 0; server < plan.servers; server++) plan.ports[server] = number("PORT", *++arguments, 1, 65535);
     long routes = fread(plan.routes, 1, MAX_KEYS, stdin);
     plan.routed = routes > 0;
-    if (plan.depth > 1 && (plan.routed || plan.limit || plan.rate)) fail("a pipeline takes no ROUTES, LIMIT or RATE");
+    if (plan.depth > 1 && (plan.routed || plan.rate)) fail("a pipeline takes no ROUTES or RATE");
     if (plan.routed && routes != plan.keys) fail("ROUTES must be empty or have one byte for each key");
     for (long key = 0; key < routes; key++)
         if (plan.routes[key] >= plan.servers) fail("the route of key %ld is not the index of a port", key);

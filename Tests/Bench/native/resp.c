@@ -22,7 +22,7 @@ static void request(Connection *connection, Client *client) {
     if ((client->depth + 1) * COMMAND_OVERHEAD + client->depth * client->value_length >= MAX_MESSAGE)
         fail("a pipeline exceeds %d bytes", MAX_MESSAGE);
     // All keys have the same length, and so have all values.
-    static char before_key[32], before_value[32];
+    static char before_key[COMMAND_OVERHEAD], before_value[COMMAND_OVERHEAD];
     if (!*before_key) {
         const char *name = client->operation == PUT ? "*3\r\n$3\r\nSET" : "*2\r\n$3\r\nGET";
         sprintf(before_key, "%s\r\n$%zu\r\n", name, strlen(client->key));

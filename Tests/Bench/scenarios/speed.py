@@ -8,7 +8,7 @@ loads:
   batch-put, batch-get    64 operations in flight, combined into at most two concurrent requests per node
   resp-set, resp-get      64 Redis connections, each with one command in flight
   resp-pipeline           64 Redis connections, each with a pipeline of 16 SETs; latency is per pipeline
-  one-put, -get, -set     one client, for half of --seconds
+  one-put, -get, -set     one client, for half of --seconds; not measured on Valkey
   python-put, python-get  64 threads that share one client of the Python library
 
 systems:
@@ -20,8 +20,10 @@ systems:
   valkey           `appendfsync always` and two replicas; `WAITAOF 1 1 0` follows each SET or pipeline
 
 Server CPU time includes the backend flushes after a run. A short run's rate excludes them, so use a larger --seconds
-for a sustained write rate. Installs Debian's etcd, Redis and libnghttp2 if they are needed and missing. Valkey is
-skipped if it is not installed. Use release builds and an otherwise idle machine."""
+for a sustained write rate. The column `idle cores` is the CPU use of the other clusters during a run.
+
+Installs Debian's etcd, Redis and libnghttp2 if they are needed and missing. Valkey is skipped if it is not installed.
+Use release builds and an otherwise idle machine."""
 
 import argparse
 import json
@@ -45,8 +47,6 @@ from speed_systems import Systems
 
 PROGRAMS = {ETCD: "etcd", REDIS: "redis-server", VALKEY: "valkey-server"}
 PACKAGES = {ETCD: "etcd-server", REDIS: "redis-server"}
-IDLE_CORES = 0.1
-"""The CPU use of an idle cluster above which it distorts the results of other systems."""
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -114,8 +114,8 @@ def measure(given: argparse.Namespace, folder: str) -> None:
     print(json.dumps(setup))
     with Systems(given, folder) as systems:
 
-        def run(case: Case, seconds: float) -> Result:
-            result = systems.run(case, seconds / 2 if case.load.clients == 1 else seconds)
+        def run(case: Case) -> Result:
+            result = systems.run(case, given.seconds / (2 if case.load.clients == 1 else 1))
             rate, cpu = result["per_second"], result["server_cpu_micros_per_operation"]
             say(f"{names[case]}, {case.system}: {rate:,.0f}/s, {cpu:.1f} µs of server CPU each")
             return result
@@ -123,14 +123,10 @@ def measure(given: argparse.Namespace, folder: str) -> None:
         systems.start(names)
         # Keeps the writeback of the preloaded keys out of the first runs.
         os.sync()
-        rounds = alternate(names, given.rounds, lambda case: run(case, given.seconds))
-        idle = systems.idle_cores(1)
+        rounds = alternate(names, given.rounds, run)
     speed_report.show(plan, rounds)
-    print("Idle CPU use, in cores: " + ", ".join(f"{system} {cores:.3f}" for system, cores in idle.items()))
-    if max(idle.values()) > IDLE_CORES:
-        say("WARNING: an idle cluster competed with the measured ones; select fewer --systems or --loads")
     if given.json:
         runs = [
             {"load": names[case], "system": case.system, "rounds": [found[case] for found in rounds]} for case in names
         ]
-        report.save(setup | {"idle_cores": idle, "runs": runs}, given.json)
+        report.save(setup | {"runs": runs}, given.json)
