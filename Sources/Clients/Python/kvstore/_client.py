@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
+from ._batch_sender import SMALL_VALUE
 from ._connection import _Pool
 from ._errors import (
     Invalid,
@@ -27,7 +28,7 @@ from ._protocol import Parsed, _Answer, _comparison, _is_cut, _Item, _repeatable
 from ._router import _Router
 from ._routing import _Address, _Attempts
 from ._topology import _Topology
-from ._types import Comparison, Entry, Operation, Result, Transacted
+from ._types import Comparison, Delete, Entry, Get, Increment, Operation, Put, Result, Transacted
 from ._validation import (
     _TOKEN,
     LONGEST_TIMEOUT,
@@ -60,6 +61,7 @@ class Client:
         ca: str | os.PathLike[str] | None = None,
         timeout: float = 10.0,
         discover: bool = True,
+        combine: bool = True,
     ) -> None:
         """Creates a client without connecting.
 
@@ -75,6 +77,7 @@ class Client:
             timeout: the time limit of a call in seconds, including retries but not DNS lookups, up to one day. It
                 applies to each page of a listing and to each 1000 operations of a batch.
             discover: if False, the client connects only to `addresses`, never to the addresses in the cluster map.
+            combine: if False, every call is a separate request, even if many threads call concurrently.
 
         Raises:
             Invalid: an address, the token or the timeout is invalid.
@@ -95,9 +98,11 @@ class Client:
         tls = ssl.create_default_context(cafile=ca) if any(address.is_encrypted for address in given) else None
         self._timeout = timeout
         fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        self._router = _Router(_Topology(given, token is not None, discover), _Pool(tls), fields, timeout)
+        self._router = _Router(_Topology(given, token is not None, discover), _Pool(tls), fields, timeout, combine)
         urls, path = [str(address) for address in given], ca and os.path.abspath(ca)
-        self._recreate = functools.partial(type(self), urls, token=token, ca=path, timeout=timeout, discover=discover)
+        self._recreate = functools.partial(
+            type(self), urls, token=token, ca=path, timeout=timeout, discover=discover, combine=combine
+        )
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickles the arguments, including the token, so that `multiprocessing` can pass a client to its workers."""
@@ -133,7 +138,7 @@ class Client:
 
         request = _Request("GET", _path(name), key=name, fields={"Accept": "application/octet-stream"})
         try:
-            return self._call(request, parse)
+            return self._call(request, parse, operation=Get(name))
         except _Missing:
             return None
 
@@ -171,8 +176,11 @@ class Client:
         if if_absent:
             fields["If-None-Match"] = "*"
         query = {} if ttl is None else {"ttl": repr(_ttl(ttl))}
-        request = _Request("PUT", _path(name), key=name, query=query, fields=fields, body=_value(value), is_write=True)
-        return self._call(request, lambda answer: answer.written(name)[0])
+        body = _value(value)
+        request = _Request("PUT", _path(name), key=name, query=query, fields=fields, body=body, is_write=True)
+        is_combinable = if_version is None and not if_absent and len(body) <= SMALL_VALUE
+        operation = Put(name, body, ttl) if is_combinable else None
+        return self._call(request, lambda answer: answer.written(name)[0], operation=operation)
 
     def delete(self, key: str | bytes, *, if_version: str | None = None) -> None:
         """Deletes a key if it exists. With `if_version`, the key must have that version.
@@ -181,7 +189,7 @@ class Client:
         """
         name = _key(key)
         request = _Request("DELETE", _path(name), key=name, fields=_condition(if_version), is_write=True)
-        self._call(request, lambda answer: answer.expect(204))
+        self._call(request, lambda answer: answer.expect(204), operation=Delete(name) if if_version is None else None)
 
     def increment(self, key: str | bytes, by: int = 1, *, ttl: float | None = None) -> int:
         """Atomically adds to an integer and returns the new value. An absent key starts at 0.
@@ -199,7 +207,8 @@ class Client:
         body = json.dumps({"by": _number(by)} | ({} if ttl is None else {"ttl": _ttl(ttl)})).encode()
         fields = {"Content-Type": "application/json"}
         request = _Request("POST", _path(name) + "/increment", key=name, fields=fields, body=body, is_write=True)
-        return self._call(request, lambda answer: int(_text(answer.written(name)[1], "value")))
+        operation = Increment(name, by, ttl)
+        return self._call(request, lambda answer: int(_text(answer.written(name)[1], "value")), operation=operation)
 
     def ttl(self, key: str | bytes) -> Expiry | None:
         """Returns when the key expires, or None if it does not exist. Cost and errors are the same as for `get`."""
@@ -430,12 +439,18 @@ class Client:
 
     # Asking
 
-    def _call(self, request: _Request, parse: Callable[[_Answer], Parsed], attempts: _Attempts | None = None) -> Parsed:
+    def _call(
+        self,
+        request: _Request,
+        parse: Callable[[_Answer], Parsed],
+        attempts: _Attempts | None = None,
+        operation: Operation | None = None,
+    ) -> Parsed:
         """Sends a request, and retries until the timeout while it has definitely had no effect."""
         attempts = attempts or _Attempts(self._timeout)
         while True:
             try:
-                return self._router.attempt(request, parse, attempts)
+                return self._router.attempt(request, parse, attempts, operation)
             except (NotApplied, Unavailable) as error:
                 if not attempts.pause():
                     if request.is_write and isinstance(error, Unavailable):

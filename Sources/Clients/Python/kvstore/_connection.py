@@ -98,10 +98,14 @@ class _Connection:
         answer = self.begin(request, common, patience, deadline if request.is_write else patience)
         self.deadline = deadline
         answer.body = self.body(answer)
+        self.end(answer)
+        return answer
+
+    def end(self, answer: _Answer) -> None:
+        """Records that the whole response has been read."""
         is_last = "close" in answer.fields.get("connection", "").lower()
         self.is_reusable = answer.is_persistent and answer.is_delimited and not is_last
         self.used_at = time.monotonic()
-        return answer
 
     def begin(self, request: _Request, common: dict[str, str], patience: float, deadline: float) -> _Answer:
         """Sends a request and reads the response headers by `deadline`. The server gets until `patience`."""

@@ -59,11 +59,11 @@ class _Request:
 
     def head(self, address: _Address, common: dict[str, str], seconds: float) -> bytes:
         """The request line and headers. `seconds` is the time left for the response."""
-        query = dict(self.query)
+        query = [urlencode(self.query, quote_via=quote)] if self.query else []
         if self.is_timed:
             # The server has a little less time, so that its word arrives before the client gives up.
-            query["timeout"] = str(max(1, min(60_000, int(seconds * 900))))
-        target = self.path + ("?" + urlencode(query, quote_via=quote) if query else "")
+            query.append(f"timeout={max(1, min(60_000, int(seconds * 900)))}")
+        target = self.path + ("?" + "&".join(query) if query else "")
         fields = {"Host": address.authority} | common | self.fields
         if self.body is not None:
             fields["Content-Length"] = str(len(self.body))

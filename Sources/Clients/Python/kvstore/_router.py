@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from . import _fork
+from ._combiner import _Combiner, _Expired
 from ._connection import _CutOff, _Pool, _speaks_tls
 from ._errors import (
     Invalid,
@@ -27,6 +28,7 @@ from ._protocol import Parsed, _Answer, _Request
 from ._routing import _Address, _Attempts
 from ._selector import _Probe, _Search, _Selector
 from ._topology import _Topology
+from ._types import Operation
 
 
 class _Selection(NamedTuple):
@@ -41,54 +43,89 @@ class _Selection(NamedTuple):
 class _Router:
     """Thread-safe. `fields` are the headers of every request."""
 
-    def __init__(self, topology: _Topology, pool: _Pool, fields: dict[str, str], timeout: float) -> None:
+    def __init__(self, topology: _Topology, pool: _Pool, fields: dict[str, str], timeout: float, combine: bool) -> None:
         self.pool = pool
         self._topology, self._fields = topology, fields
         self._probe_seconds = min(max(2.0, timeout / 3), 10.0)
-        self._selector, self._changed = _Selector(topology), threading.Condition()
+        self._combiner = _Combiner(pool, self._observe) if combine else None
+        self._after_fork()
         _fork.register(self)
 
     def _after_fork(self) -> None:
-        self._selector, self._changed = _Selector(self._topology), threading.Condition()
+        # `with` on a Condition runs Python code, in which KeyboardInterrupt could leave the lock held.
+        self._lock = threading.RLock()
+        self._selector, self._changed = _Selector(self._topology), threading.Condition(self._lock)
 
-    def attempt(self, request: _Request, parse: Callable[[_Answer], Parsed], attempts: _Attempts) -> Parsed:
-        """Sends the request at most once. Raises NotApplied or Unavailable if it may be sent again."""
+    def attempt(
+        self,
+        request: _Request,
+        parse: Callable[[_Answer], Parsed],
+        attempts: _Attempts,
+        operation: Operation | None = None,
+    ) -> Parsed:
+        """Sends the request at most once. Raises NotApplied or Unavailable if it may be sent again.
+
+        `operation` is the request's equivalent in a batch, if it may be combined with other calls.
+        """
         server = self.select(request.key, request.is_write or attempts.is_retry, attempts)
-        try:
-            share = attempts.share(request.is_write, server.leaves_time)
+        share = attempts.share(request.is_write, server.leaves_time)
+
+        def send_alone() -> Parsed:
             answer = self._exchange(server, request, share, attempts.deadline)
-            with self._changed:
-                if answer.status < 500 and "kv-served-by" in answer.fields:
-                    self._selector.worked(server.address, time.monotonic())
-                if request.key is not None and "kv-leader" in answer.fields:
-                    self._selector.heard(request.key, answer.fields["kv-leader"])
+            leader = answer.fields.get("kv-leader")
+            leaders = [] if request.key is None or leader is None else [(request.key, leader)]
+            self._observe(server.address, answer.status < 500 and "kv-served-by" in answer.fields, leaders)
             return answer.read(parse)
+
+        try:
+            if operation is None or self._combiner is None or attempts.is_retry:
+                return send_alone()
+            return self._combiner.run(operation, server.address, server.fields, share, attempts.deadline, send_alone)
+        except _Expired:
+            raise Unavailable(f"timed out while waiting to send to {server.address}") from None
         except StoreError as error:
             self.report(server.address, error)
             raise
 
+    def _observe(self, address: _Address, has_worked: bool, leaders: list[tuple[str, str]]) -> None:
+        with self._lock:
+            if has_worked:
+                self._selector.worked(address, time.monotonic())
+            for key, leader in leaders:
+                self._selector.heard(key, leader)
+
     def select(self, key: str | None, is_cautious: bool, attempts: _Attempts) -> _Selection:
         """Waits until a server is usable. Probes outlive the call, so a slow address delays only the first request."""
+        # This avoids the lock, because threads that contend for it form a convoy.
+        if (
+            key
+            and not attempts.is_retry
+            and (leader := self._selector.healthy_leader(key, is_cautious, time.monotonic()))
+        ):
+            return self._selection(leader, attempts)
         search = _Search(
             key, is_cautious, time.monotonic(), attempts.head_start, random.getrandbits(30), attempts.is_retry
         )
-        with self._changed:
+        with self._lock:
             while True:
                 address, probes = self._selector.step(search, time.monotonic())
                 for probe in probes:
                     self._start(probe)
                 if address is not None:
-                    fields = self._fields_for(self._topology.required_id(address))
-                    return _Selection(address, fields, len(self._topology.all) > 1 and not attempts.is_retry)
+                    return self._selection(address, attempts)
                 if not attempts.has_time(0):
                     raise self._selector.failure()
                 self._changed.wait(search.head_start / 4)
+
+    def _selection(self, address: _Address, attempts: _Attempts) -> _Selection:
+        fields = self._fields_for(self._topology.required_id(address))
+        return _Selection(address, fields, len(self._topology.all) > 1 and not attempts.is_retry)
 
     def report(self, address: _Address, error: StoreError) -> None:
         """Avoids the address if another server might not have this error."""
         is_local = isinstance(error, (NotApplied, Unavailable, OutcomeUnknown, NotThisStore))
         if is_local and error.code != "batch_answer_full":
-            with self._changed:
+            with self._lock:
                 self._selector.failed(address, error, time.monotonic())
 
     def _fields_for(self, cluster_id: str | None) -> dict[str, str]:
@@ -130,7 +167,7 @@ class _Router:
         except StoreError as error:
             failure = _explained(error, probe.address, time.monotonic() + self._probe_seconds)
         finally:
-            with self._changed:
+            with self._lock:
                 self._selector.probed(probe.address, failure, time.monotonic())
                 self._changed.notify_all()
 
@@ -143,7 +180,7 @@ class _Router:
     def _identify(self, probe: _Probe) -> bool:
         """Returns whether the server is a controller."""
         answer = self._get(probe, "/map")
-        with self._changed:
+        with self._lock:
             try:
                 answer.read(lambda answer: self._topology.take_map(answer.document(), probe.address))
             except Invalid as error:

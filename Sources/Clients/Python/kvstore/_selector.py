@@ -85,6 +85,19 @@ class _Selector:
                     self._probe(address, now, for_map=True)
         return self._decide(search, now), self._probes
 
+    def healthy_leader(self, key: str, is_cautious: bool, now: float) -> _Address | None:
+        """A shortcut for a first attempt: the address that `step` would return without a probe, or else None.
+
+        It changes nothing and reads each field once, so it needs no lock.
+        """
+        if self._is_map_stale and now >= self._next_map_request:
+            return None
+        address = self.topology.leader(key)
+        health = None if address is None else self._health.get(address)
+        if health is None or health.probing_since is not None or (responded_at := health.responded_at) is None:
+            return None
+        return address if not is_cautious or responded_at >= now - _RECENT_SECONDS else None
+
     def _decide(self, search: _Search, now: float) -> _Address | None:
         health, every = self._health, self.topology.all
         preferred = self.topology.preferred(search.key, search.spread)

@@ -50,6 +50,12 @@ class _Topology:
             return leader
         return list(self.nodes.values())[spread % len(self.nodes)] if self.nodes else []
 
+    def leader(self, key: str) -> _Address | None:
+        """The preferred address of the key's leader, if it is known. Other threads may be changing the topology."""
+        leaders = self._leaders
+        addresses = self.nodes.get(leaders[_slot(key.encode()) * len(leaders) // _SLOTS])
+        return addresses[0] if addresses else None
+
     def note_leader(self, key: str, leader: str) -> None:
         self._leaders[self._index(key)] = leader if leader in self.nodes else ""
 

@@ -1,0 +1,195 @@
+"""Sends queued calls as one streamed batch, and settles each call when its result arrives."""
+
+from __future__ import annotations
+
+import copy
+import json
+import math
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from ._connection import _Connection, _CutOff, _Pool
+from ._errors import NotThisStore, OutcomeUnknown, StoreError, Unavailable, _Garbled, _reason
+from ._protocol import _Answer, _is_cut, _Item, _Request
+from ._queued_call import _QueuedCall, _release, _settle
+from ._routing import _Address
+from ._types import Result
+from ._validation import _documents, _text
+
+SMALL_VALUE = 16 << 10
+"""Larger values gain little from a batch, and encoding them as JSON costs CPU time."""
+_RESPONSE_BYTES = 32 << 20
+"""Fits the server's limit of 4 MiB of values, even if every byte is escaped."""
+_LARGE_PAUSE, _UNSUPPORTED_PAUSE = 5.0, 60.0
+_FOREIGN_PAUSE = 3_600.0
+"""Long, because every batch of writes that a proxy rejects has an unknown outcome."""
+_UNSUPPORTED = ("bad_parameter", "unknown_parameter", "unknown_path", "body_too_large")
+"""Rejections that later batches would get too."""
+
+_Observer = Callable[[_Address, bool, list[tuple[str, str]]], None]
+"""Receives whether a server has worked, and pairs of a key and its leader."""
+
+
+class _TooLong(_Garbled):
+    """The response exceeds _RESPONSE_BYTES."""
+
+
+class _Pauses:
+    """Until when the calls to one server are not combined."""
+
+    def __init__(self) -> None:
+        self.all = self.reads = -math.inf
+
+
+class _BatchSender:
+    """Sends the batches of one lane. Thread-safe."""
+
+    def __init__(
+        self,
+        pool: _Pool,
+        address: _Address,
+        fields: dict[str, str],
+        is_write: bool,
+        pauses: _Pauses,
+        observer: Callable[[], _Observer | None],
+    ) -> None:
+        self._pool, self._address, self._fields, self._is_write = pool, address, fields, is_write
+        self._pauses, self._observer = pauses, observer
+
+    def send(self, calls: list[_QueuedCall]) -> None:
+        calls = _with_similar_deadlines(calls)
+        if not calls:
+            return
+        try:
+            connection = self._pool.take(self._address, min(call.share for call in calls))
+        except OSError as error:
+            _fail(calls, Unavailable(f"cannot connect to {self._address}: {_reason(error)}"), error)
+            return
+        try:
+            # Calls are claimed only now, because they may have expired or been withdrawn while connecting.
+            if calls := _claimed(calls):
+                self._exchange(connection, calls)
+        except _TooLong as error:
+            self._pauses.reads = time.monotonic() + _LARGE_PAUSE
+            self._abandon(calls, error)
+        except (_Garbled, NotThisStore) as error:
+            self._pauses.all = time.monotonic() + _FOREIGN_PAUSE
+            self._abandon(calls, error)
+        except StoreError as error:
+            _fail(calls, error, error.__cause__)
+        except Exception as error:  # Normally an OSError. No other thread could report a MemoryError to the callers.
+            kind = OutcomeUnknown if self._is_write and connection.has_sent else Unavailable
+            _fail(calls, kind(f"no response from {self._address}: {_reason(error)}"), error)
+        finally:
+            self._pool.give_back(connection)
+
+    def _abandon(self, calls: list[_QueuedCall], cause: Exception) -> None:
+        """Settles the calls after an unusable response. Reads may still succeed as plain requests."""
+        if self._is_write:
+            message = f"{self._address} did not return a kvstore response: {cause}"
+            error = cause if isinstance(cause, NotThisStore) else NotThisStore(message, outcome="unknown")
+            _fail(calls, error, cause)
+        else:
+            _release(calls)
+
+    def _exchange(self, connection: _Connection, calls: list[_QueuedCall]) -> None:
+        body = b'{"operations":[%b]}' % b",".join([call.item.text for call in calls])
+        fields = {"Content-Type": "application/json"}
+        request = _Request("POST", "/batch", None, {"stream": "true"}, fields, body, self._is_write)
+        share, limit = min(call.share for call in calls), max(call.limit for call in calls)
+        answer = connection.begin(request, self._fields, share, limit)
+        if answer.status >= 400:
+            answer.body = b"".join(_bounded(connection.pieces(answer)))
+            connection.end(answer)
+            self._handle_rejection(answer, calls)
+            return
+        answer.read(lambda answer: self._receive(connection, answer, calls))
+        connection.end(answer)
+
+    def _handle_rejection(self, answer: _Answer, calls: list[_QueuedCall]) -> None:
+        try:
+            answer.read(_Answer.document)
+        except StoreError as error:
+            if answer.status >= 500 or isinstance(error, (NotThisStore, OutcomeUnknown)):
+                raise
+            if error.code in _UNSUPPORTED:
+                self._pauses.all = time.monotonic() + _UNSUPPORTED_PAUSE
+        # Nothing was applied, and the cause may be a single operation.
+        _release(calls)
+
+    def _receive(self, connection: _Connection, answer: _Answer, calls: list[_QueuedCall]) -> None:
+        answer.expect(200, "application/x-ndjson")
+        waiting, size = dict(enumerate(calls)), 0
+        for line in _lines(_bounded(connection.pieces(answer))):
+            documents = _documents(json.loads(line), "results")
+            arrived = [waiting.pop(document["index"]) for document in documents]
+            results = [_result(call.item, document) for call, document in zip(arrived, documents, strict=True)]
+            size += len(line)
+            if not self._is_write and (size > SMALL_VALUE * len(calls) or any(map(_is_cut, results))):
+                self._pauses.reads = time.monotonic() + _LARGE_PAUSE
+            self._note_server(answer.fields.get("kv-served-by"), documents)
+            _settle(arrived, results if self._is_write else [None if _is_cut(each) else each for each in results])
+        if waiting:
+            raise _CutOff("the response ended before all results had arrived")
+
+    def _note_server(self, node: str | None, documents: list[dict[str, Any]]) -> None:
+        has_worked, leaders = False, []
+        for document in documents:
+            is_served = document["status"] < 500
+            has_worked |= is_served
+            if "leader" in document:
+                leaders.append((document["key"], _text(document, "leader")))
+            elif is_served and node is not None:
+                leaders.append((document["key"], node))
+        if observe := self._observer():
+            observe(self._address, has_worked and node is not None, leaders)
+
+
+def _with_similar_deadlines(calls: list[_QueuedCall]) -> list[_QueuedCall]:
+    """A batch has one timeout, so a call with much less time goes alone instead of shortening that of the others."""
+    now = time.monotonic()
+    earliest = now + 0.9 * (max(call.share for call in calls) - now)
+    _release([call for call in calls if call.share < earliest])
+    return [call for call in calls if call.share >= earliest]
+
+
+def _claimed(calls: list[_QueuedCall]) -> list[_QueuedCall]:
+    now = time.monotonic()
+    _release([call for call in calls if call.share <= now])
+    return [call for call in calls if call.share > now and call.claim()]
+
+
+def _fail(calls: list[_QueuedCall], error: StoreError, cause: BaseException | None) -> None:
+    # Raising an exception changes it, so threads cannot share one.
+    errors = [copy.copy(error) for _ in calls]
+    for own in errors:
+        own.__cause__ = cause
+    _settle(calls, [Result(error=own) for own in errors])
+
+
+def _result(item: _Item, document: dict[str, Any]) -> Result:
+    result = item.result(document)
+    if item.operation != "get" and result.error is None and document["status"] not in (200, 204):
+        raise ValueError("a write cannot fail with not_found")
+    return result
+
+
+def _bounded(pieces: Iterator[bytes]) -> Iterator[bytes]:
+    size = 0
+    for piece in pieces:
+        size += len(piece)
+        if size > _RESPONSE_BYTES:
+            raise _TooLong(f"the response is longer than {_RESPONSE_BYTES} bytes")
+        yield piece
+
+
+def _lines(pieces: Iterator[bytes]) -> Iterator[bytes]:
+    """Yields complete lines only."""
+    parts: list[bytes] = []
+    for piece in pieces:
+        *ends, rest = piece.split(b"\n")
+        for end in ends:
+            yield b"".join([*parts, end])
+            parts.clear()
+        parts.append(rest)

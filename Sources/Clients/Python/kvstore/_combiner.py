@@ -1,0 +1,98 @@
+"""Combines concurrent calls to one server into batches. This is the part that runs in the calling thread."""
+
+from __future__ import annotations
+
+import time
+import weakref
+from collections.abc import Callable
+from typing import Any, cast
+
+from . import _fork
+from ._batch_sender import _BatchSender, _Observer, _Pauses
+from ._connection import _Pool
+from ._errors import OutcomeUnknown, Unavailable
+from ._lane import _Lane
+from ._protocol import Parsed, _Item
+from ._queued_call import _QueuedCall
+from ._routing import _Address
+from ._types import Get, Operation, Result
+
+
+class _Expired(Exception):
+    """A call ran out of time without having an effect. This does not show that the server is unhealthy."""
+
+
+class _Combiner:
+    """Thread-safe."""
+
+    def __init__(self, pool: _Pool, observe: _Observer) -> None:
+        """`observe` is a method of the combiner's owner."""
+        # A reference cycle would keep the connections of a discarded client open until the next garbage collection.
+        self._pool, self._observer = pool, weakref.WeakMethod(observe)
+        self._lanes: dict[tuple[_Address, bool, str | None], tuple[_Lane, _Pauses]] = {}
+        self._pauses: dict[_Address, _Pauses] = {}
+        _fork.register(self)
+
+    def _after_fork(self) -> None:
+        # The queued calls belong to the parent, which sends them.
+        self._lanes = {}
+
+    def run(
+        self,
+        operation: Operation,
+        address: _Address,
+        fields: dict[str, str],
+        share: float,
+        deadline: float,
+        send_alone: Callable[[], Parsed],
+    ) -> Parsed:
+        """Runs the operation in a batch or with `send_alone`, with the same return value and errors."""
+        is_write = not isinstance(operation, Get)
+        lane, pauses = self._lane(address, fields, is_write)
+        now = time.monotonic()
+        if now < pauses.all or (now < pauses.reads and not is_write):
+            return send_alone()
+        ticket = object()
+        try:
+            if lane.start(ticket):
+                return send_alone()
+            call = _QueuedCall(_Item.of(operation), share, deadline if is_write else share, ticket)
+            if (result := _await_result(lane, call, address)) is not None:
+                return cast(Parsed, _returned(call.item, result))
+            if time.monotonic() >= share:
+                raise _Expired
+            return send_alone()
+        finally:
+            lane.finish(ticket)
+
+    def _lane(self, address: _Address, fields: dict[str, str], is_write: bool) -> tuple[_Lane, _Pauses]:
+        # The cluster ID is the only header that can differ between the calls of a client.
+        key = (address, is_write, fields.get("KV-Cluster-ID"))
+        if (found := self._lanes.get(key)) is not None:
+            return found
+        pauses = self._pauses.setdefault(address, _Pauses())
+        sender = _BatchSender(self._pool, address, fields, is_write, pauses, self._observer)
+        return self._lanes.setdefault(key, (_Lane(sender.send, is_write), pauses))
+
+
+def _await_result(lane: _Lane, call: _QueuedCall, address: _Address) -> Result | None:
+    """Returns None if the call has had no effect and will not be sent by another thread."""
+    try:
+        if not lane.enqueue(call) or call.wait():
+            return call.result
+    finally:
+        # Also after KeyboardInterrupt, so that a write that is still queued is never sent.
+        is_withdrawn = call.leave()
+    if is_withdrawn:
+        return None
+    kind = Unavailable if call.item.operation == "get" else OutcomeUnknown
+    raise kind(f"no response from {address}: timed out")
+
+
+def _returned(item: _Item, result: Result) -> Any:
+    """The return value of the client's method for this operation."""
+    if result.error is not None:
+        raise result.error
+    if item.operation == "get":
+        return result.entry
+    return result.number if item.operation == "increment" else result.version

@@ -1,0 +1,122 @@
+"""Decides when the calls to one server are sent, and runs the threads that send them.
+
+Callers never send a batch. A stalled operation or a KeyboardInterrupt in that thread would affect the other calls.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+
+from ._queued_call import _QueuedCall, _release
+
+_READS_IN_FLIGHT, _WRITES_IN_FLIGHT = 6, 4
+"""Further calls queue. With fewer concurrent calls, the thread switches of a batch cost more than it saves."""
+_STALL_SECONDS = 0.01
+"""The age at which a request in flight no longer holds back the queue."""
+_QUEUE_CALLS, _QUEUE_BYTES = 1_000, 512 << 10
+"""The limits of one batch. By default, nodes accept a body of more than 1 MiB."""
+_IDLE_SENDERS = 3
+_IDLE_SECONDS = 1.0
+
+
+class _Lane:
+    """The reads, or the writes, for one server. Thread-safe. `send` must settle every call that it is given."""
+
+    def __init__(self, send: Callable[[list[_QueuedCall]], None], is_write: bool) -> None:
+        self._send = send
+        self._capacity = _WRITES_IN_FLIGHT if is_write else _READS_IN_FLIGHT
+        # `with` on a Condition runs Python code, in which KeyboardInterrupt could leave the lock held.
+        self._lock = threading.Lock()
+        self._changed = threading.Condition(self._lock)
+        self._in_flight: dict[object, tuple[float, int]] = {}
+        """When each request stops holding back the queue, and its number of calls. The oldest is first."""
+        self._queue: list[_QueuedCall] = []
+        self._queued_bytes = 0
+        self._idle: set[threading.Thread] = set()
+        """The senders without a batch. There is at least one while calls are queued."""
+
+    def start(self, ticket: object) -> bool:
+        """Returns whether a call may be sent immediately. Its request is then in flight until `finish`."""
+        # Under load, most calls return here. Contention for a lock would cost each of them two thread switches.
+        if self._queue:
+            return False
+        with self._lock:
+            now = time.monotonic()
+            if self._queue or self._delay(now):
+                return False
+            self._in_flight[ticket] = (now + _STALL_SECONDS, 1)
+            return True
+
+    def finish(self, ticket: object) -> None:
+        if ticket not in self._in_flight:
+            return
+        with self._lock:
+            if self._in_flight.pop(ticket, None) is not None and self._queue:
+                self._changed.notify()
+
+    def enqueue(self, call: _QueuedCall) -> bool:
+        """Returns False if the queue is full or no thread can send it."""
+        size = len(call.item.text)
+        with self._lock:
+            if len(self._queue) >= _QUEUE_CALLS or self._queued_bytes + size > _QUEUE_BYTES:
+                return False
+            # The sender is alerted first, so that an interrupt cannot leave a queue without one.
+            if not self._queue and not self._alert_sender():
+                return False
+            self._queue.append(call)
+            self._queued_bytes += size
+            return True
+
+    def _delay(self, now: float) -> float:
+        """The seconds until another request may start, unless one finishes earlier."""
+        while self._in_flight and sum([count for _, count in self._in_flight.values()]) >= self._capacity:
+            ticket, (stalls_at, _) = next(iter(self._in_flight.items()))
+            if now < stalls_at:
+                return stalls_at - now
+            del self._in_flight[ticket]
+        return 0.0
+
+    def _alert_sender(self) -> bool:
+        if self._idle:
+            self._changed.notify()
+            return True
+        sender = threading.Thread(target=self._run_sender, name="kvstore-sender", daemon=True)
+        try:
+            sender.start()
+        except RuntimeError:  # The process is at its thread limit, or the interpreter is exiting.
+            return False
+        self._idle.add(sender)
+        return True
+
+    def _run_sender(self) -> None:
+        sender = threading.current_thread()
+        while calls := self._next_batch(sender):
+            self._send(calls)
+
+    def _next_batch(self, sender: threading.Thread) -> list[_QueuedCall]:
+        """Waits until the queue may leave. Returns no calls if the sender is no longer needed."""
+        with self._lock:
+            self._idle.add(sender)
+            try:
+                while self._await_turn():
+                    calls, self._queue, self._queued_bytes = self._queue, [], 0
+                    # A batch stays in flight until its last caller resumes. The earlier callers have often queued
+                    # their next calls by then, which makes batches larger without a timer.
+                    self._in_flight[calls[-1].ticket] = (time.monotonic() + _STALL_SECONDS, len(calls))
+                    if len(calls) > 1:
+                        return calls
+                    _release(calls)
+                return []
+            finally:
+                self._idle.discard(sender)
+
+    def _await_turn(self) -> bool:
+        while True:
+            if self._queue:
+                if not (delay := self._delay(time.monotonic())):
+                    return True
+                self._changed.wait(delay)
+            elif len(self._idle) > _IDLE_SENDERS or not (self._changed.wait(_IDLE_SECONDS) or self._queue):
+                return False
