@@ -6,6 +6,7 @@ import threading
 from unittest import mock
 
 from kvstore import StoreError
+from kvstore._batch_support import _BatchSupport
 from kvstore._lane import _Lane
 
 PATIENCE = 60
@@ -33,9 +34,13 @@ def outcome(future):
 
 
 class Gate:
-    """Patches every lane for the duration of a test. While the gate is closed, no request may start."""
+    """Patches every lane for the duration of a test. While the gate is closed, only a full batch may start.
 
-    def __init__(self, test):
+    With `awaits_probes`, the caller runs the batch probe, so that the first calls of a test can be combined."""
+
+    def __init__(self, test, awaits_probes=True):
+        if awaits_probes:
+            test.enterContext(mock.patch.object(_BatchSupport, "_start_probe", _BatchSupport._probe))
         self._is_closed, self._offered, self._lanes = False, queue.SimpleQueue(), set()
         delay, enqueue = _Lane._delay, _Lane.enqueue
 

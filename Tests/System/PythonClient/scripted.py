@@ -39,13 +39,16 @@ def value(body=b"value", version="1.2.3", kind="application/octet-stream", **fie
 
 NODE = problem(404, "unknown_path")
 """What a node says when it is asked for the map."""
+NO_RESULTS = answer(200, b'{"results":[]}\n', "application/x-ndjson")
+"""A node's response to an empty batch."""
 
 
 class Mock:
     """`script` is what is answered to one request after the other, the last one for ever. Each may be a function, which
-    gets the connection. Requests for the map have an answer of their own and are not counted."""
+    gets the connection. Requests for the map and empty batches have their own responses and are not counted."""
 
     def __init__(self, *script, greeting=NODE):
+        self.probe_reply, self.probes = NO_RESULTS, []
         self.script, self.greeting = list(script), greeting
         self.requests, self.lock = [], threading.Lock()
         self.listener = socket.create_server(("127.0.0.1", 0))
@@ -103,6 +106,9 @@ class Mock:
         """Whether the connection may go on."""
         if request[0].startswith("GET /map "):
             reply = self.greeting
+        elif request[0].startswith("POST /batch?stream=true") and request[1] == b'{"operations":[]}':
+            self.probes.append(request)
+            reply = self.probe_reply
         else:
             with self.lock:
                 self.requests.append(request)

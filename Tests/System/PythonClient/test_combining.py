@@ -15,11 +15,12 @@ from unittest import mock
 
 from concurrent_calls import PATIENCE, Gate, begin, outcome
 from kvstore import Entry, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Refused, Unavailable, _lane
+from kvstore._batch_support import _BatchSupport
 from kvstore._queued_call import _QueuedCall
 from kvstore._routing import _Address, _Attempts
 from kvstore._selector import _Health, _Search, _Selector
 from kvstore._topology import _Topology
-from scripted import HANG_UP, Mock, answer, problem, value, written
+from scripted import HANG_UP, NO_RESULTS, Mock, answer, problem, value, written
 
 NDJSON = "application/x-ndjson"
 CHUNKED = f"HTTP/1.1 200 OK\r\nContent-Type: {NDJSON}\r\nTransfer-Encoding: chunked\r\n\r\n".encode()
@@ -170,15 +171,39 @@ class PolicyTests(CombiningCase):
         for each in (client, self.enterContext(pickle.loads(pickle.dumps(client)))):
             self.assert_goes_alone(call(each, "put"), VERSION)
 
-    def test_calls_beyond_the_limits_of_a_batch_go_alone(self):
-        for name, limit in (("_QUEUE_CALLS", 2), ("_QUEUE_BYTES", 3_000)):
-            with self.subTest(name), mock.patch.object(_lane, name, limit):
-                server, client = self.serve(written(), batch(result(0), result(1)))
+    def test_a_full_queue_leaves_immediately(self):
+        for size, count in ((1, 64), (9_000, 4), (15_000, 3), (16_384, 2)):
+            with self.subTest(size):
+                server, client = self.serve(batch(*map(result, range(count))))
                 self.gate.close()
-                futures = self.gate.queue(*[functools.partial(client.put, "k", bytes(1_000))] * 3)
-                self.assertEqual(outcome(futures[2]), VERSION)
-                self.gate.open()
-                self.assertEqual(([outcome(future) for future in futures], kinds(server)), ([VERSION] * 3, ["PUT", 2]))
+                futures = self.gate.queue(*[functools.partial(client.put, "k", bytes(size))] * count)
+                self.assertEqual(([outcome(each) for each in futures], kinds(server)), ([VERSION] * count, [count]))
+                self.assertLessEqual(len(server.requests[0][1]), 64 << 10)
+
+    def overfill(self, client):
+        """Queues 66 puts before the sender notices that the queue is full."""
+        self.gate.close()
+        with mock.patch.object(_lane, "_BATCH_CALLS", 100):
+            return self.gate.queue(*[call(client, "put")] * 66)
+
+    def test_calls_beyond_a_full_batch_do_not_wait_for_its_response(self):
+        held = Held(self)
+        server, client = self.serve(held)
+        futures = self.overfill(client)
+        self.gate.open()
+        held.next(), held.next()
+        self.assertCountEqual(kinds(server), [64, 2])
+        self.assertFalse(any(future.done() for future in futures))
+
+    def test_calls_beyond_a_full_batch_go_alone_if_no_thread_can_start(self):
+        held = Held(self)
+        server, client = self.serve(held)
+        futures = self.overfill(client)
+        with mock.patch.object(_lane._Lane, "_alert_sender", return_value=False):
+            self.gate.open()
+            held.next(), held.next(), held.next()
+        self.assertCountEqual(kinds(server), [64, "PUT", "PUT"])
+        self.assertFalse(any(future.done() for future in futures))
 
     def test_a_call_goes_alone_if_no_thread_can_start(self):
         _, client = self.serve(written())
@@ -209,6 +234,81 @@ class PolicyTests(CombiningCase):
             router = weakref.ref(client._router)
             del client
             self.assertIsNone(router())
+
+
+class ProbeTests(CombiningCase):
+    def test_a_failed_probe_affects_no_call_and_pauses_combining(self):
+        cases = {
+            "proxy": (answer(403, b"no", "text/html"), 60),
+            "old server": (problem(400, "unknown_parameter"), 60),
+            "forbidden": (problem(403, "forbidden"), 60),
+            "not HTTP": (b"hello\r\n", 60),
+            "another type": (answer(200, line(), "application/json"), 60),
+            "partial line": (answer(200, line()[:-1], NDJSON), 60),
+            "a result": (batch(result(0)), 60),
+            "no response": (HANG_UP, 1),
+            "proxy's 502": (answer(502, b"no", "text/html"), 1),
+            "overloaded": (problem(503, "overloaded"), 1),
+        }
+        failed = self.enterContext(mock.patch.object(_Selector, "failed"))
+        for name, (reply, seconds) in cases.items():
+            now = time.monotonic()
+            with self.subTest(name), mock.patch("time.monotonic", return_value=now) as clock:
+                server, client = self.serve(written(), written(), batch(result(0), result(1)))
+                server.probe_reply = reply
+                self.assert_goes_alone(call(client, "put"), VERSION)
+                server.probe_reply, clock.return_value = NO_RESULTS, now + seconds - 0.1
+                self.assert_goes_alone(call(client, "put"), VERSION)
+                self.assertEqual(len(server.probes), 1)
+                clock.return_value = now + seconds
+                self.assertEqual((self.pair(client, "put"), kinds(server)), ([VERSION] * 2, ["PUT", "PUT", 2]))
+                self.assertEqual(len(server.probes), 2)
+        failed.assert_not_called()
+
+    def test_lone_calls_cause_no_probe_and_reads_and_writes_share_one(self):
+        server, client = self.serve(written(), batch(result(0), result(1)), batch(result(0, "get"), result(1, "get")))
+        client.put("k", b"")
+        self.assertEqual(server.probes, [])
+        self.assertEqual(self.pair(client, "put") + self.pair(client, "get"), [VERSION] * 2 + [ENTRY] * 2)
+        self.assertEqual(len(server.probes), 1)
+
+    def test_calls_that_were_queued_before_a_pause_go_alone(self):
+        held = Held(self)
+        server, client = self.serve(held, written())
+        rejected = self.gate.together(call(client, "put"), call(client, "put"))
+        connection = held.next()
+        self.gate.close()
+        queued = self.gate.queue(call(client, "put"), call(client, "put"))
+        connection.sendall(closing(problem(400, "bad_parameter")))
+        self.assertEqual([outcome(future) for future in rejected], [VERSION] * 2)
+        self.gate.open()
+        self.assertEqual(([outcome(future) for future in queued], kinds(server)), ([VERSION] * 2, [2, *["PUT"] * 4]))
+
+
+class BackgroundProbeTests(CombiningCase):
+    def setUp(self):
+        self.gate = Gate(self, awaits_probes=False)
+
+    def test_calls_go_alone_until_the_probe_has_succeeded(self):
+        held, finished, probe = Held(self), threading.Event(), _BatchSupport._probe
+        self.enterContext(mock.patch("kvstore._batch_support._PROBE_SECONDS", 600))
+        self.enterContext(mock.patch.object(_BatchSupport, "_probe", lambda *given: (probe(*given), finished.set())))
+        server, client = self.serve(written(), written(), batch(result(0), result(1)))
+        server.probe_reply = held
+        self.assert_goes_alone(call(client, "put"), VERSION)
+        connection = held.next()
+        self.assert_goes_alone(call(client, "put"), VERSION)
+        connection.sendall(NO_RESULTS)
+        self.assertTrue(finished.wait(PATIENCE))
+        self.assertEqual((self.pair(client, "put"), kinds(server)), ([VERSION] * 2, ["PUT", "PUT", 2]))
+        self.assertEqual(len(server.probes), 1)
+
+    def test_a_call_goes_alone_if_the_probe_cannot_start(self):
+        _, client = self.serve(written())
+        client.put("k", b"")
+        with mock.patch("kvstore._batch_support.threading") as threads:
+            threads.Thread().start.side_effect = RuntimeError
+            self.assert_goes_alone(call(client, "put"), VERSION)
 
 
 class OutcomeTests(CombiningCase):
@@ -298,7 +398,7 @@ class OutcomeTests(CombiningCase):
             "old server": (problem(400, "bad_parameter"), 3, 60),
             "older server": (problem(400, "unknown_parameter"), 3, 60),
             "low body limit": (problem(413, "body_too_large"), 3, 60),
-            "proxy": (answer(404, b"no", "text/html"), 3, 3_600),
+            "proxy": (answer(404, b"no", "text/html"), 3, 60),
             "full": (batch(result(0, "get"), failure(1, "get", 413, "batch_answer_full")), 2, 5),
             "large": (batch(result(0, "get"), large), 1, 5),
             "too long": (answer(200, b" " * 60_000, NDJSON), 3, 5),
@@ -314,6 +414,7 @@ class OutcomeTests(CombiningCase):
                 self.assert_goes_alone(call(client, "get"), ENTRY)
                 clock.monotonic.return_value = time.monotonic() + seconds
                 self.assertEqual((self.pair(client, "get"), kinds(server)), ([ENTRY] * 2, [2, *["GET"] * plain, 2]))
+                self.assertEqual(len(server.probes), 2 if seconds == 60 else 1)
 
     def test_leaders_and_health_are_updated(self):
         unknown = [failure(index, "put", 504, "outcome_unknown", "unknown") for index in range(2)]

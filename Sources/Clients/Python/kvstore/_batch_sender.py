@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import copy
 import json
-import math
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ._batch_support import _batch_request, _BatchSupport
 from ._connection import _Connection, _CutOff, _Pool
 from ._errors import NotThisStore, OutcomeUnknown, StoreError, Unavailable, _Garbled, _reason
-from ._protocol import _Answer, _is_cut, _Item, _Request
+from ._protocol import _Answer, _is_cut, _Item
 from ._queued_call import _QueuedCall, _release, _settle
 from ._routing import _Address
 from ._types import Result
@@ -21,9 +21,7 @@ SMALL_VALUE = 16 << 10
 """Larger values gain little from a batch, and encoding them as JSON costs CPU time."""
 _RESPONSE_BYTES = 32 << 20
 """Fits the server's limit of 4 MiB of values, even if every byte is escaped."""
-_LARGE_PAUSE, _UNSUPPORTED_PAUSE = 5.0, 60.0
-_FOREIGN_PAUSE = 3_600.0
-"""Long, because every batch of writes that a proxy rejects has an unknown outcome."""
+_LARGE_PAUSE = 5.0
 _UNSUPPORTED = ("bad_parameter", "unknown_parameter", "unknown_path", "body_too_large")
 """Rejections that later batches would get too."""
 
@@ -35,13 +33,6 @@ class _TooLong(_Garbled):
     """The response exceeds _RESPONSE_BYTES."""
 
 
-class _Pauses:
-    """Until when the calls to one server are not combined."""
-
-    def __init__(self) -> None:
-        self.all = self.reads = -math.inf
-
-
 class _BatchSender:
     """Sends the batches of one lane. Thread-safe."""
 
@@ -51,13 +42,17 @@ class _BatchSender:
         address: _Address,
         fields: dict[str, str],
         is_write: bool,
-        pauses: _Pauses,
+        support: _BatchSupport,
         observer: Callable[[], _Observer | None],
     ) -> None:
         self._pool, self._address, self._fields, self._is_write = pool, address, fields, is_write
-        self._pauses, self._observer = pauses, observer
+        self._support, self._observer = support, observer
 
     def send(self, calls: list[_QueuedCall]) -> None:
+        if not self._support.is_confirmed:
+            # An earlier batch was rejected while these calls were queued.
+            _release(calls)
+            return
         calls = _with_similar_deadlines(calls)
         if not calls:
             return
@@ -71,10 +66,10 @@ class _BatchSender:
             if calls := _claimed(calls):
                 self._exchange(connection, calls)
         except _TooLong as error:
-            self._pauses.reads = time.monotonic() + _LARGE_PAUSE
+            self._support.reads_paused_until = time.monotonic() + _LARGE_PAUSE
             self._abandon(calls, error)
         except (_Garbled, NotThisStore) as error:
-            self._pauses.all = time.monotonic() + _FOREIGN_PAUSE
+            self._support.pause()
             self._abandon(calls, error)
         except StoreError as error:
             _fail(calls, error, error.__cause__)
@@ -94,9 +89,7 @@ class _BatchSender:
             _release(calls)
 
     def _exchange(self, connection: _Connection, calls: list[_QueuedCall]) -> None:
-        body = b'{"operations":[%b]}' % b",".join([call.item.text for call in calls])
-        fields = {"Content-Type": "application/json"}
-        request = _Request("POST", "/batch", None, {"stream": "true"}, fields, body, self._is_write)
+        request = _batch_request([call.item.text for call in calls], self._is_write)
         share, limit = min(call.share for call in calls), max(call.limit for call in calls)
         answer = connection.begin(request, self._fields, share, limit)
         if answer.status >= 400:
@@ -114,7 +107,7 @@ class _BatchSender:
             if answer.status >= 500 or isinstance(error, (NotThisStore, OutcomeUnknown)):
                 raise
             if error.code in _UNSUPPORTED:
-                self._pauses.all = time.monotonic() + _UNSUPPORTED_PAUSE
+                self._support.pause()
         # Nothing was applied, and the cause may be a single operation.
         _release(calls)
 
@@ -127,7 +120,7 @@ class _BatchSender:
             results = [_result(call.item, document) for call, document in zip(arrived, documents, strict=True)]
             size += len(line)
             if not self._is_write and (size > SMALL_VALUE * len(calls) or any(map(_is_cut, results))):
-                self._pauses.reads = time.monotonic() + _LARGE_PAUSE
+                self._support.reads_paused_until = time.monotonic() + _LARGE_PAUSE
             self._note_server(answer.fields.get("kv-served-by"), documents)
             _settle(arrived, results if self._is_write else [None if _is_cut(each) else each for each in results])
         if waiting:

@@ -8,7 +8,8 @@ from collections.abc import Callable
 from typing import Any, cast
 
 from . import _fork
-from ._batch_sender import _BatchSender, _Observer, _Pauses
+from ._batch_sender import _BatchSender, _Observer
+from ._batch_support import _BatchSupport
 from ._connection import _Pool
 from ._errors import OutcomeUnknown, Unavailable
 from ._lane import _Lane
@@ -29,13 +30,13 @@ class _Combiner:
         """`observe` is a method of the combiner's owner."""
         # A reference cycle would keep the connections of a discarded client open until the next garbage collection.
         self._pool, self._observer = pool, weakref.WeakMethod(observe)
-        self._lanes: dict[tuple[_Address, bool, str | None], tuple[_Lane, _Pauses]] = {}
-        self._pauses: dict[_Address, _Pauses] = {}
+        self._lanes: dict[tuple[_Address, bool, str | None], tuple[_Lane, _BatchSupport]] = {}
+        self._support: dict[_Address, _BatchSupport] = {}
         _fork.register(self)
 
     def _after_fork(self) -> None:
-        # The queued calls belong to the parent, which sends them.
-        self._lanes = {}
+        # The queued calls belong to the parent, which sends them. So do the probes in progress.
+        self._lanes, self._support = {}, {}
 
     def run(
         self,
@@ -48,13 +49,13 @@ class _Combiner:
     ) -> Parsed:
         """Runs the operation in a batch or with `send_alone`, with the same return value and errors."""
         is_write = not isinstance(operation, Get)
-        lane, pauses = self._lane(address, fields, is_write)
+        lane, support = self._lane(address, fields, is_write)
         now = time.monotonic()
-        if now < pauses.all or (now < pauses.reads and not is_write):
+        if now < support.paused_until or (now < support.reads_paused_until and not is_write):
             return send_alone()
         ticket = object()
         try:
-            if lane.start(ticket):
+            if lane.start(ticket) or not support.confirm(fields, now):
                 return send_alone()
             call = _QueuedCall(_Item.of(operation), share, deadline if is_write else share, ticket)
             if (result := _await_result(lane, call, address)) is not None:
@@ -65,14 +66,14 @@ class _Combiner:
         finally:
             lane.finish(ticket)
 
-    def _lane(self, address: _Address, fields: dict[str, str], is_write: bool) -> tuple[_Lane, _Pauses]:
+    def _lane(self, address: _Address, fields: dict[str, str], is_write: bool) -> tuple[_Lane, _BatchSupport]:
         # The cluster ID is the only header that can differ between the calls of a client.
         key = (address, is_write, fields.get("KV-Cluster-ID"))
         if (found := self._lanes.get(key)) is not None:
             return found
-        pauses = self._pauses.setdefault(address, _Pauses())
-        sender = _BatchSender(self._pool, address, fields, is_write, pauses, self._observer)
-        return self._lanes.setdefault(key, (_Lane(sender.send, is_write), pauses))
+        support = self._support.setdefault(address, _BatchSupport(self._pool, address))
+        sender = _BatchSender(self._pool, address, fields, is_write, support, self._observer)
+        return self._lanes.setdefault(key, (_Lane(sender.send, is_write), support))
 
 
 def _await_result(lane: _Lane, call: _QueuedCall, address: _Address) -> Result | None:

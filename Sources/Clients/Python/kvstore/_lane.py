@@ -15,8 +15,10 @@ _READS_IN_FLIGHT, _WRITES_IN_FLIGHT = 6, 4
 """Further calls queue. With fewer concurrent calls, the thread switches of a batch cost more than it saves."""
 _STALL_SECONDS = 0.01
 """The age at which a request in flight no longer holds back the queue."""
-_QUEUE_CALLS, _QUEUE_BYTES = 1_000, 512 << 10
-"""The limits of one batch. By default, nodes accept a body of more than 1 MiB."""
+_BATCH_CALLS = 64
+"""A node runs only this many operations of a batch concurrently. In a larger one, stalled ones could delay others."""
+_BATCH_BYTES = 40 << 10
+"""A batch is full at this size. With a last value in base64, it still fits the 64 KiB of a node's fast path."""
 _IDLE_SENDERS = 3
 _IDLE_SECONDS = 1.0
 
@@ -57,16 +59,15 @@ class _Lane:
                 self._changed.notify()
 
     def enqueue(self, call: _QueuedCall) -> bool:
-        """Returns False if the queue is full or no thread can send it."""
-        size = len(call.item.text)
+        """Returns False if no thread can send the queue."""
         with self._lock:
-            if len(self._queue) >= _QUEUE_CALLS or self._queued_bytes + size > _QUEUE_BYTES:
-                return False
             # The sender is alerted first, so that an interrupt cannot leave a queue without one.
             if not self._queue and not self._alert_sender():
                 return False
             self._queue.append(call)
-            self._queued_bytes += size
+            self._queued_bytes += len(call.item.text)
+            if _is_full(len(self._queue), self._queued_bytes):
+                self._changed.notify()
             return True
 
     def _delay(self, now: float) -> float:
@@ -101,22 +102,44 @@ class _Lane:
             self._idle.add(sender)
             try:
                 while self._await_turn():
-                    calls, self._queue, self._queued_bytes = self._queue, [], 0
+                    calls = self._take_batch()
                     # A batch stays in flight until its last caller resumes. The earlier callers have often queued
                     # their next calls by then, which makes batches larger without a timer.
                     self._in_flight[calls[-1].ticket] = (time.monotonic() + _STALL_SECONDS, len(calls))
                     if len(calls) > 1:
+                        self._hand_over(sender)
                         return calls
                     _release(calls)
                 return []
             finally:
                 self._idle.discard(sender)
 
+    def _take_batch(self) -> list[_QueuedCall]:
+        """More calls may have arrived since the queue became full. They stay queued."""
+        count = size = 0
+        while count < len(self._queue) and not _is_full(count, size):
+            size += len(self._queue[count].item.text)
+            count += 1
+        calls, self._queue = self._queue[:count], self._queue[count:]
+        self._queued_bytes = sum(len(call.item.text) for call in self._queue)
+        return calls
+
+    def _hand_over(self, sender: threading.Thread) -> None:
+        """The remaining calls need another sender, because this one's batch may stall."""
+        self._idle.discard(sender)
+        if self._queue and not self._alert_sender():
+            calls, self._queue, self._queued_bytes = self._queue, [], 0
+            _release(calls)
+
     def _await_turn(self) -> bool:
         while True:
             if self._queue:
-                if not (delay := self._delay(time.monotonic())):
+                if _is_full(len(self._queue), self._queued_bytes) or not (delay := self._delay(time.monotonic())):
                     return True
                 self._changed.wait(delay)
             elif len(self._idle) > _IDLE_SENDERS or not (self._changed.wait(_IDLE_SECONDS) or self._queue):
                 return False
+
+
+def _is_full(calls: int, size: int) -> bool:
+    return calls >= _BATCH_CALLS or size >= _BATCH_BYTES
