@@ -10,7 +10,7 @@ ETCD, REDIS, VALKEY = PEERS = ("etcd", "redis", "valkey")
 SYSTEMS = (BASELINE, KV, BASELINE_CLIENT, *PEERS)
 """In the order of a round, which has kv next to the systems that it is compared with."""
 
-BATCH, PYTHON = "http-batch", "python"
+BATCH, PYTHON, SWIFT = "http-batch", "python", "swift"
 WAITS = {REDIS: "resp-wait", VALKEY: "resp-waitaof"}
 
 
@@ -39,6 +39,8 @@ LOADS = {
     "one-set": Load("resp", "put", clients=1),
     "python-put": Load(PYTHON, "put"),
     "python-get": Load(PYTHON, "get"),
+    "swift-put": Load(SWIFT, "put"),
+    "swift-get": Load(SWIFT, "get"),
 }
 
 
@@ -52,7 +54,7 @@ def case(system: str, load: Load) -> Case | None:
     if system in WAITS:
         protocol = WAITS[system] if load.what == "put" else "resp"
         return Case(system, load._replace(protocol=protocol)) if load.protocol == "resp" else None
-    return None if system == BASELINE_CLIENT and load.protocol != PYTHON else Case(system, load)
+    return None if system == BASELINE_CLIENT and load.protocol not in (PYTHON, SWIFT) else Case(system, load)
 
 
 def plan(loads: Iterable[str], systems: Collection[str]) -> dict[str, list[Case]]:

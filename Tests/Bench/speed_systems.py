@@ -8,6 +8,7 @@ import sys
 import time
 from collections.abc import Collection
 
+import client_tasks
 import client_threads
 import generator
 import redis_systems
@@ -21,12 +22,12 @@ from harness.program import ROOT, say
 from machine import BenchError, cpu_seconds
 from redis_load import VALUE, checked, fill
 from servers import Cluster, Store, key_name
-from speed_loads import BASELINE, BASELINE_CLIENT, BATCH, ETCD, KV, PYTHON, REDIS, VALKEY, Case
+from speed_loads import BASELINE, BASELINE_CLIENT, BATCH, ETCD, KV, PYTHON, REDIS, SWIFT, VALKEY, Case
 
 LIBRARY = "Sources/Clients/Python"
 WARM_UP_SHARE = 0.2
-PYTHON_WARM_UP = 0.5
-"""Extra seconds, in which the library's threads start and open their connections."""
+LIBRARY_WARM_UP = 0.5
+"""Extra seconds, in which a client library starts its threads and opens its connections."""
 
 
 def python_library(source: str, folder: str) -> str:
@@ -130,10 +131,14 @@ class Systems(contextlib.ExitStack):
         plan = {"what": what, "keys": self.given.keys, "seconds": seconds, "warm_up": seconds * WARM_UP_SHARE}
         if protocol == BATCH and case.system in self.unstreamed:
             protocol = "http-batch-unstreamed"
-        if protocol != PYTHON:
+        if protocol not in (PYTHON, SWIFT):
             plan |= {"protocol": protocol, "clients": clients, "depth": depth, "ports": ports, "routes": routes}
             return generator.generate(cluster, **plan)
-        plan["warm_up"] += PYTHON_WARM_UP
+        plan["warm_up"] += LIBRARY_WARM_UP
+        plan["addresses"] = [host_port((LOOPBACK, port)) for port in ports]
+        if protocol == SWIFT:
+            driver = client_tasks.default_driver() if case.system == KV else self.given.baseline_driver
+            return client_tasks.measure(driver, tasks=clients, **plan)
         library = self.library if case.system == KV else self.old_library
-        plan |= {"library": library, "threads": clients, "addresses": [host_port((LOOPBACK, port)) for port in ports]}
+        plan |= {"library": library, "threads": clients}
         return json.loads(output([sys.executable, client_threads.__file__, json.dumps(plan)], timeout=2 * seconds + 60))

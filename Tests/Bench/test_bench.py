@@ -5,6 +5,7 @@ import io
 import os
 import pathlib
 import sys
+import tempfile
 import types
 import unittest
 from unittest import mock
@@ -18,6 +19,7 @@ import report
 import scenarios
 import speed_loads
 import speed_report
+import speed_systems
 from harness.program import ROOT
 from machine import BenchError
 from probe import Client, Probe, longest_gap
@@ -159,6 +161,62 @@ class SpeedTests(unittest.TestCase):
             self.assertRaises(ValueError, client_threads.work, library, "get", 10, float("inf"))
 
 
+FAKE_DRIVER = """#!/bin/sh
+echo "$@" > "$0.log"
+cat >> "$0.log"
+echo '{"cpu_seconds": 1, "requests": 10, "per_second": 5, "latency_micros": {"p50": 8, "p99": 9}}'
+echo '{"cpu_seconds": 2, "requests": 30, "per_second": 15, "latency_micros": {"p50": 3, "p99": 4}}'
+"""
+
+
+class SwiftLoadTests(unittest.TestCase):
+    def setUp(self) -> None:
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.driver, self.old = folder / "kv-client-driver", folder / "old"
+        for path in (self.driver, self.old):
+            path.write_text(FAKE_DRIVER)
+            path.chmod(0o755)
+        self.enterContext(mock.patch("client_tasks.kv_binary", return_value=str(folder / "kv")))
+        self.enterContext(mock.patch("machine.install"))
+
+    def generate(self, system: str) -> dict[str, object]:
+        _, given = scenarios.parse(["speed", "--baseline-driver", str(self.old), "--keys", "7"])
+        case = speed_loads.Case(system, speed_loads.LOADS["swift-get"])
+        return speed_systems.Systems(given, "unused").generate(CLUSTER, case, 2, [1, 2], b"")
+
+    def selected(self, *words: str) -> list[list[str]]:
+        scenario, given = scenarios.parse(["speed", "--loads", "python-put", "swift-put", *words])
+        return [[case.system for case in cases] for cases in scenario.select(given).values()]
+
+    def test_each_system_runs_its_driver_and_only_the_totals_include_the_warm_up(self) -> None:
+        expected = {"cpu_seconds": 3, "requests": 40, "per_second": 15, "latency_micros": {"p50": 3, "p99": 4}}
+        received = "10 discover 127.0.0.1:1 127.0.0.1:2\nload get 64 7 900\nload get 64 7 2000\n"
+        for system, driver in (("kv", self.driver), ("baseline", self.old), ("baseline-client", self.old)):
+            with self.subTest(system):
+                self.assertEqual(self.generate(system), expected)
+                self.assertEqual(driver.with_suffix(".log").read_text(), received)
+                driver.with_suffix(".log").unlink()
+
+    def test_a_driver_that_fails_or_lacks_the_load_command_fails_the_run(self) -> None:
+        for script, message in (("exit 3", "status 3"), ("echo unknown operation", "rebuild it")):
+            self.driver.write_text(f"#!/bin/sh\n{script}\n")
+            self.assertRaisesRegex(OSError, message, self.generate, "kv")
+
+    def test_baseline_systems_need_the_old_client_of_the_load(self) -> None:
+        server, driver = ("--baseline", str(self.old)), ("--baseline-driver", str(self.old))
+        every = ["baseline", "kv", "baseline-client"]
+        self.assertEqual(self.selected(*server, "--baseline-client", "HEAD"), [every, ["kv"]])
+        self.assertEqual(self.selected(*server, *driver), [every[:2], every])
+        self.assertEqual(self.selected(*driver, "--systems", "baseline-client"), [["kv"], every[1:]])
+
+    def test_a_missing_driver_skips_its_loads_unless_there_are_no_others(self) -> None:
+        self.driver.unlink()
+        with contextlib.redirect_stdout(io.StringIO()) as printed:
+            self.assertEqual(self.selected(), [["kv"]])
+        self.assertIn("Skipping the Swift loads", printed.getvalue())
+        self.assertRaises(BenchError, self.selected, "--loads", "swift-get")
+
+
 COMMANDS = {
     "run": {"scenario": "suite", "rounds": 5, "missed": 10_000, "json": f"{ROOT}/.build/bench.json"},
     "run out.json --quick --etcd sh": {"json": "out.json", "keys": 5_000, "missed": 200, "etcd": "sh"},
@@ -188,6 +246,7 @@ COMMANDS = {
 INVALID = ("run --only latency", "run --keys 5", "run compar", "compare a", "compare a b --rounds 0", "smoke")
 INVALID += ("idle a --nodes 3", "controller", "redis-protocol", "redis-protocol jobs --jobs 0")
 INVALID += ("speed --systems baseline", "speed --valkey /missing", "speed --loads txn", "speed --seconds 0")
+INVALID += ("speed --systems baseline-client", "speed --baseline-driver /missing")
 
 
 @mock.patch("os.geteuid", lambda: 0)

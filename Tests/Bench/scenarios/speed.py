@@ -10,14 +10,17 @@ loads:
   resp-pipeline           64 Redis connections, each with a pipeline of 16 SETs; latency is per pipeline
   one-put, -get, -set     one client, for half of --seconds; not measured on Valkey
   python-put, python-get  64 threads that share one client of the Python library
+  swift-put, swift-get    64 tasks that share one client of the Swift library, in the kv-client-driver next to kv
 
 systems:
   kv               KV_EXECUTABLE or a new build, with the working tree's Python client; always measured
   baseline         the binary of --baseline, with the client of --baseline-client if that is given
-  baseline-client  the client of --baseline-client, on kv's cluster
+  baseline-client  the clients of --baseline-client (Python) and --baseline-driver (Swift), on kv's cluster
   etcd             three members, over one multiplexed gRPC connection to the leader, which is its fastest mode
   redis            `appendfsync always` and one replica; `WAIT 1 0` follows each SET or pipeline
   valkey           `appendfsync always` and two replicas; `WAITAOF 1 1 0` follows each SET or pipeline
+
+The Swift loads use --baseline-driver for both baseline systems, and skip those systems without it.
 
 Server CPU time includes the backend flushes after a run. A short run's rate excludes them, so use a larger --seconds
 for a sustained write rate. The column `idle cores` is the CPU use of the other clusters during a run.
@@ -31,6 +34,7 @@ import os
 import shutil
 import subprocess
 
+import client_tasks
 import machine
 import options
 import report
@@ -42,7 +46,7 @@ from harness.program import say
 from machine import BenchError
 from rounds import alternate
 from servers import kv_binary
-from speed_loads import BASELINE, BASELINE_CLIENT, ETCD, KV, LOADS, PEERS, REDIS, SYSTEMS, VALKEY, Case
+from speed_loads import BASELINE, BASELINE_CLIENT, ETCD, KV, LOADS, PEERS, PYTHON, REDIS, SWIFT, SYSTEMS, VALKEY, Case
 from speed_systems import Systems
 
 PROGRAMS = {ETCD: "etcd", REDIS: "redis-server", VALKEY: "valkey-server"}
@@ -52,6 +56,9 @@ PACKAGES = {ETCD: "etcd-server", REDIS: "redis-server"}
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--baseline", metavar="OLD_KV", type=os.path.abspath, help="a kv binary to compare with")
     parser.add_argument("--baseline-client", metavar="SOURCE", help="a Python client's Git revision or directory")
+    parser.add_argument(
+        "--baseline-driver", metavar="PATH", type=os.path.abspath, help="a kv-client-driver with an older Swift library"
+    )
     options.some_of(parser, "--loads", LOADS)
     parser.add_argument("--systems", nargs="+", choices=SYSTEMS, help="(all that are available)")
     options.backend(parser)
@@ -64,21 +71,45 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     options.folder(parser)
 
 
+def baselines(given: argparse.Namespace) -> dict[str, str | None]:
+    return {BASELINE: given.baseline, BASELINE_CLIENT: given.baseline_client or given.baseline_driver}
+
+
 def check(given: argparse.Namespace) -> str | None:
-    for system, source in ((BASELINE, given.baseline), (BASELINE_CLIENT, given.baseline_client)):
+    for system, source in baselines(given).items():
         if system in (given.systems or ()) and source is None:
-            return f"--systems {system} needs --{system}"
+            return f"--systems {system} needs --{system}" + " or --baseline-driver" * (system == BASELINE_CLIENT)
+    if given.baseline_driver and shutil.which(given.baseline_driver) is None:
+        return f"--baseline-driver: {given.baseline_driver} is not an executable"
     for system in (BASELINE, *PEERS):
         if (path := getattr(given, system)) and shutil.which(path) is None:
             return f"--{system}: {path} is not an executable"
     return "--keys must be at most 1,000,000" if given.keys > 1_000_000 else None
 
 
+def has_client(given: argparse.Namespace, case: Case) -> bool:
+    if case.load.protocol == SWIFT and case.system != KV:
+        return given.baseline_driver is not None
+    return (case.system, case.load.protocol) != (BASELINE_CLIENT, PYTHON) or given.baseline_client is not None
+
+
+def available_loads(loads: list[str]) -> list[str]:
+    """Omits the Swift loads if their driver has not been built."""
+    others = [name for name in loads if LOADS[name].protocol != SWIFT]
+    if others == loads or shutil.which(driver := client_tasks.default_driver()):
+        return loads
+    problem = f"{driver} is missing. Build it with `swift build -c release --product kv-client-driver`."
+    if not others:
+        raise BenchError(problem)
+    print(f"Skipping the Swift loads: {problem}")
+    return others
+
+
 def select(given: argparse.Namespace) -> speed_report.Plan:
     """The cases to run. Installs missing peers, and sets their options to absolute paths."""
-    sources = {BASELINE: given.baseline, BASELINE_CLIENT: given.baseline_client}
+    sources, loads = baselines(given), available_loads(given.loads)
     wanted = {KV, *(system for system in given.systems or SYSTEMS if sources.get(system, True))}
-    used = {case.system for cases in speed_loads.plan(given.loads, wanted).values() for case in cases}
+    used = {case.system for cases in speed_loads.plan(loads, wanted).values() for case in cases}
     programs = {system: getattr(given, system) or PROGRAMS[system] for system in PEERS if system in used}
     missing = [PACKAGES[system] for system in PACKAGES if system in used and not shutil.which(programs[system])]
     if ETCD in used and subprocess.run(["pkg-config", "--exists", "libnghttp2"]).returncode != 0:
@@ -90,7 +121,8 @@ def select(given: argparse.Namespace) -> speed_report.Plan:
         else:
             print(f"Skipping {system}: {program} is not on PATH. Install it, or pass --{system} BINARY.")
             used.remove(system)
-    return speed_loads.plan(given.loads, used)
+    plan = speed_loads.plan(loads, used)
+    return {name: [case for case in cases if has_client(given, case)] for name, cases in plan.items()}
 
 
 def describe(given: argparse.Namespace, folder: str, systems: set[str]) -> Result:
@@ -100,7 +132,9 @@ def describe(given: argparse.Namespace, folder: str, systems: set[str]) -> Resul
     found = machine.describe(folder)
     if found["file_system"] in ("tmpfs", "ramfs"):
         raise BenchError(f"{folder} is in memory, where syncs are free; choose another directory with --folder")
-    settings = {name: getattr(given, name) for name in ("backend", "keys", "seconds", "baseline_client")}
+    settings = {
+        name: getattr(given, name) for name in ("backend", "keys", "seconds", "baseline_client", "baseline_driver")
+    }
     return {"machine": found, "versions": versions, "settings": settings}
 
 
