@@ -132,6 +132,8 @@ class Group:
 class GroupCommit(Transactions):
     rules = ("compare", "confirm", "record", "older", "repeated", "abandoned", "blank", "partial", "stamp", "mismatch")
     steps = 1500
+    make_group = Group
+    apply = staticmethod(apply)
 
     def __init__(self, seed, broken=()):
         super().__init__(seed, broken)
@@ -224,20 +226,22 @@ class GroupCommit(Transactions):
                 self.respond(group)
             else:
                 node.batches = batches + node.batches
-        if not node.batches:
-            return
+        if node.batches:
+            node.committing = self.commit(node, self.make_group(node.store, self.new_value(), self.broken))
+
+    def commit(self, node, group):
+        """Runs the waiting batches and submits the result. Returns what is then in flight."""
         batches, node.batches = node.batches, []
-        group = Group(node.store, self.new_value(), self.broken)
         for attempt in batches:
             group.run_batch(attempt, limit=self.random.choice([1, 3, 3]))
         if not group.writes and "confirm" in self.broken:
             self.respond(group)
-            return
+            return None
         compared = () if "compare" in self.broken else tuple(group.compared.items())
         index = len(self.history)
         keys = tuple(sorted({*group.compared, *group.writes}))
         self.start(node, "txn", keys, (compared, tuple(group.writes.items())))
-        node.committing = (self.history[index], batches, group)
+        return self.history[index], batches, group
 
     def compare(self, node, waiting):
         """A transaction without writes needs no register, only a confirmation."""
@@ -265,7 +269,7 @@ class GroupCommit(Transactions):
                 if not rest:
                     continue
                 request, advanced = rest[0], (*positions[:index], positions[index] + 1, *positions[index + 1 :])
-                result, *state = apply(request, items, count)
+                result, *state = self.apply(request, items, count)
                 is_open = request.returned == NEVER
                 if request.invoked <= deadline and (is_open or result == request.result) and search(advanced, *state):
                     return True
