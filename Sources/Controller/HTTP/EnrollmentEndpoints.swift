@@ -7,6 +7,7 @@ internal import KVSecurity
 
 /// `/join` and `/tokens`.
 struct EnrollmentEndpoints {
+    private static let distributionWait: Duration = .seconds(3)
     private static let day = 86_400
     /// A node's certificate is `NAME.crt`, and these files have other purposes.
     private static let reservedNames = ["ca", "controller"]
@@ -35,8 +36,8 @@ struct EnrollmentEndpoints {
         let query = try QueryParameters(request.query, known: parameters[request.method] ?? [])
         try requireSecurity(request)
         switch request.method {
-        case .post: return try await addToken(query)
-        case .delete: return try JSON.response(await service.replaceToken(name(in: query), with: nil))
+        case .post: return try await addToken(query, for: request)
+        case .delete: return try await respond(service.replaceToken(name(in: query), with: nil), to: request)
         default: return try JSON.response(await service.tokens())
         }
     }
@@ -57,7 +58,25 @@ struct EnrollmentEndpoints {
         }
         if let problem = backup.backupProblem { throw Problem.badRequest("bad_parameter", problem) }
         request.audit?.target = "tokens=\(backup.tokens.count) revocations=\(backup.revoked.count)"
-        return try JSON.response(await service.restoreTokens(backup))
+        return try await respond(service.restoreTokens(backup), to: request)
+    }
+
+    /// A client that has revoked its own token cannot ask whether the change has reached the nodes, so the response
+    /// waits for that. It must still arrive within the client's timeout if a node is down.
+    private func respond(_ change: TokensDocument, isReplacing name: String? = nil, to request: RequestContext)
+        async throws -> Response
+    {
+        var document: TokensDocument = change
+        let sender: String = request.grant.name
+        let isRevoked: Bool = sender == name || !change.tokens.contains { $0.name == sender }
+        let deadline: ContinuousClock.Instant = .now + Self.distributionWait
+        while isRevoked, !document.lagging.isEmpty, .now < deadline {
+            try await Task.sleep(for: .milliseconds(50))
+            // The change is saved and may come with a new secret, so a failover must not turn it into an error.
+            guard let current = try? await service.tokens() else { break }
+            document.lagging = current.lagging
+        }
+        return try JSON.response(document)
     }
 
     private func requireSecurity(_ request: RequestContext) throws(Problem) {
@@ -80,7 +99,7 @@ struct EnrollmentEndpoints {
         return try JSON.response(["tokens": await service.exchangeTokens(report)])
     }
 
-    private func addToken(_ query: QueryParameters) async throws -> Response {
+    private func addToken(_ query: QueryParameters, for request: RequestContext) async throws -> Response {
         let (name, prefix) = (try name(in: query), try query.text("prefix"))
         guard let rights = Grant.Rights(rawValue: try query.text("rights") ?? "read") else {
             throw Problem.badRequest("bad_parameter", "rights must be read, write or admin")
@@ -93,7 +112,7 @@ struct EnrollmentEndpoints {
         let entry = TokenFile.Entry(secret, name: name, rights: rights, prefix: prefix)
         var document = try await service.replaceToken(name, with: entry.token)
         document.token = secret.text
-        return try JSON.response(document)
+        return try await respond(document, isReplacing: name, to: request)
     }
 
     private func name(in query: QueryParameters) throws -> String {

@@ -84,8 +84,9 @@ struct ClusterTokens: TokenStore {
             do {
                 document = try await client.document("/tokens", as: TokensDocument.self)
             } catch {
-                // For example, the caller has revoked its own token.
-                return Output.note("the change is saved, but its progress cannot be checked: \(error.message)")
+                // The caller has revoked its own token, and the controller has already waited for it.
+                if error.status != 401 { Output.note("cannot check the progress of the change: \(error.message)") }
+                break
             }
         }
         guard !document.lagging.isEmpty else { return }
