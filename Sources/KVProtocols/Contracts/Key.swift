@@ -1,12 +1,15 @@
 /// The name of a value: 1 to 480 bytes of UTF-8, ordered by its bytes.
 ///
 /// Bytes, not `String`: Swift compares strings by canonical equivalence, the store compares them byte by byte.
-/// Copying is O(1) (copy on write); comparing and hashing are O(length).
+/// Copying is O(1) (copy on write); creating and comparing are O(length).
 public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The longest key in bytes. LMDB's own limit is 511, which also has to hold every backend's prefix.
     public static let maximumLength = 480
 
     public let bytes: [UInt8]
+    /// A hash of the bytes, computed once because a key passes through many tables. A client can construct two keys
+    /// with the same code, so it must not stand for the key. It cannot construct enough of them to slow a table down.
+    package let code: UInt64
 
     /// Checks length, UTF-8 and the absence of NUL.
     /// - Throws: `KeyError` that says which rule the bytes break.
@@ -15,7 +18,7 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
         guard bytes.count <= Key.maximumLength else { throw .tooLong(bytes.count) }
         guard !bytes.contains(0) else { throw .containsNUL }
         guard isUTF8(bytes) else { throw .notUTF8 }
-        self.bytes = bytes
+        self.init(unchecked: bytes)
     }
 
     /// - Throws: `KeyError` that says which rule the text breaks.
@@ -26,12 +29,14 @@ public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// Takes bytes that this process generated or has already checked, without another check.
     public init(unchecked bytes: [UInt8]) {
         self.bytes = bytes
+        var hash = SipHash(key0: 0, key1: 0)
+        hash.absorb(bytes)
+        code = hash.finish()
     }
 
-    /// Hashes all bytes at once, whereas the synthesised code would hash them one by one.
-    public func hash(into hasher: inout Hasher) {
-        bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
-    }
+    public func hash(into hasher: inout Hasher) { hasher.combine(code) }
+
+    public static func == (left: Key, right: Key) -> Bool { left.code == right.code && left.bytes == right.bytes }
 
     public static func < (left: Key, right: Key) -> Bool {
         left.bytes.withUnsafeBytes { left in

@@ -3,16 +3,16 @@ internal import KVProtocols
 /// Looks for expired values that nobody reads any more, which would otherwise occupy their space for ever. It only
 /// reports them; the leader replaces them with tombstones, as a read would.
 ///
-/// It reads headers, not values, and only partitions in which something may expire: all of them once after the start,
-/// then those that received such values. It rests much longer than it works, however slow the engine is.
+/// It reads headers, not values, and only partitions in which something may have expired: all of them once after the
+/// start, then those whose earliest expiry has passed. It rests much longer than it works, however slow the engine is.
 ///
-/// `@unchecked Sendable`: only the thread that takes the steps touches `partition`, `after`, `hasExpiring` and `rest`;
+/// `@unchecked Sendable`: only the thread that takes the steps touches `partition`, `after`, `earliest` and `rest`;
 /// `thread` is set before `init` returns; all other mutable state is behind the monitor.
 final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private struct State {
         var isStopping = false
-        /// The partitions that may hold a value that expires.
-        var marked: [Bool]
+        /// For each partition, in milliseconds since 1970: no value expires before this time.
+        var dueAt: [UInt64]
     }
 
     /// The rest after each page, as a multiple of the time that it took.
@@ -30,7 +30,8 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     private let report: @Sendable (StorageEvent) -> Void
     private var partition = 0
     private var after: Key?
-    private var hasExpiring = false
+    /// The earliest expiry in the partition's pages so far.
+    private var earliest: UInt64 = .max
     /// Milliseconds until the next step.
     private var rest = shortestRest
     /// `nil` when the caller takes the steps.
@@ -43,13 +44,13 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         self.backend = backend
         self.clock = clock
         self.report = report
-        monitor = Monitor(State(marked: [Bool](repeating: true, count: partitions)))
+        monitor = Monitor(State(dueAt: [UInt64](repeating: 0, count: partitions)))
         if driver == .threads { thread = try WorkerThread("kv-expiry") { [self] in run() } }
     }
 
     /// Marks a partition in which the backend has stored a value that expires. From any thread.
-    func mark(_ partition: PartitionID) {
-        monitor.look { $0.marked[Int(partition.rawValue)] = true }
+    func mark(_ partition: PartitionID, dueAt time: UInt64 = 0) {
+        monitor.look { $0.dueAt[Int(partition.rawValue)] = min($0.dueAt[Int(partition.rawValue)], time) }
     }
 
     /// Ends the thread after the current page. Repeating it is harmless.
@@ -59,15 +60,17 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     }
 
     func step() -> WorkerStep {
-        guard let count = monitor.look({ $0.isStopping ? nil : $0.marked.count }) else { return .ended }
+        guard let count = monitor.look({ $0.isStopping ? nil : $0.dueAt.count }) else { return .ended }
         if after == nil {
             // Partitions marked from here on are searched in the next round, whether or not this one sees the values.
-            let isMarked = monitor.look { state in
-                defer { state.marked[partition] = false }
-                return state.marked[partition]
+            let now: UInt64 = clock.wallMilliseconds()
+            let isDue: Bool = monitor.look { state in
+                guard state.dueAt[partition] <= now else { return false }
+                state.dueAt[partition] = .max
+                return true
             }
-            guard isMarked else { return leavePartition(of: count) }
-            hasExpiring = false
+            guard isDue else { return leavePartition(of: count) }
+            earliest = .max
         }
         let began = clock.monotonicNanoseconds()
         let result: ScanPage
@@ -78,7 +81,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         } catch {
             if error.code == .poisoned || error.code == .closed { return .ended }
             // The scrub reports unreadable records; the rest of the partition is searched in another round.
-            monitor.update { $0.marked[partition] = true }
+            mark(PartitionID(UInt16(partition)))
             return leavePartition(of: count)
         }
         look(at: result)
@@ -87,7 +90,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         )
         after = result.isLast ? nil : result.entries.last?.key
         if after == nil {
-            if hasExpiring { monitor.update { $0.marked[partition] = true } }
+            mark(PartitionID(UInt16(partition)), dueAt: earliest)
             _ = leavePartition(of: count)
         }
         return .retryLater
@@ -98,7 +101,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         var over: [Key] = []
         for entry in page.entries {
             guard let record = entry.record, !record.isTombstone, record.expiresAt != 0 else { continue }
-            hasExpiring = true
+            earliest = min(earliest, record.expiresAt)
             if record.expiresAt <= now { over.append(entry.key) }
         }
         if !over.isEmpty { report(.expired(PartitionID(UInt16(partition)), over)) }

@@ -2,6 +2,10 @@
 struct FlushSchedule {
     /// The time since the last change after which the storage counts as idle.
     private static let quietMilliseconds: UInt64 = 100
+    /// Under load, the time for which changes gather. With the overlay's limit, it bounds the replay after a crash.
+    private static let gatheringMilliseconds: UInt64 = 5_000
+    /// The changes per second from which the storage is under load.
+    private static let loadedRate: UInt64 = 1_000
     /// The time for which a flush may lack disk space before others are merged with it.
     private static let stuckMilliseconds: UInt64 = 1000
 
@@ -9,6 +13,8 @@ struct FlushSchedule {
     /// The core's clock at its last tick, and when the first change of the active generation came.
     private(set) var nowMilliseconds: UInt64 = 0
     private var dirtySinceMilliseconds: UInt64 = 0
+    /// `appended` before that change.
+    private var dirtySincePosition: UInt64 = 0
     /// `appended` at the last tick, and the time of the last tick at which it had changed.
     private var appendedAtTick: UInt64 = 0
     private var stagedMilliseconds: UInt64 = 0
@@ -26,6 +32,13 @@ struct FlushSchedule {
         return waited >= flushDelayMilliseconds && nowMilliseconds >= restUntilMilliseconds
     }
 
+    /// Whether changes arrive so fast that a later flush is much cheaper: its changes share more pages.
+    var isGathering: Bool {
+        let waited: UInt64 = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
+        let changes: UInt64 = appendedAtTick - min(dirtySincePosition, appendedAtTick)
+        return !isQuiet && waited < Self.gatheringMilliseconds && changes * 1_000 >= waited * Self.loadedRate
+    }
+
     var isQuiet: Bool { nowMilliseconds >= stagedMilliseconds + FlushSchedule.quietMilliseconds }
 
     /// Whether the current flush is old enough to be merged with later changes.
@@ -40,7 +53,9 @@ struct FlushSchedule {
         }
     }
 
-    mutating func noteFirstChange() { dirtySinceMilliseconds = nowMilliseconds }
+    mutating func noteFirstChange(after position: UInt64) {
+        (dirtySinceMilliseconds, dirtySincePosition) = (nowMilliseconds, position)
+    }
 
     mutating func beginFlush() { flushSinceMilliseconds = nowMilliseconds }
 

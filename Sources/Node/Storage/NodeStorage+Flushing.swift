@@ -71,7 +71,10 @@ extension NodeStorage {
             return
         }
         guard !view.active.isEmpty else { return }
-        guard isStuck || isMuch || schedule.isDue else { return }
+        // On a full disk, the space that deletes free is needed now.
+        guard isStuck || isMuch || schedule.isDue && (!schedule.isGathering || isDiskLow || degradation != nil) else {
+            return
+        }
         schedule.beginFlush()
         pendingJob = makeJob()
         commit()
@@ -131,7 +134,7 @@ extension NodeStorage {
         schedule.finishFlush(rested: flusher.rested)
         // Partitions are marked only now and not at the put, because the search reads the backend, which did not have
         // the values before.
-        for partition in view.flushing.expiring { expiry?.mark(PartitionID(UInt16(partition))) }
+        for (partition, time) in view.flushing.expiring { expiry?.mark(PartitionID(UInt16(partition)), dueAt: time) }
         flusher.discard(view.endFlush())
         flushed = position
         flushSign.set(false)

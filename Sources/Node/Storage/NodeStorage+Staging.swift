@@ -75,7 +75,7 @@ extension NodeStorage {
     }
 
     private func stage(_ append: (JournalFrame) -> Int) {
-        if view.active.journalBytes == 0 { schedule.noteFirstChange() }
+        if view.active.journalBytes == 0 { schedule.noteFirstChange(after: appended) }
         appended += 1
         // After a failure nothing becomes durable any more, so keeping the bytes would only take memory.
         guard failure == nil, !isStopped else { return }

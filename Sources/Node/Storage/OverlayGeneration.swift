@@ -7,11 +7,11 @@ struct OverlayKey: Hashable, Sendable {
 
     init(_ key: Key) { self.key = key }
 
-    static func == (left: OverlayKey, right: OverlayKey) -> Bool { compare(left.key, right.key) == 0 }
-
-    func hash(into hasher: inout Hasher) {
-        key.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+    static func == (left: OverlayKey, right: OverlayKey) -> Bool {
+        left.key.code == right.key.code && compare(left.key, right.key) == 0
     }
+
+    func hash(into hasher: inout Hasher) { key.hash(into: &hasher) }
 
     /// The eight bytes after the first `start` as a number, padded with zeros: numbers that differ have the order of
     /// their keys, if these share the first `start` bytes.
@@ -121,10 +121,12 @@ struct OverlayGeneration: Sendable {
     static let entryOverhead = 160
 
     var partitions: [OverlayPartition]
+    /// The keys of each partition's entries, for scans.
+    var indexes: [OverlayIndex]
     /// The partitions with a change, in the order of their first one.
     private(set) var touched: [Int] = []
-    /// The partitions that received values that expire.
-    private(set) var expiring: Set<Int> = []
+    /// The partitions that received values that expire, with the earliest expiry.
+    private(set) var expiring: [Int: UInt64] = [:]
     /// The partitions' states that changed.
     private(set) var states: [Int: PartitionState] = [:]
     /// The partitions' registers that changed.
@@ -139,6 +141,7 @@ struct OverlayGeneration: Sendable {
 
     init(partitions: Int) {
         self.partitions = [OverlayPartition](repeating: OverlayPartition(), count: partitions)
+        indexes = [OverlayIndex](repeating: OverlayIndex(), count: partitions)
     }
 
     var isEmpty: Bool { touched.isEmpty && node.isEmpty }
@@ -146,10 +149,13 @@ struct OverlayGeneration: Sendable {
     mutating func set(_ partition: Int, _ key: Key, _ entry: OverlayEntry) {
         touch(partition)
         bytes += entry.bytes
-        if case .record(let record) = entry, record.expiresAt != 0, !record.isTombstone { expiring.insert(partition) }
+        if case .record(let record) = entry, record.expiresAt != 0, !record.isTombstone {
+            expiring[partition] = min(expiring[partition] ?? .max, record.expiresAt)
+        }
         if let old = partitions[partition].entries.updateValue(entry, forKey: OverlayKey(key)) {
             bytes -= old.bytes
         } else {
+            indexes[partition].add(key)
             count += 1
             bytes += key.bytes.count + OverlayGeneration.entryOverhead
         }
@@ -173,6 +179,7 @@ struct OverlayGeneration: Sendable {
             count -= 1
         }
         partitions[partition].entries = [:]
+        indexes[partition] = OverlayIndex()
         partitions[partition].isWiped = true
         states[partition] = nil
         registers[partition] = nil

@@ -1,40 +1,55 @@
 internal import KVProtocols
 
-/// The unflushed keys of one partition in order, so that a page of a scan doesn't sort all of them. It is built by the
-/// first scan and dropped at the end of each flush.
-struct OverlayIndex {
-    /// Two disjoint sorted runs. New keys are merged into the short one, which is merged into the long one rarely.
-    private var long: [Key]
-    private var short: [Key] = []
+/// One generation's keys of a partition, in sorted runs. No call sorts or merges more than a few thousand keys, because
+/// sorting a full overlay would block the event loop.
+struct OverlayIndex: Sendable {
+    private static let maximumUnsorted: Int = 2_048
+    private static let longestRun: Int = 16_384
+
+    /// Disjoint. Each is more than twice as long as the next, unless they would exceed `longestRun` together.
+    private(set) var runs: [[Key]] = []
     private var unsorted: [Key] = []
 
-    /// - Parameter runs: each in ascending order; they may share keys.
-    init(_ runs: [[Key]]) { long = runs.reduce([]) { Self.merge($0[...], $1[...]) } }
-
     /// Adds a key that is not in the index.
-    mutating func add(_ key: Key) { unsorted.append(key) }
+    mutating func add(_ key: Key) {
+        unsorted.append(key)
+        if unsorted.count >= Self.maximumUnsorted { sortNewKeys() }
+    }
 
     /// The first `limit` keys after `after` that start with `prefix`.
     mutating func keys(after: Key?, prefix: [UInt8], limit: Int) -> [Key] {
-        if !unsorted.isEmpty {
-            short = Self.merge(short[...], unsorted.sorted()[...])
-            unsorted = []
-        }
-        if short.count * short.count > 64 * long.count { (long, short) = (Self.merge(long[...], short[...]), []) }
+        if !unsorted.isEmpty { sortNewKeys() }
         let lowest = Key(unchecked: prefix)
-        func matches(_ run: [Key]) -> ArraySlice<Key> {
+        var found: [Key] = []
+        for run in runs {
             var (low, high) = (0, run.count)
             while low < high {
                 let middle = (low + high) / 2
                 let isBefore = run[middle] < lowest || after.map { run[middle] <= $0 } == true
                 if isBefore { low = middle + 1 } else { high = middle }
             }
-            return run[low...].prefix(limit).prefix { $0.hasPrefix(prefix) }
+            let bound: Key? = found.count < limit ? nil : found.last
+            let matches = run[low...].prefix(limit).prefix { key in
+                key.hasPrefix(prefix) && bound.map { key < $0 } ?? true
+            }
+            guard !matches.isEmpty else { continue }
+            found = Self.merge(found[...], matches)
+            found.removeLast(max(0, found.count - limit))
         }
-        return Array(Self.merge(matches(long), matches(short)).prefix(limit))
+        return found
     }
 
-    private static func merge(_ left: ArraySlice<Key>, _ right: ArraySlice<Key>) -> [Key] {
+    private mutating func sortNewKeys() {
+        var run: [Key] = exchange(&unsorted, with: [])
+        run.sort()
+        while let last = runs.last, last.count <= 2 * run.count, last.count + run.count <= Self.longestRun {
+            run = Self.merge(runs.removeLast()[...], run[...])
+        }
+        runs.append(run)
+    }
+
+    /// Keys that both have appear once.
+    static func merge(_ left: ArraySlice<Key>, _ right: ArraySlice<Key>) -> [Key] {
         var merged: [Key] = []
         merged.reserveCapacity(left.count + right.count)
         var (one, other) = (left.startIndex, right.startIndex)

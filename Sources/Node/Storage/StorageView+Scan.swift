@@ -1,8 +1,7 @@
 internal import KVProtocols
 
 extension StorageView {
-    /// One page of the merged view. It costs as much as the backend's page, and O(m log m) once per flush for the m
-    /// unflushed keys of the partition.
+    /// One page of the merged view. It costs about as much as the backend's page.
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         var request = request
         while true {

@@ -23,8 +23,6 @@ final class StorageView {
     var newest: [Version]
     /// Recent versions of keys, which match those in the digest.
     private let versions: VersionCache
-    /// Present for the partitions that were scanned since the last flush.
-    private var indexes: [Int: OverlayIndex] = [:]
 
     init(backend: any StorageBackend, partitions: Int, seed: UInt64, versionCache: VersionCache? = nil) {
         self.backend = backend
@@ -55,7 +53,6 @@ final class StorageView {
         defer {
             flushing = empty
             isFlushing = false
-            indexes = [:]
         }
         return flushing
     }
@@ -111,7 +108,7 @@ final class StorageView {
     /// See `NodeStorage.prefetch`.
     func prefetch(_ partition: PartitionID, _ key: Key, value: Bool, lane: ReadLane) -> Bool {
         let index = Int(partition.rawValue)
-        guard prefetcher.isSlow, value || versions.version(index, key) == nil else { return true }
+        guard prefetcher.isSlow || lane == .large, value || versions.version(index, key) == nil else { return true }
         guard case .none = overlaid(index, key) else { return true }
         return prefetcher.prefetch(partition, key, value: value, lane: lane)
     }
@@ -120,21 +117,18 @@ final class StorageView {
     func overlaidEntries(_ request: ScanRequest) -> [(key: Key, entry: OverlayEntry)] {
         let index = Int(request.partition.rawValue)
         guard active.partitions[index].isTouched || flushing.partitions[index].isTouched else { return [] }
-        if indexes[index] == nil {
-            let newer = active.partitions[index]
-            let generations = newer.isWiped ? [newer] : [newer, flushing.partitions[index]]
-            indexes[index] = OverlayIndex(generations.map { $0.sorted().map(\.key.key) })
+        let (after, prefix, limit) = (request.after, request.prefix, request.limit)
+        var keys: [Key] = active.indexes[index].keys(after: after, prefix: prefix, limit: limit)
+        if flushing.partitions[index].isTouched, !active.partitions[index].isWiped {
+            let older: [Key] = flushing.indexes[index].keys(after: after, prefix: prefix, limit: limit)
+            keys = Array(OverlayIndex.merge(keys[...], older[...]).prefix(limit))
         }
-        let keys = indexes[index]?.keys(after: request.after, prefix: request.prefix, limit: request.limit) ?? []
         return keys.compactMap { key in (overlaid(index, key) ?? nil).map { (key, $0) } }
     }
 
     // MARK: Changes
 
     private func stage(_ partition: Int, _ key: Key, _ entry: OverlayEntry) {
-        if !indexes.isEmpty, indexes.keys.contains(partition), (overlaid(partition, key) ?? nil) == nil {
-            indexes[partition]?.add(key)
-        }
         prefetcher.wrote(partition, key)
         active.set(partition, key, entry)
     }
@@ -185,7 +179,6 @@ final class StorageView {
         damagedRegisters.remove(index)
         digests[index] = PartitionDigest()
         versions.forget(index)
-        indexes[index] = nil
         prefetcher.wiped(index)
         active.wipe(index)
     }

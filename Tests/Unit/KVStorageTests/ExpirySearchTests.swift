@@ -40,6 +40,27 @@ import Testing
         #expect(search.step() == .ended)
     }
 
+    @Test func `a partition is not searched again before its earliest expiry`() throws {
+        try put("later", partition: 1, expiresAt: 50)
+        let (names, time) = (Names(), Time())
+        let clock = NodeClock(monotonicNanoseconds: { 0 }, wallMilliseconds: { time.now.load(ordering: .relaxed) })
+        let search = try ExpirySearch(backend, partitions: 4, driver: .caller, clock: clock) { names.take($0) }
+        round(search)
+        // A search would report this value.
+        try put("unannounced", partition: 1, expiresAt: 1)
+        search.mark(PartitionID(1), dueAt: 60)
+        time.now.store(49, ordering: .relaxed)
+        round(search)
+        #expect(names.found == [])
+        time.now.store(50, ordering: .relaxed)
+        round(search)
+        #expect(names.found == ["later", "unannounced"])
+    }
+
+    private final class Time: Sendable {
+        let now = Atomic<UInt64>(10)
+    }
+
     @Test func `a value is found that was flushed after its partition was looked at`() throws {
         let events = EventQueue()
         let storage = try CrashChecker.open(SimulatedDisk(), backend, events)

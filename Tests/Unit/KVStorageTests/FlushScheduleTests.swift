@@ -18,7 +18,7 @@ import Testing
         var schedule = FlushSchedule(flushDelayMilliseconds: 50)
         #expect(first(from: 7_000, &schedule) { $0.isDue } == 7_050)
         schedule.tick(nowMilliseconds: 8_000, appended: 0)
-        schedule.noteFirstChange()
+        schedule.noteFirstChange(after: 0)
         #expect(first(from: 8_000, &schedule) { $0.isDue } == 8_050)
     }
 
@@ -36,6 +36,21 @@ import Testing
         var schedule = FlushSchedule(flushDelayMilliseconds: 50)
         schedule.tick(nowMilliseconds: 1_000, appended: 1)
         #expect(first(from: 1_090, &schedule, appended: 2) { $0.isQuiet } == 1_190)
+    }
+
+    @Test(arguments: [(2, 10_000, 6_000), (2, 2_000, 2_100), (0.5, 10_000, 1_050)] as [(Double, UInt64, UInt64)])
+    func `under load, changes gather for five seconds or until the load stops`(
+        perMillisecond: Double, until end: UInt64, expected: UInt64
+    ) {
+        var schedule = FlushSchedule(flushDelayMilliseconds: 50)
+        schedule.tick(nowMilliseconds: 1_000, appended: 70_000)
+        schedule.noteFirstChange(after: 70_000)
+        let start = (1_000..<10_000 as Range<UInt64>).first { now in
+            schedule.tick(
+                nowMilliseconds: now, appended: 70_001 + UInt64(Double(min(now, end) - 1_000) * perMillisecond))
+            return schedule.isDue && !schedule.isGathering
+        }
+        #expect(start == expected)
     }
 
     @Test func `a flush can be taken back a second after it began`() {

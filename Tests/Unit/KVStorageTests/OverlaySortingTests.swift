@@ -37,4 +37,20 @@ import Testing
         for bytes in keys { partition.entries[OverlayKey(Key(unchecked: bytes))] = .purged }
         #expect(partition.sorted().map(\.key.key.bytes) == keys.sorted { $0.lexicographicallyPrecedes($1) })
     }
+
+    @Test func `the index pages through many keys in order, without ever sorting all of them`() {
+        var (index, random) = (OverlayIndex(), SplitMix64(seed: 1))
+        let keys = (10_000..<50_000).map { Key(unchecked: Array("\($0)".utf8)) }
+        for (count, key) in keys.shuffled(using: &random).enumerated() {
+            index.add(key)
+            if count % 97 == 0, count < 9_000 { _ = index.keys(after: nil, prefix: [], limit: 1) }
+        }
+        #expect(index.runs.count < 12 && index.runs.allSatisfy { $0.count <= 16_384 })
+        var found: [Key] = []
+        while case let page = index.keys(after: found.last, prefix: Array("2".utf8), limit: 999), !page.isEmpty {
+            #expect(page.count == min(999, 10_000 - found.count))
+            found += page
+        }
+        #expect(found == Array(keys[10_000..<20_000]))
+    }
 }

@@ -9,6 +9,8 @@ struct PrefetchCache {
     static let lifetime: UInt64 = 2_000
     static let maximumBytes = 16 << 20
     static let maximumEntries = 32_768
+    /// Sorting a larger flush would block the event loop. Such flushes are rare enough to fetch their pages again.
+    private static let maximumPatchedChanges: Int = 8_192
 
     private var lookups: [[OverlayKey: Fetch]]
     private var pages: [PrefetchedPages]
@@ -90,6 +92,10 @@ struct PrefetchCache {
     /// Call before the generation leaves the overlay.
     mutating func flushed(_ generation: OverlayGeneration) {
         for partition in generation.touched where !pages[partition].isEmpty {
+            guard generation.partitions[partition].entries.count <= Self.maximumPatchedChanges else {
+                pages[partition] = PrefetchedPages()
+                continue
+            }
             let changes = generation.partitions[partition].sorted().map { key, entry -> (Key, OverlayEntry) in
                 guard case .record(var record) = entry, record.value != nil else { return (key.key, entry) }
                 record.value = []

@@ -22,6 +22,8 @@ package final class Prefetcher {
     private var isHung = false
     /// Why the reader threads could not be started. All reads run inline then.
     package private(set) var failure: StorageError?
+    /// While set, completed reads stay cached beyond their lifetime, within the limits of the cache.
+    package var keepsReads: Bool = false
     /// The number of reads that the pool has completed.
     package private(set) var completedReads: UInt64 = 0
     /// The number of reads that ran inline although the backend was known to be slow.
@@ -174,7 +176,7 @@ package final class Prefetcher {
         // After a pause of the whole process, the reader threads need a moment to catch up.
         let wasPaused = now > checkedAt + 500
         checkedAt = now
-        cache.expire(now: now)
+        cache.expire(now: keepsReads ? 0 : now)
         guard !wasPaused, isHung != scheduler.hasHungRead(now: now) else { return }
         isHung.toggle()
         scheduler.abandonAll()

@@ -3,6 +3,8 @@ package enum ReadLane: Int, CaseIterable, Sendable {
     case client, replication
     /// Lookups for repairs and listings.
     case bulk
+    /// Lookups for an operation with so many keys that even a fast backend would block the event loop.
+    case large
     case scan
 
     /// How many reads of the lane the pool may hold, which is also its share of a saturated disk. Replication gets
@@ -12,6 +14,7 @@ package enum ReadLane: Int, CaseIterable, Sendable {
         case .client: 24
         case .replication: 96
         case .bulk: 16
+        case .large: 32
         case .scan: 6
         }
     }

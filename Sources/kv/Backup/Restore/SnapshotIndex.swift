@@ -27,19 +27,19 @@ struct SnapshotIndex {
     init(isExpiryExact: Bool) { self.isExpiryExact = isExpiryExact }
 
     mutating func add(_ entry: ImportEntry, isStructure: Bool) {
-        items[entry.key.hashValue] = Item(
+        items[entry.key.bytes.hashValue] = Item(
             value: Self.hash(entry.value), expiresAt: entry.expiresAt, isStructure: isStructure)
     }
 
-    mutating func remove(_ key: Key) { items[key.hashValue] = nil }
-    mutating func ignore(_ key: Key) { items[key.hashValue]?.isIgnored = true }
-    func isStructure(_ key: Key) -> Bool { items[key.hashValue]?.isStructure == true }
+    mutating func remove(_ key: Key) { items[key.bytes.hashValue] = nil }
+    mutating func ignore(_ key: Key) { items[key.bytes.hashValue]?.isIgnored = true }
+    func isStructure(_ key: Key) -> Bool { items[key.bytes.hashValue]?.isStructure == true }
 
     /// Makes every key missing until it is compared.
     mutating func beginScan() { scan &+= 1 }
 
     mutating func compare(_ stored: ImportEntry) -> Comparison {
-        guard let index = items.index(forKey: stored.key.hashValue) else { return .extra }
+        guard let index = items.index(forKey: stored.key.bytes.hashValue) else { return .extra }
         items.values[index].lastScan = scan
         let item: Item = items.values[index]
         if item.isIgnored { return .ignored }
@@ -51,7 +51,9 @@ struct SnapshotIndex {
     var unseenCount: Int { items.values.count { $0.lastScan != scan } }
 
     func missingCount(now: UInt64) -> Int { items.values.count { isMissing($0, now: now) } }
-    func isMissing(_ key: Key, now: UInt64) -> Bool { items[key.hashValue].map { isMissing($0, now: now) } ?? false }
+    func isMissing(_ key: Key, now: UInt64) -> Bool {
+        items[key.bytes.hashValue].map { isMissing($0, now: now) } ?? false
+    }
 
     private func isMissing(_ item: Item, now: UInt64) -> Bool {
         item.lastScan != scan && !item.isIgnored

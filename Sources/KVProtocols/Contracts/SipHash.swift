@@ -1,0 +1,66 @@
+/// SipHash-2-4 over whole words.
+struct SipHash {
+    private var v0: UInt64
+    private var v1: UInt64
+    private var v2: UInt64
+    private var v3: UInt64
+
+    init(key0: UInt64, key1: UInt64) {
+        v0 = key0 ^ 0x736f_6d65_7073_6575
+        v1 = key1 ^ 0x646f_7261_6e64_6f6d
+        v2 = key0 ^ 0x6c79_6765_6e65_7261
+        v3 = key1 ^ 0x7465_6462_7974_6573
+    }
+
+    mutating func absorb(_ word: UInt64) {
+        v3 ^= word
+        round()
+        round()
+        v0 ^= word
+    }
+
+    mutating func finish() -> UInt64 {
+        v2 ^= 0xff
+        for _ in 0..<4 { round() }
+        return v0 ^ v1 ^ v2 ^ v3
+    }
+
+    private mutating func round() {
+        v0 = v0 &+ v1
+        v1 = SipHash.rotate(v1, 13) ^ v0
+        v0 = SipHash.rotate(v0, 32)
+        v2 = v2 &+ v3
+        v3 = SipHash.rotate(v3, 16) ^ v2
+        v0 = v0 &+ v3
+        v3 = SipHash.rotate(v3, 21) ^ v0
+        v2 = v2 &+ v1
+        v1 = SipHash.rotate(v1, 17) ^ v2
+        v2 = SipHash.rotate(v2, 32)
+    }
+
+    private static func rotate(_ word: UInt64, _ bits: UInt64) -> UInt64 {
+        word << bits | word >> (64 - bits)
+    }
+}
+
+extension SipHash {
+    /// Absorbs the bytes and their length.
+    @inline(__always)
+    mutating func absorb(_ bytes: [UInt8]) {
+        bytes.withUnsafeBytes { bytes in
+            var offset = 0
+            while bytes.count - offset >= 8 {
+                absorb(UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)))
+                offset += 8
+            }
+            var last = UInt64(bytes.count) << 56
+            var shift: UInt64 = 0
+            while offset < bytes.count {
+                last |= UInt64(bytes[offset]) << shift
+                shift += 8
+                offset += 1
+            }
+            absorb(last)
+        }
+    }
+}
