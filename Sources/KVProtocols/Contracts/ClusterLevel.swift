@@ -39,6 +39,8 @@ public enum ClusterLevel {
     package static let zoneIsolation = 9
     /// The first level at which the map can exclude a name's earlier certificates.
     package static let certificateDates = 9
+    /// The first level at which members store a transaction's writes from their transaction record.
+    package static let applyMarkers = 9
     /// The highest level that this program knows.
     public static let newest = 9
 }

@@ -8,6 +8,7 @@ extension Node: NodeService {
     public var name: String { settings.name }
     public var level: Int { knownLevel.load(ordering: .relaxed) }
     public var maximumValueLength: Int { settings.maximumValueLength }
+    public var hasOnePartition: Bool { settings.partitions == 1 }
 
     static let questionMilliseconds: UInt64 = 2_000
 
@@ -17,6 +18,22 @@ extension Node: NodeService {
         guard let key = operation.key else { return completion(Answer(outcome: .refused(.failed), leader: nil)) }
         let deadline = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
         core.submit(key.partition(of: settings.partitions), operation, deadline: deadline, completion: completion)
+    }
+
+    public func submit(
+        _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
+        completion: @escaping @Sendable (Int, Answer) -> Void
+    ) {
+        let deadline: UInt64 = Clocks.monotonicMilliseconds() + UInt64(max(1, timeoutMilliseconds))
+        core.run { [partitions = settings.partitions] core in
+            for (id, operation) in operations {
+                guard let core, let partition = operation.key?.partition(of: partitions) else {
+                    completion(id, Answer(outcome: .refused(.failed), leader: nil))
+                    continue
+                }
+                core.operations.begin(partition, operation, deadline: deadline, from: .client { completion(id, $0) })
+            }
+        }
     }
 
     public func local(_ key: Key) async throws(StorageError) -> Record? {

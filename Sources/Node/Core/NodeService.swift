@@ -10,12 +10,19 @@ public protocol NodeService: BackupSource {
     var level: Int { get }
     /// The longest value in bytes that a client may write.
     var maximumValueLength: Int { get }
+    /// Whether the cluster has only one partition, which then holds all keys.
+    var hasOnePartition: Bool { get }
 
     /// Runs one operation at the leader of its key, here or elsewhere, within `timeoutMilliseconds`. Waits for an
     /// election to end. `completion` is called once with the outcome, on any thread, perhaps before this returns; it
     /// must not block.
     func submit(
         _ operation: Operation, timeoutMilliseconds: Int, completion: @escaping @Sendable (Answer) -> Void)
+
+    /// Runs independent operations like `submit`, and passes each outcome to `completion` with the operation's `id`.
+    func submit(
+        _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
+        completion: @escaping @Sendable (Int, Answer) -> Void)
 
     /// Runs a write, and says how it went through the members of its partition, if this node leads it.
     func trace(_ operation: Operation, timeoutMilliseconds: Int) async -> (answer: Answer, path: WritePath?)
@@ -46,6 +53,17 @@ public protocol NodeService: BackupSource {
 }
 
 extension NodeService {
+    public var hasOnePartition: Bool { false }
+
+    public func submit(
+        _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
+        completion: @escaping @Sendable (Int, Answer) -> Void
+    ) {
+        for (id, operation) in operations {
+            submit(operation, timeoutMilliseconds: timeoutMilliseconds) { completion(id, $0) }
+        }
+    }
+
     /// Without checkpoints, a watch that resumes from a short ID starts with a reset.
     public func save(checkpoint: WatchCursor, as id: UInt64) {}
 

@@ -35,13 +35,25 @@ public struct Transaction: Hashable, Sendable {
     public let otherwise: [Operation]
     /// All keys that it names, each once, ascending.
     public let keys: [Key]
+    /// Those of `keys` on which the outcome depends. The others are only overwritten.
+    package let inputKeys: [Key]
     /// A stricter limit than `maximumReadBytes`, which also applies to a single value. The sender sets it to the memory
     /// that it has reserved for the response. Must be `nil` below `ClusterLevel.transactionLimits`.
     public var readLimit: UInt32?
 
     public init(tests: [Test], then: [Operation], otherwise: [Operation]) {
         (self.tests, self.then, self.otherwise) = (tests, then, otherwise)
-        keys = Set(tests.map(\.key) + (then + otherwise).compactMap(\.key)).sorted()
+        var (inputs, overwritten): (Set<Key>, [Key]) = (Set(tests.lazy.map(\.key)), [])
+        for operation in [then, otherwise].joined() {
+            if case .put(let key, _, _, .none) = operation {
+                overwritten.append(key)
+            } else if let key = operation.key {
+                inputs.insert(key)
+            }
+        }
+        inputKeys = inputs.sorted()
+        inputs.formUnion(overwritten)
+        keys = inputs.count == inputKeys.count ? inputKeys : inputs.sorted()
     }
 
     /// Whether either branch writes.

@@ -85,7 +85,7 @@ extension Leadership {
         case .answer(let outcome):
             if isConfirmed(waiting), expireIfDue(waiting, key, current, of: &replica, in: &turn) { return }
             // A failed condition reveals the value as a read does, so it needs the same confirmation.
-            let isUnchosen = proposals.isInFlight(key) || transactions.held[key] != nil
+            let isUnchosen = proposals.isUncommitted(key) || transactions.held[key] != nil
             show(outcome, to: waiting, unchosen: isUnchosen ? key : nil, in: &turn)
         }
     }

@@ -39,7 +39,7 @@ extension Leadership {
             chosen(sequence, of: &replica, in: &turn)
         }
         if acks == replica.electorate.everyone {
-            trimFlights(everyone: acks, maximumTail: replica.settings.maximumTail)
+            trimFlights(of: replica, now: turn.now)
         }
     }
 
@@ -82,10 +82,14 @@ extension Leadership {
 
     /// Removes the proposals at the front that every member has. Keeps at most `maximumTail` that only a quorum has,
     /// and records which members would need a walk after that.
-    mutating func trimFlights(everyone: Electorate.Set, maximumTail: Int) {
+    mutating func trimFlights(of replica: borrowing Replica, now: UInt64) {
+        let (everyone, tail) = (replica.electorate.everyone, replica.settings.maximumTail)
+        let recently: UInt64 = now - min(now, replica.settings.retransmit)
         // Watchers hear of a transaction once all of it is chosen: until then its first writes stay, too.
         let told = log?.next ?? .max
-        while let (key, missing) = proposals.trim(before: told, everyone: everyone, maximumTail: maximumTail) {
+        while let (key, missing) = proposals.trim(
+            before: told, everyone: everyone, maximumTail: tail, recently: recently)
+        {
             if key.isRegister { transactions.outdated |= missing } else { markMayLack(key, of: missing) }
         }
     }

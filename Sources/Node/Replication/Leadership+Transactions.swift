@@ -19,7 +19,7 @@ extension Leadership {
         guard transactions.isDecided else { return waiters.park(waiting, on: first) }
         guard !transactions.isFull || !transaction.isWrite else { return waiters.park(waiting, on: .register) }
         var waiting = waiting
-        guard !awaitsClaim(&waiting, transaction.keys, of: &replica) else { return }
+        guard !awaitsClaim(&waiting, transaction.inputKeys, of: &replica) else { return }
         let isWrite = transaction.isWrite
         for key in transaction.keys {
             // Others that have waited longer would never have their turn.
@@ -43,9 +43,11 @@ extension Leadership {
         var records: [Key: Record] = [:]
         var loader = TransactionLoader(transaction, wall: waiting.wall)
         var unchosen: Key?
-        for key in transaction.keys where !loader.isOverLimit {
+        // A key that is only overwritten is not read. Its expectation stays `.zero`, because an unverified version
+        // there could make the next leader discard the transaction after it was acknowledged.
+        for key in transaction.inputKeys where !loader.isOverLimit {
             let held = transactions.held[key]
-            if held != nil || proposals.isInFlight(key) { unchosen = key }
+            if held != nil || proposals.isUncommitted(key) { unchosen = key }
             let found = held.map { .verified($0) } ?? lookUp(key, for: waiting, of: &replica, in: &turn)
             guard case .verified(let record) = found else { return }
             if let record { records[key] = loader.load(record, of: key) }
@@ -165,16 +167,23 @@ extension Leadership {
         transactions.restedAt = turn.now
         turn.output.statusChanged = true
         var free: [Key] = []
+        var released: [Range<UInt64>] = []
         for index in transactions.open.indices
         where transactions.open[index].isListed && !transactions.open[index].isChosen {
             let open = transactions.open[index]
             transactions.choose(index)
             for sequence in open.writes { release(sequence, of: &replica, in: &turn) }
+            if let last = released.last, last.upperBound == open.writes.lowerBound {
+                released[released.count - 1] = last.lowerBound..<open.writes.upperBound
+            } else {
+                released.append(open.writes)
+            }
             if let operation = open.operation {
                 turn.answer(operation, open.outcome.stored(on: acks, replica.electorate))
             }
             free += transactions.unlock(open.entry.expected.map(\.key))
         }
+        if replica.sendsMarkers { sendMarkers(for: released, of: replica, in: &turn) }
         if transactions.open.contains(where: { !$0.isListed }) { writeRegister(of: &replica, in: &turn) }
         wake(free, of: &replica, in: &turn)
     }
@@ -186,8 +195,24 @@ extension Leadership {
         let key = proposals[sequence].key
         if transactions.held[key]?.version == record.version { transactions.held[key] = nil }
         proposals.release(sequence, now: turn.now)
-        sendOut(key, record, .written, of: &replica, in: &turn)
+        guard replica.sendsMarkers else { return sendOut(key, record, .written, of: &replica, in: &turn) }
+        proposals.markInFlight(key, sequence)
+        replica.put(key, record, replacing: turn.store.version(of: key), store: &turn.store)
     }
+
+    /// A member that lacks the register does not respond, and gets the writes when they are resent.
+    private func sendMarkers(for writes: [Range<UInt64>], of replica: Replica, in turn: inout Turn<some ReplicaStore>) {
+        // Watchers wait for the writes. And the next register lists them again until they are chosen, which for many
+        // costs more than a sync.
+        let mayWait: Bool = log == nil && closing == nil && transactions.bytes <= Self.patientBytes
+        for sequences in writes {
+            replica.sendToOthers(.apply(sequences, mayWait: mayWait), in: &turn)
+            turn.sendWhenDurable(.applied(sequences), to: replica.me, replica.header)
+        }
+        turn.output.mayWait = mayWait
+    }
+
+    private static let patientBytes: Int = 96 << 10
 
     mutating func wake(_ keys: [Key], of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         for key in keys where !isLocked(key) {

@@ -14,18 +14,22 @@ extension Leadership {
         replica.verifiesReads && !replica.electorate.isReadQuorum(mine) && !replica.integrity.isQuarantined
     }
 
-    /// Claims the versions of the operation's keys, once. Returns whether it was queued until the claim is answered.
+    /// Claims the versions of the operation's keys, once. Many keys take several rounds, so that no replica spends a
+    /// long turn on them. Returns whether the operation was queued until a claim is answered.
     mutating func awaitsClaim(
-        _ waiting: inout Waiting, _ keys: some Sequence<Key>, of replica: inout Replica
+        _ waiting: inout Waiting, _ keys: some RandomAccessCollection<Key>, of replica: inout Replica
     ) -> Bool {
-        guard waiting.claimedIn == 0, asksPeers(replica) else { return false }
+        guard waiting.claimedKeys < keys.count, asksPeers(replica) else { return false }
         let round = confirmation.nextRound
-        waiting.claimedIn = round
+        if waiting.claimedIn == 0 { waiting.claimedIn = round }
         let isWrite = waiting.operation.isWrite
-        var isVerified = true
-        for key in keys {
+        var (isVerified, room): (Bool, Int) = (true, replica.settings.claimKeys)
+        for key in keys.dropFirst(waiting.claimedKeys) {
+            waiting.claimedKeys += 1
             let written = proposals.newestInFlight(key).map { Version(ballot: ballot, sequence: $0) }
-            if !replica.claims.want(key, in: round, written: written, isForWrite: isWrite) { isVerified = false }
+            guard !replica.claims.want(key, in: round, written: written, isForWrite: isWrite) else { continue }
+            (isVerified, room) = (false, room - 1)
+            if room <= 0 { break }
         }
         guard !isVerified else { return false }
         waiting.round = confirmation.request()
@@ -52,7 +56,7 @@ extension Leadership {
             return .verified(record)
         case .pending:
             var waiting = waiting
-            waiting.claimedIn = 0
+            (waiting.claimedIn, waiting.claimedKeys) = (0, 0)
             waiters.park(waiting, on: .nextTick)
         case .corrupt:
             // `electing` is retried, and reaches the replica that takes over.

@@ -94,6 +94,11 @@ struct Leadership: Sendable {
         case .accepted(let sequence):
             peers[index].votes.note(sequence, now: turn.now)
             accepted(sequence, by: index, of: &replica, in: &turn)
+        case .applied(let sequences):
+            for sequence in sequences.clamped(to: proposals.retained) {
+                peers[index].votes.note(sequence, now: turn.now)
+                accepted(sequence, by: index, of: &replica, in: &turn)
+            }
         case .confirmed(let round):
             confirmed(round, isVerified: false, by: index, of: &replica, in: &turn)
         case .verified(let round):
@@ -140,7 +145,7 @@ struct Leadership: Sendable {
             confirmation.request()
             sendConfirmIfWanted(of: &replica, in: &turn)
         }
-        trimFlights(everyone: replica.electorate.everyone, maximumTail: replica.settings.maximumTail)
+        trimFlights(of: replica, now: turn.now)
         resendFlights(of: &replica, in: &turn)
         tickTransactions(of: &replica, in: &turn)
         tickVerification(of: &replica, in: &turn)

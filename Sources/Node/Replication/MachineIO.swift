@@ -94,6 +94,8 @@ public struct Output: Sendable {
     public var statusChanged = false
     /// Set when there are changes to report to watchers of the partition.
     public var hasNews = false
+    /// Set when the step's `applied` messages are not urgent.
+    public var mayWait: Bool = false
 
     public struct Reply: Hashable, Sendable {
         public var id: UInt64
@@ -115,6 +117,7 @@ public struct Output: Sendable {
         readBytes = 0
         statusChanged = false
         hasNews = false
+        mayWait = false
     }
 }
 
@@ -142,8 +145,10 @@ public struct MachineSettings: Hashable, Sendable {
     /// The number of recent changes remembered per partition; beyond them a walk is needed to find the keys in which
     /// members differ.
     public var recentChanges = 512
-    /// The number of keys per range sum. Attesting a key scans its range; each range takes about 100 bytes of memory.
+    /// The number of keys per range sum. Attesting a key scans its range; each range takes about 140 bytes of memory.
     public var rangeKeys = 64
+    /// The number of versions that one operation claims per confirmation round.
+    public var claimKeys: Int = 1_024
 
     public init() {}
 

@@ -37,6 +37,11 @@ public enum Message: Hashable, Sendable {
     case register(Register)
     /// The record with this sequence number of the header's ballot is durable.
     case accepted(sequence: UInt64)
+    /// Like an `accept` for each of these sequence numbers, whose records your register lists. With `mayWait`, no
+    /// client waits for them, so they may share a later sync.
+    case apply(Range<UInt64>, mayWait: Bool)
+    /// Like an `accepted` for each of these sequence numbers.
+    case applied(Range<UInt64>)
     /// Store this chosen record under the version that it has.
     case copy(Key, Record)
     case copied(Key, Version)

@@ -26,7 +26,7 @@ extension PartitionMachine {
         case .prepare(let membership, let polite):
             promiseAsked(membership, header, from: from, polite: polite, in: &turn)
         // Messages from a leader.
-        case .accept, .register, .copy, .copyAll, .confirm, .verify, .query, .digest, .walk, .recentVersions,
+        case .accept, .register, .apply, .copy, .copyAll, .confirm, .verify, .query, .digest, .walk, .recentVersions,
             .tombstone, .purge:
             guard admits(header, from: from, in: &turn) else { return }
             replica.logTransfer.follow(header.ballot)
@@ -59,7 +59,7 @@ extension PartitionMachine {
             leadership?.inheritLog(of: &replica)
         case .rejected(let rejection):
             rejected(rejection, by: from, header, in: &turn)
-        case .promised, .accepted, .copied, .copiedAll, .confirmed, .verified, .known, .digested, .walked,
+        case .promised, .accepted, .applied, .copied, .copiedAll, .confirmed, .verified, .known, .digested, .walked,
             .recentVersionsFound,
             .tombstoneHeld:
             guard header.epoch == replica.state.membership.epoch, let index = replica.electorate.index(of: from) else {
@@ -143,6 +143,10 @@ extension PartitionMachine {
             case .found, .absent, .damaged: replica.save(register, store: &turn.store)
             }
             turn.sendWhenDurable(.accepted(sequence: register.version.sequence), to: leader, header)
+        case .apply(let sequences, let mayWait):
+            guard replica.apply(sequences, of: header.ballot, store: &turn.store) else { return }
+            turn.sendWhenDurable(.applied(sequences), to: leader, header)
+            turn.output.mayWait = mayWait
         case .copy(let key, let record):
             guard replica.storeIfNewer(key, record, store: &turn.store) else { return }
             turn.sendWhenDurable(.copied(key, record.version), to: leader, header)

@@ -34,6 +34,13 @@ public struct PartitionMachine: Sendable {
         set { replica.verifiesReads = newValue }
     }
 
+    /// Whether this node, when it leads, releases a transaction's writes with one message. All members must understand
+    /// `apply`.
+    public var sendsMarkers: Bool {
+        get { replica.sendsMarkers }
+        set { replica.sendsMarkers = newValue }
+    }
+
     /// Whether change logs pass from one leader to the next. All members must understand `predecessor`.
     public var transfersLogs: Bool {
         get { replica.logTransfer.isEnabled }

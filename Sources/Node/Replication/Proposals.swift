@@ -63,6 +63,9 @@ struct Proposals: Sendable {
 
     func isInFlight(_ key: Key) -> Bool { newest[key] != nil }
 
+    /// Whether a failover could still undo the key's newest sent proposal. It cannot undo a chosen transaction's write.
+    func isUncommitted(_ key: Key) -> Bool { newest[key].map { flights[position($0)].part != .released } ?? false }
+
     /// The last retained proposal of each key, excluding held writes. O(retained).
     var lastOfEachKey: [Key: UInt64] {
         var last: [Key: UInt64] = [:]
@@ -137,14 +140,16 @@ struct Proposals: Sendable {
     }
 
     /// Trims chosen proposals before `limit` from the front. A proposal that some members have not acknowledged is
-    /// trimmed only while more than `maximumTail` are retained.
+    /// trimmed only while more than `maximumTail` are retained, or 16 times as many if it was sent after `recently`:
+    /// under load, the slower follower is that far behind without needing a repair.
     /// - Returns: the next such proposal's key and the members that need repair. Call again until the result is `nil`.
     mutating func trim(
-        before limit: UInt64, everyone: Electorate.Set, maximumTail: Int
+        before limit: UInt64, everyone: Electorate.Set, maximumTail: Int, recently: UInt64 = .max
     ) -> (key: Key, missing: Electorate.Set)? {
         while head < flights.count, flights[head].isChosen, firstSequence + UInt64(head) < limit {
             let missing = everyone & ~flights[head].acks
-            guard missing == 0 || flights.count - head > maximumTail else { break }
+            let tail: Int = flights[head].sentAt > recently ? 16 * maximumTail : maximumTail
+            guard missing == 0 || flights.count - head > tail else { break }
             head += 1
             if missing != 0 { return (flights[head - 1].key, missing) }
         }

@@ -20,11 +20,18 @@ struct RangeSums: Sendable {
         enum State { case trusted, provisional, corrupt }
 
         /// The inclusive upper bound; `nil` for the last range.
-        var last: Key?
+        let last: Key?
+        /// A copy of its beginning, so that a search does not have to fetch a key from memory at every step.
+        let head: KeyHead
         var sum: UInt64
         /// An estimate that sizes scans.
         var count: Int
-        var state = State.trusted
+        var state: State
+
+        init(last: Key?, sum: UInt64, count: Int, state: State = .trusted) {
+            (self.last, self.sum, self.count, self.state) = (last, sum, count, state)
+            head = KeyHead(last?.bytes ?? [])
+        }
     }
 
     private var spans: [Span]
@@ -166,9 +173,12 @@ struct RangeSums: Sendable {
 
     private func index(containing key: Key) -> Int {
         var (low, high) = (0, spans.count - 1)
+        let head = KeyHead(key.bytes)
         while low < high {
+            // The last range, which has no bound, is never in the middle.
             let middle = (low + high) / 2
-            if let last = spans[middle].last, last < key { low = middle + 1 } else { high = middle }
+            let isBefore: Bool = spans[middle].head.precedes(head) ?? spans[middle].last.map { $0 < key } ?? false
+            if isBefore { low = middle + 1 } else { high = middle }
         }
         return low
     }

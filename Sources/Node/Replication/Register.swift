@@ -1,4 +1,4 @@
-internal import KVProtocols
+package import KVProtocols
 
 extension Register {
     /// Whether the transport may send a promise with this register after later messages.
@@ -13,4 +13,27 @@ extension Key {
     static let nextTick = Key(unchecked: [0])
 
     var isRegister: Bool { bytes.isEmpty }
+}
+
+extension Register {
+    /// The listed writes with these sequence numbers of the ballot; `nil` unless there is one for each.
+    /// O(log entries + writes of the entries that they are in).
+    package func writes(_ sequences: Range<UInt64>, of ballot: Ballot) -> [KeyRecord]? {
+        var (index, end): (Int, Int) = (0, entries.count)
+        while index < end {
+            let middle: Int = (index + end) / 2
+            let last: UInt64 = entries[middle].writes.last?.record.version.sequence ?? 0
+            if last < sequences.lowerBound { index = middle + 1 } else { end = middle }
+        }
+        var (found, next): ([KeyRecord], UInt64) = ([], sequences.lowerBound)
+        for entry in entries[index...] {
+            guard next < sequences.upperBound else { break }
+            for write in entry.writes where sequences.contains(write.record.version.sequence) {
+                guard write.record.version == Version(ballot: ballot, sequence: next) else { return nil }
+                found.append(write)
+                next += 1
+            }
+        }
+        return next == sequences.upperBound ? found : nil
+    }
 }

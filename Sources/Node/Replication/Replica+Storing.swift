@@ -61,6 +61,14 @@ extension Replica {
         }
     }
 
+    /// Stores these writes of the register like `storeIfNewer`. Returns whether this node's vote counts for each.
+    mutating func apply(_ sequences: Range<UInt64>, of ballot: Ballot, store: inout some ReplicaStore) -> Bool {
+        guard let writes = store.register.value?.writes(sequences, of: ballot) else { return false }
+        var holdsAll: Bool = true
+        for write in writes where !storeIfNewer(write.key, write.record, store: &store) { holdsAll = false }
+        return holdsAll
+    }
+
     mutating func save(_ register: Register, store: inout some ReplicaStore) {
         recent.forget(upTo: register.version)
         store.save(register)

@@ -18,6 +18,7 @@ struct Replica: Sendable {
     /// Empty unless this node leads, and kept here for the same reason.
     var backups = BackupScans()
     var verifiesReads = false
+    var sendsMarkers: Bool = false
     /// The number of claims whose versions differed from this replica's although the digests agreed.
     var mismatches: UInt64 = 0
     /// The peers whose connection closed, in ascending order.

@@ -9,8 +9,9 @@ struct Waiting: Sendable {
     var round: UInt64?
     /// A barrier waits for all proposals up to this one.
     var upTo: UInt64 = 0
-    /// The round for which the versions of its keys were claimed; 0 before that.
+    /// The first round for which versions of its keys were claimed; 0 before that.
     var claimedIn: UInt64 = 0
+    var claimedKeys: Int = 0
 }
 
 /// The client operations that a leader has neither answered nor proposed.

@@ -1,3 +1,6 @@
+internal import KVProtocols
+internal import KVReplication
+
 /// The messages that are sent in pieces, one after another. On a slow link each takes longer than any resend timer, so
 /// repetitions and superseded messages are left out.
 struct LargeMessageQueue: Sendable {
@@ -19,6 +22,18 @@ struct LargeMessageQueue: Sendable {
     func has(_ identity: MessageIdentity) -> Bool {
         inTransit?.identity == identity || waiting.contains { $0.identity == identity }
             || sent.contains { $0.identity == identity }
+    }
+
+    /// Whether the message refers to a register that is waiting or in transit, and so must not overtake it.
+    func isNeeded(by message: PeerMessage) -> Bool {
+        guard !isEmpty, case .machine(let partition, let header, .apply(let sequences, _)) = message else {
+            return false
+        }
+        let listsWrites: (QueuedMessage) -> Bool = { queued in
+            guard case .machine(partition, _, .register(let register)) = queued.message else { return false }
+            return register.version >= Version(ballot: header.ballot, sequence: sequences.upperBound)
+        }
+        return inTransit.map(listsWrites) == true || waiting.contains(where: listsWrites)
     }
 
     /// Removes the waiting messages that this one makes unnecessary.

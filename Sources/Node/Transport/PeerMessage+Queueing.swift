@@ -50,6 +50,7 @@ extension PeerMessage {
         case .machine(_, _, let message):
             switch message {
             case .preVote, .preVoteGranted, .prepare, .promised, .confirm, .confirmed, .verify, .verified, .accepted,
+                .applied,
                 .wishToLead, .handOver, .resigned, .install, .rejected:
                 true
             default: false

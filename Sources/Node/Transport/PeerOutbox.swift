@@ -70,7 +70,8 @@ final class PeerOutbox: Sendable {
     private func append(_ message: PeerMessage, to state: inout State) -> Bool {
         let queued = QueuedMessage(message: message, cost: PeerOutbox.cost(of: message), identity: message.identity)
         if let identity = queued.identity { state.large.remove(supersededBy: identity) }
-        if queued.cost >= (message.isForElection ? Self.largeElectionLength : Self.largeLength) {
+        let isLarge: Bool = queued.cost >= (message.isForElection ? Self.largeElectionLength : Self.largeLength)
+        if isLarge || state.large.isNeeded(by: message) {
             if let identity = queued.identity, state.large.has(identity) { return true }
             guard queued.cost <= PeerCodec.maximumFrameLength,
                 state.large.isEmpty || state.large.bytes + queued.cost <= maximumLargeBytes

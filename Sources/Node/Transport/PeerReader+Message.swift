@@ -49,6 +49,8 @@ extension PeerReader {
             let record = try record()
             return record.isIntact(for: key) ? .accept(key, record) : nil
         case .accepted: return .accepted(sequence: try number(UInt64.self))
+        case .apply: return .apply(try sequences(), mayWait: try flag())
+        case .applied: return .applied(try sequences())
         case .confirm: return .confirm(round: try number(UInt64.self))
         case .confirmed: return .confirmed(round: try number(UInt64.self))
         case .verify:
@@ -125,7 +127,7 @@ extension PeerReader {
         case .installSized: return .install(try sizedMembership())
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
-            .known,
+            .known, .apply, .applied,
             .journalQuery, .journalRemembered, .journalReached,
             .requestBackup, .replyBackup, .requestVersionFloor,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
@@ -133,6 +135,12 @@ extension PeerReader {
             .replyReplica, .replyChanges, .replyChangesTogether:
             throw .unknownTag(.message, tag.rawValue)
         }
+    }
+
+    private mutating func sequences() throws(PeerCodecError) -> Range<UInt64> {
+        let (first, end): (UInt64, UInt64) = (try number(UInt64.self), try number(UInt64.self))
+        guard first < end else { throw .malformed(.message) }
+        return first..<end
     }
 
     /// `nil` when a record in it does not match its checksum.

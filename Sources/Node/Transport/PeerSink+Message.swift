@@ -41,6 +41,15 @@ extension PeerSink {
         case .accepted(let sequence):
             start(.accepted, partition, header)
             put(sequence)
+        case .apply(let sequences, let mayWait):
+            start(.apply, partition, header)
+            put(sequences.lowerBound)
+            put(sequences.upperBound)
+            put(mayWait)
+        case .applied(let sequences):
+            start(.applied, partition, header)
+            put(sequences.lowerBound)
+            put(sequences.upperBound)
         case .confirm(let round):
             start(.confirm, partition, header)
             put(round)
@@ -89,7 +98,7 @@ extension PeerSink {
     private mutating func putRare(_ partition: PartitionID, _ header: Header, _ message: Message) {
         switch message {
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
-            .known:
+            .known, .apply, .applied:
             break
         case .preVote(let membership, let polite):
             start(membership.isSized ? .preVoteSized : .preVote, partition, header)

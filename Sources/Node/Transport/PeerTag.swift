@@ -40,6 +40,9 @@ enum PeerTag: UInt8 {
     case verify = 34
     case verified = 35
     case predecessor = 40
+    // Level 9.
+    case apply = 41
+    case applied = 42
 
     case requestOperation = 64
     case requestList = 65

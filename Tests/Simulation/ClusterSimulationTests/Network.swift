@@ -154,11 +154,14 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         case .machine(let partition, let header, let message):
             time.hash.add(message)
             switch message {
-            case .preVoteGranted, .prepare, .promised, .accepted, .confirmed, .verified: hasVoted = true
+            case .preVoteGranted, .prepare, .promised, .accepted, .applied, .confirmed, .verified: hasVoted = true
             default: break
             }
             if case .accept(_, let record) = message, let value = record.value {
                 network.proposedValues.insert(value)
+            }
+            if case .register(let register) = message {
+                network.proposedValues.formUnion(register.entries.flatMap(\.writes).compactMap(\.record.value))
             }
             return time.trace("  \(identity.node)>\(node) p\(partition) \(Words.text(header)) \(Words.text(message))")
         case .request(_, .operation): time.count(.forwards)

@@ -42,6 +42,8 @@ final class NodeHost: @unchecked Sendable {
             heartbeatMilliseconds: Scenario.heartbeatMilliseconds, version: "simulated")
         // With one key per range, a backup takes several steps.
         if scenario.keys.count > 10 { settings.machine.rangeKeys = 1 }
+        // Transactions of three keys then count as large.
+        if scenario.keys.count != 10 { settings.machine.claimKeys = 1 }
         settings.verifiesReads = scenario.verifiesReads
         settings.isolatesZones = scenario.profile == .zones
         if scenario.controlNames.contains(name) { settings.controlAddress = "\(advertised):3" }

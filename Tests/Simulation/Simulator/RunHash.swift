@@ -60,6 +60,8 @@ struct RunHash {
             if let register = register.value { add(register) }
         case .register(let register): add(register)
         case .accept(let key, let record): add(5, key, record)
+        case .apply(let sequences, _): add(41, sequences.lowerBound, sequences.upperBound)
+        case .applied(let sequences): add(42, sequences.lowerBound, sequences.upperBound)
         case .accepted(let sequence): add(6, sequence)
         case .copy(let key, let record): add(7, key, record)
         case .copied(let key, let version): add(8, key, version)

@@ -11,6 +11,8 @@ enum Words {
         case .promised(_, let register): "promised\(register.value.map { ", register \(text($0))" } ?? "")"
         case .accept(let key, let record): "accept(\(key) = \(text(record)))"
         case .register(let register): "register(\(text(register)))"
+        case .apply(let sequences, _): "apply(\(sequences))"
+        case .applied(let sequences): "applied(\(sequences))"
         case .accepted(let sequence): "accepted(\(sequence))"
         case .copy(let key, let record): "copy(\(key) = \(text(record)))"
         case .copied(let key, let version): "copied(\(key) \(version))"

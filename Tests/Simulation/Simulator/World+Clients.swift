@@ -135,7 +135,7 @@ extension World {
         case .value(let record):
             report.figures.answered += 1
             remember(record.version, operation.key)
-            checkDurable(record.version, operation.key, leader: node, state)
+            checkDurable(record.version, operation.key, leader: node, state, countsRegisters: true)
             if let key = operation.key, !record.isIntact(for: key) {
                 violation(.digests, "#\(reply.id) showed a damaged record of \(key)")
             }
@@ -185,7 +185,11 @@ extension World {
 
     /// Checks that an acknowledged or shown record, or a newer one, is on the disks of a write quorum of every member
     /// set in force. A member that knows more than the leader may have gone further.
-    func checkDurable(_ version: Version, _ key: Key?, leader: NodeID, _ state: PartitionState) {
+    /// - Parameter countsRegisters: a read may show the write of a chosen transaction, which is on the disks of a write
+    ///   quorum in their registers.
+    func checkDurable(
+        _ version: Version, _ key: Key?, leader: NodeID, _ state: PartitionState, countsRegisters: Bool = false
+    ) {
         guard let key else { return }
         func holds(_ node: NodeID) -> Bool {
             let member = self.node(node)
@@ -194,6 +198,8 @@ extension World {
             {
                 return true
             }
+            let listed = countsRegisters ? member.turn.store.disk.register?.entries.flatMap(\.writes) ?? [] : []
+            if listed.contains(where: { $0.key == key && $0.record.version >= version }) { return true }
             guard let held = member.turn.store.disk.slots[key]?.record.version else {
                 return member.turn.store.disk.state.purgeEpoch > state.purgeEpoch
             }

@@ -8,10 +8,11 @@ final class SimulatedProcess {
     /// than its steps.
     private(set) var leadingBallot: Ballot?
 
-    init(_ machine: PartitionMachine, verifiesReads: Bool, transfersLogs: Bool) {
+    init(_ machine: PartitionMachine, verifiesReads: Bool, transfersLogs: Bool, sendsMarkers: Bool) {
         self.machine = machine
         self.machine.verifiesReads = verifiesReads
         self.machine.transfersLogs = transfersLogs
+        self.machine.sendsMarkers = sendsMarkers
     }
 
     func step(_ input: Input, in turn: inout Turn<SimulatedStore>) {
@@ -99,7 +100,7 @@ extension World {
                 seed: seed &* 1_000_003 &+ UInt64(id.rawValue) &* 8_191 &+ UInt64(node.boot), now: node.clock(now),
                 store: node.turn.store),
             verifiesReads: [.corruption, .controller].contains(options.weather) || seed % 4 != 0,
-            transfersLogs: seed % 2 != 0)
+            transfersLogs: seed % 2 != 0, sendsMarkers: seed % 3 != 0)
         note("\(id) starts")
         queue.schedule(.tick(id, boot: node.boot), at: now + random.below(50_000))
         if node.fullUntil > now { tellOfFullDisk(id) }

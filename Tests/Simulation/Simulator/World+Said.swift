@@ -15,6 +15,12 @@ extension World {
         case .known(_, let key, let record?): checkHeld(key, record.version, by: node)
         case .copied(let key, let version): checkHeld(key, version, by: node)
         case .copyAll(let round, let records): copiedTogether[outgoing.header.ballot, default: [:]][round] = records
+        case .register(let register):
+            listedWrites.merge(register.entries.flatMap(\.writes).map { ($0.record.version, $0.key) }) { $1 }
+        case .applied(let sequences):
+            for version in sequences.map({ Version(ballot: outgoing.header.ballot, sequence: $0) }) {
+                if let key = listedWrites[version] { checkHeld(key, version, by: node) }
+            }
         case .copiedAll(let round):
             for entry in copiedTogether[outgoing.header.ballot]?[round] ?? [] {
                 checkHeld(entry.key, entry.record.version, by: node)

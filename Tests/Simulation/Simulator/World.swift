@@ -41,6 +41,8 @@ final class World {
     var leaders: [Ballot: (node: NodeID, boot: Int)] = [:]
     /// What leaders sent together, as they said it last: confirmed it is as a whole.
     var copiedTogether: [Ballot: [UInt64: [KeyRecord]]] = [:]
+    /// The key of each write that a register has listed.
+    var listedWrites: [Version: Key] = [:]
     /// How many changes watchers have heard of each transaction.
     var toldTransactions: [Version: Int] = [:]
     var damagedNode: NodeID?
@@ -185,7 +187,7 @@ extension Message {
     /// Whether a full disk has no place for it.
     var bringsRecord: Bool {
         switch self {
-        case .accept, .register, .copy, .copyAll: true
+        case .accept, .register, .apply, .copy, .copyAll: true
         default: false
         }
     }

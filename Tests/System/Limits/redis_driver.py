@@ -7,7 +7,8 @@ import select
 import time
 
 from cases import BEYOND, EITHER, IN_A_CROWD, LEGAL, PATIENCE, Outcome, Result, Step, concurrently
-from harness import resp
+from harness import http, resp
+from harness.waiting import eventually
 from redis_cases import CASES, CROWDED, DATA, constants
 
 FIRST_NUMBER = 1_000_000
@@ -116,6 +117,7 @@ class RedisDriver:
 
     def __init__(self, cluster, sizes):
         self._sizes, self._loaded = sizes, set()
+        self._http_addresses = [cluster.http[name] for name in cluster.nodes]
         self._encoder = Encoder(sizes | constants(sizes))
         self._addresses = [cluster.redis(name) for name in (*cluster.followers(), cluster.leader())]
 
@@ -129,6 +131,8 @@ class RedisDriver:
     def _step(self, request, allowed, clients):
         needed = self._prepare(request)
         pipeline = self._pipeline(self._encoder.encode(request.lstrip("!? ")))
+        if allowed is LEGAL:
+            eventually(self._has_room, "the write buffers have room", PATIENCE)
         results = concurrently(clients, lambda number: send(self._addresses[number % len(self._addresses)], pipeline))
         if re.search("FLUSH(DB|ALL)", request):
             self._loaded.clear()
@@ -136,6 +140,11 @@ class RedisDriver:
             # Only the rejection would have kept the data unchanged.
             self._loaded -= needed
         return Step(request if clients == 1 else f"{clients} clients: {request}", allowed, results)
+
+    def _has_room(self):
+        """A legal request must be served, but not while earlier cases have filled a slow backend's write buffer."""
+        texts = [http.request(address, "GET", "/metrics")[2] for address in self._http_addresses]
+        return all(int(re.search(rb"^kv_overlay_bytes (\d+)$", text, re.M)[1]) < 64 << 20 for text in texts)
 
     @staticmethod
     def _pipeline(encoded):

@@ -20,6 +20,19 @@ import Testing
         #expect(listener.batches.count > 10 && listener.client.isIdle)
     }
 
+    @Test func anOverloadedLeaderGetsNoAttemptThatWouldEndUncertain() {
+        let listener = partition.addListener()
+        listener.fate = .answered(.refused(.overloaded))
+        let result = listener.start("INCR a")
+        partition.run(for: FakeListener.timeout * 7 / 8 - 20)
+        #expect(result.text == nil)
+        partition.run(for: 40)
+        // A further attempt would not be answered in time.
+        listener.fate = .delayed
+        partition.run(for: FakeListener.timeout)
+        #expect(result.text == "unavailable")
+    }
+
     @Test(arguments: [.refused(.electing), .refused(.full), .unsupported] as [ApplicationReply])
     func aRejectionAfterAnUnknownOutcomeIsUncertain(reply: ApplicationReply) {
         let listener = partition.addListener()

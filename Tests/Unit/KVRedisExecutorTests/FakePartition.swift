@@ -24,6 +24,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     private(set) var listings = 0
     /// Records that change just before each transaction that names them, as if by a write over HTTP.
     var volatileKeys: Set<Key> = []
+    var comparedKeys: Set<Key> = []
     /// Offloaded work waits until this is cleared.
     var isWorkerStalled = false
     private(set) var heldWall: UInt64?
@@ -87,6 +88,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
         for case .put(let key, let value, _, _) in transaction.then where isFull {
             guard acceptsReclaimNotes, ReclaimNote.matches(key, value) else { return .refused(.full) }
         }
+        comparedKeys.formUnion(transaction.tests.map(\.key))
         for key in transaction.keys where volatileKeys.contains(key) { store([49], at: key) }
         let wall = heldWall ?? wall
         for key in transaction.keys where (1...wall).contains(records[key]?.expiresAt ?? 0) { records[key] = nil }

@@ -57,6 +57,17 @@ import Testing
         }
     }
 
+    @Test func `a marker does not overtake the large register of its partition`() {
+        let large = message(.register(register(2, bytes: 1 << 20)))
+        _ = outbox.append([
+            large, message(.apply(1..<2, mayWait: false)), message(.apply(1..<2, mayWait: false), partition: 2),
+        ])
+        // This one belongs to a later register.
+        _ = outbox.append([message(.apply(3..<4, mayWait: false))])
+        #expect(takeFrame().map(\.flow) == [.partition(PartitionID(2)), .partition(PartitionID(1))])
+        #expect(takeLarge() == [large.identity, nil])
+    }
+
     @Test func `a burst delays neither heartbeats nor other partitions, and keeps its order`() {
         #expect(outbox.append((1...300).map { accept($0) }).dropped == 0)
         #expect(outbox.append([accept(1_000, partition: 2), confirm(7)]).dropped == 0)

@@ -29,7 +29,8 @@ struct RandomMessages {
 
     private mutating func basicCases() -> [PeerMessage] {
         let hasTransactions = level >= ClusterLevel.transactions
-        return (0..<(level >= ClusterLevel.verification ? 33 : hasTransactions ? 31 : 28)).map {
+        let kinds = level >= ClusterLevel.applyMarkers ? 35 : level >= ClusterLevel.verification ? 33 : 31
+        return (0..<(hasTransactions ? kinds : 28)).map {
             .machine(partition(), header(), message($0))
         }
             + (0..<(level < ClusterLevel.detours ? 8 : hasTransactions ? 10 : 9)).map {
@@ -125,6 +126,8 @@ struct RandomMessages {
             let keys = (0..<number(below: 5)).map { _ in self.key() }
             return .verify(round: word(), VersionClaim(keys: keys, buckets: word(), versions: word()))
         case 32: return .verified(round: word())
+        case 33: return .apply(word() / 4..<word() / 2 + .max / 2, mayWait: flag())
+        case 34: return .applied(word() / 4..<word() / 2 + .max / 2)
         default:
             return .rejected(
                 Rejection(

@@ -104,6 +104,12 @@ final class DiskState {
         return true
     }
 
+    /// Whether `isTooFull` is false for each of the records, and for all together.
+    func hasRoom(for writes: [KeyRecord]) -> Bool {
+        !storage.isFarOverLimit && !storage.isDamaged && !storage.takesDeletesOnly && !storage.isFarAheadOfFreeSpace
+            && storage.hasSpace(for: writes.reduce(0) { $0 + max(1, $1.record.value?.count ?? 0) })
+    }
+
     /// Whether to store a message although `isTooFull`, because the nodes with space are no write quorum.
     ///
     /// The leader then admits no new values, so this one was in flight or left by an earlier leader. Until it is

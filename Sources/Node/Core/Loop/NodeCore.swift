@@ -105,7 +105,7 @@ final class NodeCore {
         advanceApplications()
         system.endTurn()
         requests.tellWatches()
-        context.storage.commit()
+        replicas.commit()
         peers.flush()
     }
 
@@ -245,6 +245,7 @@ final class NodeCore {
             system.receive(message, header, from: node)
         case .machine(let partition, let header, let message):
             if case .accept = message { operations.noteClientTraffic() }
+            if case .apply = message { operations.noteClientTraffic() }
             inbox.receive(message, header, in: partition, from: node)
         case .request(let id, let request):
             requests.serve(request, id: id, from: node)

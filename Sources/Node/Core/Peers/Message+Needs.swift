@@ -48,7 +48,7 @@ extension Message {
     /// Whether clients wait for the message, and it loses nothing by overtaking earlier ones.
     var isAcknowledgement: Bool {
         switch self {
-        case .accepted, .confirmed, .verified: true
+        case .accepted, .applied, .confirmed, .verified: true
         default: false
         }
     }

@@ -88,6 +88,14 @@ final class PeerInbox {
     private func deliver(_ message: Message, _ header: Header, in partition: PartitionID, from node: NodeID) {
         guard cluster.refusal == nil else { return }
         if let level = message.storedLevel, !cluster.mayStore(level: level) { return }
+        if case .apply(let sequences, _) = message,
+            let writes = replicas[partition]?.store.register.value?.writes(sequences, of: header.ballot),
+            context.prefetcher.isSlow || !disk.hasRoom(for: writes)
+        {
+            // Separately, each write gets its own prefetch, and deletes fit on a full disk.
+            for write in writes { receive(.accept(write.key, write.record), header, in: partition, from: node) }
+            return
+        }
         guard
             !disk.isTooFull(for: message)
                 || disk.makesException(for: message, in: replicas[partition]?.machine.state.membership)

@@ -34,6 +34,7 @@ final class Replicas {
     private var touched: [Int] = []
     private var isTouched: [Bool]
     private var gate = DurabilityGate()
+    private var syncDelay = SyncDelay()
     /// Messages from this node to itself, delivered within the same turn.
     private var loopback: [(PartitionID, Outgoing)] = []
     /// Steps that skipped a slow read, and continue when it has finished.
@@ -75,6 +76,7 @@ final class Replicas {
         stepAll(.policy(map.unsizedPolicy))
         for replica in all { replica.verifyReads(verifiesReads) }
         for replica in all { replica.transferLogs(transfersLogs) }
+        for replica in all { replica.sendMarkers(sendsMarkers) }
         unmetDeadline = context.now + Self.meetingMilliseconds
         for (partition, membership) in zip(partitions, map.partitions)
         where self[partition] != nil || membership.contains(cluster.me) {
@@ -124,6 +126,7 @@ final class Replicas {
 
     private var verifiesReads: Bool { context.settings.verifiesReads && cluster.level >= ClusterLevel.verification }
     private var transfersLogs: Bool { cluster.level >= ClusterLevel.watchContinuity }
+    private var sendsMarkers: Bool { cluster.level >= ClusterLevel.applyMarkers }
 
     private var unconnectedPeers: [NodeID] {
         (cluster.map?.nodes ?? []).map(\.id).filter { $0 != cluster.me && !peers.connected.contains($0) }
@@ -142,6 +145,7 @@ final class Replicas {
         machine.fence = cluster.fence
         machine.verifiesReads = verifiesReads
         machine.transfersLogs = transfersLogs
+        machine.sendsMarkers = sendsMarkers
         let replica = Replica(machine: machine, store: store)
         slots[index] = replica
         observers.status(replica)
@@ -198,11 +202,13 @@ final class Replicas {
 
     private func run(_ replica: Replica, _ input: Input) {
         guard context.storage.failure == nil else { return }
+        let before: UInt64 = context.storage.appended
         replica.step(input, now: context.now, into: &output)
         let partition = replica.partition
         for outgoing in output.now { dispatch(outgoing, of: partition) }
         if !output.afterPersist.isEmpty {
             let position = context.storage.appended
+            syncDelay.note(output, stagedAfter: before, upTo: position, now: context.now)
             for outgoing in output.afterPersist {
                 gate.hold(
                     .init(position: position, partition: partition, outgoing: outgoing),
@@ -245,6 +251,11 @@ final class Replicas {
     }
 
     // MARK: Durability
+
+    /// Passes the staged entries to the journal, unless all of them may wait for a later sync.
+    func commit() {
+        if syncDelay.isDue(appended: context.storage.appended, now: context.now) { context.storage.commit() }
+    }
 
     /// Calls `completion` once everything staged so far is durable; with `false` if the wait is cancelled.
     func whenDurable(_ completion: @escaping @Sendable (Bool) -> Void) {

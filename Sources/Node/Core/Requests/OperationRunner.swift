@@ -22,6 +22,7 @@ final class OperationRunner {
     private let disk: DiskState
     private var router: Router
     private var prefetch = OperationPrefetch()
+    private var largePrefetch: LargePrefetch
     /// The keys from the expiry queue that are being deleted.
     private var expiring: Set<Key> = []
     /// Those from the search are counted separately, so that its backlog does not delay the queue.
@@ -36,6 +37,7 @@ final class OperationRunner {
     init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, disk: DiskState) {
         (self.context, self.cluster, self.peers, self.replicas, self.disk) = (context, cluster, peers, replicas, disk)
         router = Router(partitions: context.settings.partitions)
+        largePrefetch = LargePrefetch(partKeys: context.settings.machine.claimKeys)
     }
 
     var count: Int { router.count }
@@ -75,18 +77,24 @@ final class OperationRunner {
     }
 
     func resumePrefetched() {
-        guard !prefetch.isEmpty else { return }
-        for id in prefetch.takeReady() {
-            guard let pending = router[id] else { continue }
-            if hasLostBallot(pending) {
-                finish(id, .refused(.notLeader(leader: nil)))
-                continue
-            }
-            // The write buffer or the disk may have filled up during the wait.
-            if pending.operation.isWrite, !admitWrite(id, pending.operation, in: pending.partition) { continue }
-            router.note(id, isPrefetching: false)
-            replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: wall(for: id)))
+        if !prefetch.isEmpty { prefetch.takeReady().forEach(resume) }
+        advanceLargePrefetch()
+    }
+
+    private func advanceLargePrefetch() {
+        guard !largePrefetch.isIdle else { return }
+        if let id = largePrefetch.advance(storage: context.storage, now: now, isPending: { router[$0] != nil }) {
+            resume(id)
         }
+    }
+
+    private func resume(_ id: UInt64) {
+        guard let pending = router[id] else { return }
+        if hasLostBallot(pending) { return finish(id, .refused(.notLeader(leader: nil))) }
+        // The write buffer or the disk may have filled up during the wait.
+        if pending.operation.isWrite, !admitWrite(id, pending.operation, in: pending.partition) { return }
+        router.note(id, isPrefetching: false)
+        replicas.step(pending.partition, .operation(id: id, pending.operation, wallMilliseconds: wall(for: id)))
     }
 
     private func admission() -> Refusal? {
@@ -136,6 +144,10 @@ final class OperationRunner {
     private func runHere(_ id: UInt64, _ operation: Operation, in partition: PartitionID) {
         guard let replica = replicas[partition] else { return finish(id, .refused(.notLeader(leader: nil))) }
         if operation.isWrite, !admitWrite(id, operation, in: partition) { return }
+        if largePrefetch.defers(id, operation, in: partition, isBackingUp: replica.machine.activeBackups > 0) {
+            router.note(id, isPrefetching: true)
+            return advanceLargePrefetch()
+        }
         if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
             if context.prefetcher.isBacklogged(.client) { return finish(id, .refused(.overloaded)) }
             let isBackingUp = replica.machine.activeBackups > 0
@@ -282,7 +294,8 @@ final class OperationRunner {
 
     /// The violated invariants at the end of a turn.
     func checkInvariants() -> [String] {
-        let isQueued = router.ids { $0.stage == .prefetching } == prefetch.ids.filter { router[$0] != nil }.sorted()
+        let queued: [UInt64] = (prefetch.ids + largePrefetch.ids).filter { router[$0] != nil }.sorted()
+        let isQueued = router.ids { $0.stage == .prefetching } == queued
         return router.checkInvariants(in: self) + prefetch.checkInvariants()
             + (isQueued ? [] : ["the prefetching operations differ from the queue"])
     }

@@ -13,6 +13,9 @@ package final class Keyspace {
     package var reclaimsImmediately = false
     /// Whether a full disk also accepts reclaim tasks and the root, which makes `UnrecordedGarbage` unnecessary.
     package var storesTasksOnFullDisk = false
+    /// Whether the leader's replica has every committed record. A write that replaces a plain string or nothing then
+    /// needs no comparison: at worst, a corrupt backend hides a collection, whose pages are not reclaimed.
+    package var allowsBlindWrites: Bool = false
     /// The trees that become garbage if this group commit succeeds.
     package var unrecordedGarbage = UnrecordedGarbage()
     /// When the first of the reclaim tasks that were written is due, in milliseconds since 1970.
@@ -51,7 +54,8 @@ package final class Keyspace {
     package func put(_ key: Bytes, _ entry: Entry, in database: Int) throws {
         let (name, isCut) = try name(of: key, in: database)
         if entry.type == .string { try checkLength(entry.payload.count) }
-        let old = try head(at: name)
+        let isBlind: Bool = try allowsBlindWrites && records.peek(name).map { Envelope.isPresent(in: $0.bytes) } != true
+        let old = isBlind ? nil : try head(at: name)
         var entry = entry
         entry.expiryTask = entry.expiresAt
         let isEmpty = entry.count == 0 && entry.type != .string && entry.type != .stream

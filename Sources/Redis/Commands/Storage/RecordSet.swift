@@ -83,6 +83,9 @@ package final class RecordSet {
         return nil
     }
 
+    /// Reads a record that no reply depends on, without comparing it.
+    func peek(_ key: Key) throws -> Value? { slots[try load(key)].value }
+
     /// The version of the record before this group commit; `nil` if it was absent.
     package func version(of key: Key) throws -> Version? {
         let index = try load(key)

@@ -53,6 +53,9 @@ final class Lane {
     private var attempt = Attempt()
     /// Since when no attempt has been answered; `nil` if the last one was.
     private var failingSince: UInt64?
+    /// While the leader is overloaded: the time that a write needs for another attempt. With less, it would probably be
+    /// in flight at its deadline, and end with an unknown outcome instead of a rejection.
+    private var margin: UInt64 = 0
     /// The client that has used up the last batch.
     private var heavyClient: (client: ClientIdentity, wasSlow: Bool)?
     private var lastNumber: UInt64 = 0
@@ -92,7 +95,8 @@ final class Lane {
         checkedAt = now
         // Reads keep waiting for their turn at a leader that works.
         let isPatient = !isForWrites && now < (failingSince ?? now) + courier.settings.timeout
-        let isOverdue: (Submission) -> Bool = { now >= (isPatient ? $0.finalDeadline : $0.deadline) }
+        let isOverdue: (Submission) -> Bool = { [margin] in now + margin >= (isPatient ? $0.finalDeadline : $0.deadline)
+        }
         let overdue = queue.filter(isOverdue)
         queue.removeAll { isOverdue($0) || !$0.isOpen }
         for submission in overdue { submission.finish(.failed(.unavailable)) }
@@ -174,6 +178,9 @@ final class Lane {
     private func receive(_ reply: ApplicationReply) {
         guard let current = flight.take() else { return }
         defer { courier.host.schedule(after: 0) }
+        let (took, timeout): (UInt64, UInt64) = (courier.host.now - attempt.startedAt, courier.settings.timeout)
+        let isOverloaded: Bool = isForWrites && reply == .refused(.overloaded)
+        margin = isOverloaded ? min(max(margin, 3 * took, timeout / 8), timeout / 2) : 0
         if case .response = reply { failingSince = nil } else { failingSince = failingSince ?? courier.host.now }
         switch reply {
         case .response(let bytes):
@@ -194,7 +201,8 @@ final class Lane {
             for submission in current.submissions { submission.finish(.failed(.unsupported)) }
         case .refused:
             queue.insert(contentsOf: current.submissions, at: 0)
-            pausedUntil = courier.host.now + Self.retryPause
+            // The leader runs a batch before it rejects it, which takes CPU time from the flush that it waits for.
+            pausedUntil = courier.host.now + max(Self.retryPause, isOverloaded ? min(took, margin / 4) : 0)
         }
     }
 

@@ -141,6 +141,7 @@ final class Executor {
         let source = WatchedSource(LeaderSource(host.reader, scans: scans))
         let records = RecordSet(source: source, now: host.wall, limits: limits)
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
+        keyspace.allowsBlindWrites = incompleteSince == nil
         keyspace.storesTasksOnFullDisk = longWorkHost?.acceptsReclaimNotes == true
         return (keyspace, source)
     }

@@ -1,0 +1,64 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+
+/// Has the reader pool fetch the records of transactions with many keys, a part at a time. The machine reads all keys
+/// of a transaction in one step, which would block the event loop even on a fast backend.
+struct LargePrefetch {
+    private struct Job {
+        let id: UInt64
+        let partition: PartitionID
+        /// The keys to fetch, of which the first `values` need their values.
+        let keys: [Key]
+        let values: Int
+        var next: Int = 0
+    }
+
+    /// How long a fetched transaction keeps the cache for itself, in milliseconds. It is usually decided much sooner.
+    private static let longestHold: UInt64 = 5_000
+
+    private let partKeys: Int
+    private var jobs: [Job] = []
+    private var fetches: [Fetch] = []
+    /// The cache has room for the records of one transaction.
+    private var holder: (id: UInt64, until: UInt64)?
+
+    init(partKeys: Int) { self.partKeys = max(1, partKeys) }
+
+    var isIdle: Bool { jobs.isEmpty && holder == nil }
+    var ids: [UInt64] { jobs.map(\.id) }
+
+    /// Returns whether the operation is large, and was queued.
+    /// - Parameter isBackingUp: whether a backup may need the values that it replaces.
+    mutating func defers(_ id: UInt64, _ operation: Operation, in partition: PartitionID, isBackingUp: Bool) -> Bool {
+        // The holder returns here if it had to wait for a flush.
+        guard case .transaction(let transaction) = operation, transaction.keys.count > 2 * partKeys, holder?.id != id
+        else { return false }
+        let inputs: [Key] = isBackingUp ? transaction.keys : transaction.inputKeys
+        let keys: [Key] = inputs.count == transaction.keys.count ? inputs : inputs + transaction.keys
+        jobs.append(Job(id: id, partition: partition, keys: keys, values: inputs.count))
+        return true
+    }
+
+    /// Starts the next part if the last one has arrived, and returns the operation that is ready, if any.
+    /// - Parameter isPending: whether an operation still lacks its outcome.
+    mutating func advance(storage: NodeStorage, now: UInt64, isPending: (UInt64) -> Bool) -> UInt64? {
+        defer { storage.prefetcher.keepsReads = !isIdle }
+        jobs.removeAll { !isPending($0.id) }
+        if let (id, until) = holder, isPending(id), now < until { return nil }
+        holder = nil
+        while !jobs.isEmpty, fetches.reversed().allSatisfy(\.isDone) {
+            let job: Job = jobs[0]
+            guard job.next < job.keys.count else {
+                (holder, fetches) = ((job.id, now + Self.longestHold), [])
+                return jobs.removeFirst().id
+            }
+            jobs[0].next = min(job.next + partKeys, job.keys.count)
+            for index in job.next..<jobs[0].next {
+                _ = storage.prefetch(job.partition, job.keys[index], value: index < job.values, lane: .large)
+            }
+            fetches = storage.prefetcher.takeMisses()
+        }
+        return nil
+    }
+}

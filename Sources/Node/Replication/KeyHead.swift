@@ -1,0 +1,14 @@
+/// The first 32 bytes of a key, padded with zeros, as numbers that have the order of the bytes.
+struct KeyHead: Sendable {
+    private var words: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
+
+    init(_ bytes: [UInt8]) {
+        withUnsafeMutableBytes(of: &words) { head in
+            bytes.withUnsafeBytes { head.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0.prefix(head.count))) }
+        }
+        words = (words.0.bigEndian, words.1.bigEndian, words.2.bigEndian, words.3.bigEndian)
+    }
+
+    /// Whether this key comes before the other one; `nil` if their heads do not tell.
+    func precedes(_ other: KeyHead) -> Bool? { words == other.words ? nil : words < other.words }
+}

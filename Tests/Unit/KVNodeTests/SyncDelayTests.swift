@@ -1,0 +1,54 @@
+import KVProtocols
+import KVReplication
+import Testing
+
+@testable import KVNode
+@testable import KVStorage
+
+@Suite struct SyncDelayTests {
+    private func output(_ messages: Message..., mayWait: Bool = true) -> Output {
+        var output = Output()
+        let header = Header(epoch: 1, ballot: .zero, purgeEpoch: 0)
+        output.afterPersist = messages.map { Outgoing(to: NodeID(2), header: header, message: $0) }
+        output.mayWait = mayWait
+        return output
+    }
+
+    @Test func `applied writes wait four milliseconds, however many follow`() {
+        var delay = SyncDelay()
+        delay.note(output(.applied(1..<3)), stagedAfter: 0, upTo: 2, now: 100)
+        delay.note(output(.applied(3..<4)), stagedAfter: 2, upTo: 3, now: 103)
+        #expect([103, 104].map { delay.isDue(appended: 3, now: $0) } == [false, true])
+    }
+
+    @Test func `anything else is committed at once`() {
+        let others: [(Output, before: UInt64, appended: UInt64)] = [
+            (output(.applied(1..<3), mayWait: false), 0, 2),
+            (output(.applied(1..<3), .accepted(sequence: 3)), 0, 2),
+            (output(.applied(1..<3)), 1, 2),
+            (output(.applied(1..<3)), 0, 3),
+        ]
+        for (output, before, appended) in others {
+            var delay = SyncDelay()
+            delay.note(output, stagedAfter: before, upTo: 2, now: 100)
+            let isDue = delay.isDue(appended: appended, now: 100)
+            #expect(isDue)
+        }
+    }
+
+    @Test(arguments: [(ClusterLevel.applyMarkers, 10), (ClusterLevel.applyMarkers - 1, 20)] as [(Int, UInt64)])
+    func `consecutive transactions take one sync each from level 9 on`(level: Int, syncs: UInt64) throws {
+        let node = try SteppedCore(level: level)
+        // A new leader keeps a change log for the watchers that it may have inherited.
+        node.run(for: 3_500)
+        let before = node.storage.journal.figures.syncs
+        for _ in 0..<10 {
+            let outcome = node.begin(.all(.put("{t}a", bytes: 1), .put("{t}b", bytes: 1)))
+            for _ in 0..<3 { node.skip(0) }
+            #expect(outcome()?.isApplied == true)
+        }
+        #expect(node.storage.journal.figures.syncs - before == syncs)
+        node.run()
+        #expect(node.storage.durable == node.storage.appended)
+    }
+}
