@@ -7,6 +7,7 @@ struct ForwardedTarget {
     let node: String?
     /// The client's timeout for the operation.
     let timeout: Duration
+    private(set) var asksForStream: Bool = false
     /// Path and query without `node`, unless the read is local: then the node checks that it is the one meant.
     let uri: String
 
@@ -27,6 +28,7 @@ struct ForwardedTarget {
             case "node" where selectsNode && node == nil && !text.isEmpty:
                 node = text
                 continue
+            case "stream": asksForStream = true
             case "consistency": isLocal = text == "local"
             case "timeout": milliseconds = min(max(Int(text) ?? milliseconds, 0), 60_000)
             default: break

@@ -15,6 +15,8 @@ struct NodeCall: Sendable {
     private(set) var isRead: Bool
     /// Whether a batch or transaction has gets, which can make its response large.
     let hasGets: Bool
+    /// Whether the results of a batch have to be passed on as they arrive.
+    let streamsResults: Bool
     private let uri: String
     private var fields: [(name: String, value: String)]
     let body: ByteBuffer
@@ -33,6 +35,7 @@ struct NodeCall: Sendable {
         let operations = policy.listsOperations ? NodeCall.operations(in: body) : nil
         isRead = method == .get || method == .head || operations?.hasOthers == false
         hasGets = operations?.hasGets == true
+        streamsResults = operations != nil && target.asksForStream
         uri = target.uri
         self.body = body
         client = request.streamClient

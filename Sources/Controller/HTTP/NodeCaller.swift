@@ -86,7 +86,9 @@ struct NodeCaller: Sendable {
 
     /// Sends a write such that a failure shows whether it was sent. Only gets can make its response large.
     private func write(_ request: HTTPClientRequest, _ call: NodeCall) async throws -> HTTPClientResponse {
-        if call.hasGets { return try await client.stream(request, body: call.body, until: call.deadline) }
+        if call.hasGets || call.streamsResults {
+            return try await client.stream(request, body: call.body, until: call.deadline)
+        }
         let answer = try await client.sendOnce(
             HTTPClient.Request(
                 url: request.url, method: request.method, headers: request.headers,

@@ -5,53 +5,86 @@ internal import KVLimits
 internal import KVNode
 internal import KVOperations
 internal import KVProtocols
+internal import KVSecurity
 internal import KVService
 internal import NIOCore
 
 /// `POST /batch` runs many operations in one request and returns a status for each. It is not atomic: each operation
 /// stands alone. Operations on one key run in the given order, those on different keys concurrently.
-struct BatchEndpoint {
+///
+/// With `stream=true` they have no order, and a slow operation does not hold back the results of the others.
+struct BatchEndpoint: FastPath {
     let service: KeyService
     let bounds: BodyBounds
 
+    let maximumBodyLength: Int = 64 << 10
+
     func respond(_ request: RequestContext) async throws -> Response {
         try request.allow(.post)
-        let query = try QueryParameters(request.query, known: ["timeout", "node"])
-        try query.checkNode(service)
-        let timeout = try query.timeout()
-        let text = try await request.body.collect(upTo: bounds.json)
-        let items = try await LargeWork.run(bytes: text.readableBytes) { try parse(text) }
-        let answers = try await service.batch(
-            items.map(\.operation), timeout: timeout, as: request.grant, lease: request.lease)
-        let bytes = answers.reduce(0) { $0 + ($1?.outcome.valueBytes ?? 0) }
-        let body = await LargeWork.run(bytes: bytes) { Self.encode(answers, to: items, lease: request.lease) }
-        return Response(
-            status: .ok, headers: [.contentType: HTTPField.json.value], body: .inPieces(body))
-    }
-
-    private static func encode(_ answers: [Answer?], to items: [NamedOperation], lease: MemoryLease) -> ByteBuffer {
-        var json = JSONWriter(capacity: 64 + items.count * 128)
-        json.beginObject()
-        json.name("results")
-        json.beginArray()
-        for (item, answer) in zip(items, answers) {
-            let length = json.count
-            json.result(of: item) { () throws(Problem) in
-                guard let answer else { throw BatchEndpoint.answerFull }
-                // Escapes may have made the earlier values longer than their reservation.
-                if case .value = answer.outcome { try lease.require(length + answer.outcome.valueBytes) }
-                return answer
+        let options: Options = try Options(request.query, service)
+        let body: ByteBuffer = try await request.body.collect(upTo: bounds.json)
+        return try await withCheckedContinuation { continuation in
+            let (grant, lease, loop) = (request.grant, request.lease, request.loop)
+            LargeWork.start(bytes: body.readableBytes) {
+                run(options, body, grant, lease, on: loop) { continuation.resume(returning: $0) }
             }
-        }
-        json.endArray()
-        json.endObject()
-        return json.finish()
+        }.get().response
     }
 
-    private static let answerFull = Problem(
-        .contentTooLarge, "batch_answer_full",
-        "the response has reached its limit of \(ServiceLimits.responseValueBytes) bytes of values; request this key again"
-    )
+    func takes(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= bounds.json }
+
+    func answer(
+        _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
+        completion: @escaping @Sendable (Document) -> Void
+    ) {
+        let finish: @Sendable (Result<Document, Problem>) -> Void = { [name = service.name] result in
+            var document: Document
+            do throws(Problem) { document = try result.get() } catch { document = error.document(requestID: requestID) }
+            document.server = name
+            completion(document)
+        }
+        let lease = MemoryLease(service.responses, reader: head.grant.reader)
+        do throws(Problem) {
+            run(try Options(head.query, service), body, head.grant, lease, on: loop, completion: finish)
+        } catch {
+            finish(.failure(error))
+        }
+    }
+
+    private struct Options {
+        let timeout: Int
+        let isStreamed: Bool
+
+        init(_ text: Substring?, _ service: KeyService) throws(Problem) {
+            let query = try QueryParameters(text, known: ["timeout", "node", "stream"])
+            try query.checkNode(service)
+            (timeout, isStreamed) = (try query.timeout(), try query.boolean("stream") ?? false)
+        }
+    }
+
+    private func run(
+        _ options: Options, _ body: ByteBuffer, _ grant: Grant, _ lease: MemoryLease, on loop: any EventLoop,
+        completion: @escaping @Sendable (Result<Document, Problem>) -> Void
+    ) {
+        let items: [NamedOperation]
+        do { items = try parse(body) } catch { return completion(.failure(error)) }
+        let response = BatchResponse(items: items, server: service.name, lease: lease)
+        do throws(ServiceError) {
+            try service.startBatch(
+                items.map(\.operation), isOrdered: !options.isStreamed, timeout: options.timeout, as: grant,
+                lease: lease
+            ) { started in
+                switch started {
+                case .success(let run) where options.isStreamed:
+                    response.stream(run, on: loop) { completion(.success($0)) }
+                case .success(let run): response.collect(run) { completion(.success($0)) }
+                case .failure(let error): completion(.failure(Problem(error)))
+                }
+            }
+        } catch {
+            completion(.failure(Problem(error)))
+        }
+    }
 
     private func parse(_ buffer: ByteBuffer) throws(Problem) -> [NamedOperation] {
         do {

@@ -7,8 +7,8 @@ internal import KVSecurity
 internal import KVService
 internal import NIOCore
 
-/// The hot path of `/kv/{key}`: get, head, put or delete without parameters and with a short body. It leads from the
-/// connection's bytes to the node's core and back without a task.
+/// The hot path of `/kv/{key}`: get, head, put or delete with a short body and no parameter but `timeout`. It leads
+/// from the connection's bytes to the node's core and back without a task.
 struct KeyFastPath: FastPath {
     let service: KeyService
     let bounds: BodyBounds
@@ -17,10 +17,11 @@ struct KeyFastPath: FastPath {
     /// memory than it must.
     let maximumBodyLength = 64 << 10
 
-    func takes(_ head: RequestHead) -> Bool { head.query == nil }
+    func takes(_ head: RequestHead) -> Bool { KeyRequest.plainTimeout(in: head.query) != nil }
 
     func answer(
-        _ head: RequestHead, body: ByteBuffer, requestID: String, completion: @escaping @Sendable (Document) -> Void
+        _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
+        completion: @escaping @Sendable (Document) -> Void
     ) {
         do throws(Problem) {
             let request = try KeyRequest(head, service: service)

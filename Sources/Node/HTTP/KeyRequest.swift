@@ -51,8 +51,8 @@ struct KeyRequest {
         // The service checks this too, but only after the body has been read.
         do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
         formsHaveTags = service.level >= ClusterLevel.formTags
-        guard head.query != nil else {
-            (timeout, isLocal, isTraced, ttl, expiresAt) = (ServiceLimits.defaultTimeout, false, false, nil, nil)
+        if let plain = KeyRequest.plainTimeout(in: head.query) {
+            (timeout, isLocal, isTraced, ttl, expiresAt) = (plain, false, false, nil, nil)
             return
         }
         let own =
@@ -70,6 +70,19 @@ struct KeyRequest {
         if expiresAt != nil, ttl != nil || ValueBody.isJSON(mediaType) {
             throw .badRequest("bad_parameter", "expires_at cannot be combined with ttl or with a JSON body")
         }
+    }
+
+    /// The timeout if the query has no other parameter, as in most requests of the client libraries.
+    static func plainTimeout(in query: Substring?) -> Int? {
+        guard let query else { return ServiceLimits.defaultTimeout }
+        let name: String.UTF8View = "timeout=".utf8
+        guard query.utf8.starts(with: name), query.utf8.count <= name.count + 9 else { return nil }
+        var timeout: Int = 0
+        for byte in query.utf8.dropFirst(name.count) {
+            guard case let digit = byte &- UInt8(ascii: "0"), digit < 10 else { return nil }
+            timeout = timeout * 10 + Int(digit)
+        }
+        return ServiceLimits.timeouts.contains(timeout) ? timeout : nil
     }
 
     private static func isIncrement(_ rest: Substring.UTF8View) -> Bool {

@@ -78,8 +78,18 @@ extension JSONScanner {
 
 extension JSONWriter {
     /// Writes what became of one operation of a list. A problem that `answer` throws is written as its result.
-    mutating func result(of item: NamedOperation, _ answer: () throws(Problem) -> Answer) {
+    mutating func result(
+        of item: NamedOperation, index: Int? = nil, leader: String? = nil, _ answer: () throws(Problem) -> Answer
+    ) {
         beginObject()
+        if let index {
+            name("index")
+            integer(index)
+        }
+        if let leader {
+            name("leader")
+            string(leader)
+        }
         name("op")
         string(item.name)
         name("key")

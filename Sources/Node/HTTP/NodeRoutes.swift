@@ -32,7 +32,7 @@ extension Routes {
             // Lists of gets are reads; the service checks the rights for each operation.
             Route(
                 "/batch", label: "batch", access: .reading(orChanging: .read), inputs: [.post: .body],
-                respond: batch.respond),
+                fastPath: usesFastPath ? batch : nil, respond: batch.respond),
             Route(
                 "/txn", label: "txn", access: .reading(orChanging: .read), inputs: [.post: .body],
                 fastPath: usesFastPath ? transaction : nil,

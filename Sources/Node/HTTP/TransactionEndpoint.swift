@@ -32,7 +32,8 @@ struct TransactionEndpoint: FastPath {
     func takes(_ head: RequestHead) -> Bool { head.method == .post && head.contentLength <= limit }
 
     func answer(
-        _ head: RequestHead, body: ByteBuffer, requestID: String, completion: @escaping @Sendable (Document) -> Void
+        _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
+        completion: @escaping @Sendable (Document) -> Void
     ) {
         run(head.query, body, head.grant, MemoryLease(service.responses, reader: head.grant.reader)) { result in
             var document: Document

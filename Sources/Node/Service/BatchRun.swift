@@ -1,86 +1,137 @@
 internal import KVLimits
-internal import KVNode
+package import KVNode
 internal import KVOperations
 internal import KVProtocols
 internal import KVSystem
 internal import Synchronization
 
-/// Runs the operations of one batch: in the given order for each key, and concurrently for different keys.
-struct BatchRun {
-    /// The number of keys processed concurrently, unless their values together may fill too much memory.
-    private static let concurrency = 64
-    private static let bytesInProgress = 64 << 20
+/// Runs the operations of one batch concurrently, without a task for each. Safe from any thread, for one consumer.
+package final class BatchRun: Sendable {
+    /// `answer` is `nil` for a get whose value no longer fits into the response.
+    package typealias Result = (index: Int, answer: Answer?)
 
-    let service: any NodeService
-    /// For each operation, in milliseconds.
-    let timeout: Int
-    let lease: MemoryLease
+    package typealias Consumer = @Sendable (_ results: [Result], _ isLast: Bool) -> Void
 
-    func run(_ items: [Operation]) async -> [Answer?] {
-        var order: [[Int]] = []
-        var places: [Key?: Int] = [:]
-        for (index, item) in items.enumerated() {
-            if let place = places[item.key] {
-                order[place].append(index)
-            } else {
-                places[item.key] = order.count
-                order.append([index])
-            }
-        }
-        var answers = [Answer?](repeating: nil, count: items.count)
-        let room = AnswerRoom(ServiceLimits.responseValueBytes)
-        let concurrency = max(1, min(Self.concurrency, Self.bytesInProgress / max(1, service.maximumValueLength)))
-        await withTaskGroup(of: [(Int, Answer?)].self) { group in
-            var next = 0
-            func start() {
-                let indices = order[next]
-                next += 1
-                group.addTask {
-                    var answers: [(Int, Answer?)] = []
-                    for index in indices {
-                        answers.append((index, await answer(items[index], room)))
-                    }
-                    return answers
-                }
-            }
-            while next < min(concurrency, order.count) { start() }
-            for await finished in group {
-                for (index, answer) in finished { answers[index] = answer }
-                if next < order.count { start() }
-            }
-        }
-        return answers
-    }
+    /// The most operations in flight.
+    static let window: Int = 64
 
-    /// Runs one operation; returns `nil` for a get whose value no longer fits into the answer.
-    private func answer(_ operation: Operation, _ room: AnswerRoom) async -> Answer? {
-        guard case .get(let key) = operation else {
-            return await service.execute(operation, timeoutMilliseconds: timeout)
-        }
-        guard room.isLeft else { return nil }
-        return await service.read(key, timeout: timeout) { answer -> Answer? in
-            guard case .value = answer.outcome else { return answer }
-            return room.take(answer.outcome.valueBytes) ? lease.admit(answer) : nil
-        }
-    }
-}
+    private struct State {
+        /// Operations that do not follow another one and have not started.
+        var unstarted: ArraySlice<Int>
+        var ready: [Int] = []
+        var isSubmitting: Bool = false
+        var unfinished: Int
+        var results: [Result] = []
+        var valueBytes: Int = 0
+        var isFull: Bool = false
+        var isHurried: Bool = false
+        var consumer: Consumer?
 
-/// The remaining room for values in one answer. The gets of a batch, which run concurrently, share it.
-private final class AnswerRoom: Sendable {
-    private let state: Mutex<(left: Int, isUntouched: Bool)>
+        var hasNews: Bool { unfinished == 0 || isHurried && !results.isEmpty }
 
-    init(_ bytes: Int) {
-        state = Mutex((bytes, true))
-    }
-
-    var isLeft: Bool { state.locked { $0.left > 0 } }
-
-    /// Whether a value of `count` bytes fits; the first one always does.
-    func take(_ count: Int) -> Bool {
-        state.locked { state in
-            let fits = count <= state.left || state.isUntouched
-            if fits { state = (state.left - count, false) } else { state.left = 0 }
+        /// Whether a value fits into the response. The first one always does.
+        mutating func admit(valueOf bytes: Int) -> Bool {
+            let fits: Bool = !isFull && (valueBytes == 0 || valueBytes + bytes <= ServiceLimits.responseValueBytes)
+            if fits { valueBytes += bytes }
+            isFull = !fits || valueBytes >= ServiceLimits.responseValueBytes
             return fits
         }
+    }
+
+    private let node: any NodeService
+    private let operations: [Operation]
+    /// For each operation, the next one on the same key. Empty if the order does not matter.
+    private let successors: [Int?]
+    private let timeout: Int
+    private let lease: MemoryLease
+    private let onResult: ReaderBatches.Release?
+    private let state: Mutex<State>
+
+    /// Starts the operations.
+    /// - Parameters:
+    ///   - isOrdered: whether operations on the same key run one after another.
+    ///   - timeout: for each operation, in milliseconds.
+    init(
+        _ operations: [Operation], on node: any NodeService, isOrdered: Bool, window: Int,
+        timeout: Int, lease: MemoryLease, onResult: ReaderBatches.Release?
+    ) {
+        (self.node, self.operations, self.timeout, self.lease) = (node, operations, timeout, lease)
+        self.onResult = onResult
+        let (firsts, successors) = isOrdered ? Self.chains(of: operations) : (Array(operations.indices), [])
+        self.successors = successors
+        state = Mutex(
+            State(
+                unstarted: firsts.dropFirst(window), ready: Array(firsts.prefix(window)), unfinished: operations.count)
+        )
+        submitReady()
+    }
+
+    private static func chains(of operations: [Operation]) -> (firsts: [Int], successors: [Int?]) {
+        var (firsts, successors): ([Int], [Int?]) = ([], Array(repeating: nil, count: operations.count))
+        var last: [Key?: Int] = Dictionary(minimumCapacity: operations.count)
+        for (index, operation) in operations.enumerated() {
+            if let previous = last.updateValue(index, forKey: operation.key) {
+                successors[previous] = index
+            } else {
+                firsts.append(index)
+            }
+        }
+        return (firsts, successors)
+    }
+
+    /// Passes on the new results when all operations have finished or, after `hurry`, as soon as there is one.
+    /// - Parameter consumer: called once, on any thread. It must not block.
+    package func takeResults(_ consumer: @escaping Consumer) { update { $0.consumer = consumer } }
+
+    /// Stops holding results back for the slowest operation.
+    package func hurry() { update { $0.isHurried = true } }
+
+    private func update(_ change: (inout State) -> Void) {
+        let delivery: (consumer: Consumer, results: [Result], isLast: Bool)? = state.locked { state in
+            change(&state)
+            guard state.hasNews, let consumer = state.consumer.take() else { return nil }
+            return (consumer, exchange(&state.results, with: []), state.unfinished == 0)
+        }
+        if let delivery { delivery.consumer(delivery.results, delivery.isLast) }
+    }
+
+    /// One caller at a time loops here, because an operation may finish before `submit` returns.
+    private func submitReady() {
+        guard state.locked({ !$0.ready.isEmpty && !exchange(&$0.isSubmitting, with: true) }) else { return }
+        while true {
+            let (ready, isFull): ([Int], Bool) = state.locked { state in
+                state.isSubmitting = !state.ready.isEmpty
+                return (exchange(&state.ready, with: []), state.isFull)
+            }
+            guard !ready.isEmpty else { return }
+            var started: [(id: Int, operation: Operation)] = []
+            started.reserveCapacity(ready.count)
+            for index in ready {
+                if isFull, !operations[index].isWrite {
+                    finish(index, nil)
+                } else {
+                    started.append((index, operations[index]))
+                }
+            }
+            if !started.isEmpty { node.submit(started, timeoutMilliseconds: timeout) { self.finish($0, $1) } }
+        }
+    }
+
+    private func finish(_ index: Int, _ answer: Answer?) {
+        var hasReady: Bool = false
+        update { state in
+            var kept: Answer? = answer
+            if let answer, !operations[index].isWrite, case .value = answer.outcome {
+                kept = state.admit(valueOf: answer.outcome.valueBytes) ? lease.admit(answer) : nil
+            }
+            state.results.append((index, kept))
+            state.unfinished -= 1
+            if let next = (successors.isEmpty ? nil : successors[index]) ?? state.unstarted.popFirst() {
+                state.ready.append(next)
+            }
+            hasReady = !state.ready.isEmpty
+            onResult?(state.unfinished == 0)
+        }
+        if hasReady { submitReady() }
     }
 }

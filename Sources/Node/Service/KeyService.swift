@@ -34,8 +34,7 @@ public final class KeyService: Sendable {
     private let keyListings = ReadQueue(concurrency: 128)
     /// Each prefix delete has hundreds of operations in flight.
     private let prefixScans = ReadQueue(concurrency: 16)
-    /// A batch has up to 64 operations in flight, so a few connections could otherwise use up the node's limit.
-    private let readerBatches = ReadQueue(concurrency: 16)
+    private let readerBatches: ReaderBatches = ReaderBatches()
 
     /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
@@ -153,18 +152,26 @@ public final class KeyService: Sendable {
 
     // MARK: Several keys
 
-    /// Runs independent operations: in order for each key, and concurrently for different keys. It is not atomic.
-    /// - Returns: a result for each operation; `nil` for gets beyond `ServiceLimits.responseValueBytes`.
-    package func batch(
-        _ operations: [Operation], timeout: Int, as grant: Grant, lease: MemoryLease
-    ) async throws(ServiceError) -> [Answer?] {
+    /// Starts independent operations, which run concurrently and are not atomic. Unless this throws, `started` is
+    /// called once, on any thread.
+    /// - Parameter isOrdered: whether operations on the same key run one after another.
+    package func startBatch(
+        _ operations: [Operation], isOrdered: Bool, timeout: Int, as grant: Grant, lease: MemoryLease,
+        started: @escaping @Sendable (Result<BatchRun, ServiceError>) -> Void
+    ) throws(ServiceError) {
         try rules.check(batch: operations, timeout: timeout, grant)
         // The results of writes cannot be rejected afterwards.
         guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else { throw .responsesFull }
-        let queue = grant.reader == nil ? nil : readerBatches
-        try await queue?.enter(as: grant)
-        defer { queue?.leave(as: grant) }
-        return await BatchRun(service: node, timeout: timeout, lease: lease).run(operations)
+        // Where values can be very large, fewer are in flight. An unordered batch stands for separate requests.
+        let window: Int = min(isOrdered ? max(1, (64 << 20) / max(1, maximumValueLength)) : .max, BatchRun.window)
+        readerBatches.admit(operations.count, as: grant) { [node] admission in
+            started(
+                admission.map { release in
+                    BatchRun(
+                        operations, on: node, isOrdered: isOrdered, window: window, timeout: timeout, lease: lease,
+                        onResult: release)
+                })
+        }
     }
 
     /// Runs a transaction atomically. Unless this throws, `completion` is called once, on any thread.

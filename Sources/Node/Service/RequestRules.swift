@@ -135,11 +135,14 @@ final class RequestRules: Sendable {
     }
 
     private func requireOneSlot(_ keys: [Key]) throws(ServiceError) {
+        // With more partitions, keys that share one by chance are rejected too, or applications would fail at random.
+        guard !node.hasOnePartition else { return }
         guard let first = keys.first, let other = keys.first(where: { Slot(of: $0) != Slot(of: first) }) else { return }
         throw ServiceError(
             .differentSlots,
             "\"\(first)\" and \"\(other)\" hash to different slots, which may be on different nodes; give all keys of "
-                + "a transaction the same hash tag, as in \"{cart7}items\" and \"{cart7}total\"")
+                + "a transaction the same hash tag, as in \"{cart7}items\" and \"{cart7}total\", or use a cluster "
+                + "with one partition")
     }
 
     private func require(_ number: Int, in range: ClosedRange<Int>, _ name: StaticString) throws(ServiceError) {

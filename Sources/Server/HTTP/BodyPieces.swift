@@ -9,11 +9,33 @@ enum BodyPieces {
 
     static func range(at offset: Int, of count: Int) -> Range<Int> { offset..<min(offset + length, count) }
 
+    /// The piece in the chunked transfer coding. An empty one ends the body.
+    static func chunk(_ piece: ByteBuffer) -> ByteBuffer {
+        var chunk = ByteBuffer(string: String(piece.readableBytes, radix: 16) + "\r\n")
+        chunk.writeImmutableBuffer(piece)
+        chunk.writeStaticString("\r\n")
+        return chunk
+    }
+
     static func body(count: Int, piece: @escaping @Sendable (Range<Int>) -> ByteBuffer) -> ResponseBody {
         guard count > length else { return ResponseBody(byteBuffer: piece(0..<count)) }
         return ResponseBody(contentLength: count) { writer in
             for offset in stride(from: 0, to: count, by: length) {
                 try await writer.write(piece(range(at: offset, of: count)))
+            }
+            try await writer.finish(nil)
+        }
+    }
+
+    static func body(of document: Document) -> ResponseBody {
+        guard document.rest != nil else { return body(count: document.body.count) { document.piece($0) } }
+        return ResponseBody { writer in
+            var part: Document? = document
+            while let current = part {
+                for offset in stride(from: 0, to: current.body.count, by: length) {
+                    try await writer.write(current.piece(range(at: offset, of: current.body.count)))
+                }
+                part = await current.next()
             }
             try await writer.finish(nil)
         }

@@ -312,20 +312,30 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func sendInPieces(_ document: Document, requestID: String, ends: Bool, completion: @escaping () -> Void) {
         let head = common.bytes(of: document, requestID: requestID, isHead: true, ends: ends)
         encoder?.write(NIOAny(head), promise: nil)
-        sendPiece(of: document, at: 0) { [self] in
+        sendPiece(of: document, at: 0, isChunked: document.rest != nil) { [self] in
             answered()
             if ends, let context { close(context: context, mode: .all, promise: nil) }
             completion()
         }
     }
 
-    private func sendPiece(of document: Document, at offset: Int, completion: @escaping () -> Void) {
+    private func sendPiece(of document: Document, at offset: Int, isChunked: Bool, completion: @escaping () -> Void) {
         guard let context, let encoder else { return }
-        guard offset < document.body.count else { return completion() }
         let (range, loop) = (BodyPieces.range(at: offset, of: document.body.count), context.eventLoop)
         lastActivity = .now()
-        encoder.writeAndFlush(NIOAny(document.piece(range))).assumeIsolated().whenSuccess { [self] in
-            loop.assumeIsolated().execute { self.sendPiece(of: document, at: range.upperBound, completion: completion) }
+        guard offset < document.body.count else {
+            guard isChunked else { return completion() }
+            return loop.makeFutureWithTask { await document.next() }.assumeIsolated().whenSuccess { [self] next in
+                if let next { return sendPiece(of: next, at: 0, isChunked: true, completion: completion) }
+                self.encoder?.writeAndFlush(NIOAny(BodyPieces.chunk(ByteBuffer())), promise: nil)
+                completion()
+            }
+        }
+        let piece: ByteBuffer = isChunked ? BodyPieces.chunk(document.piece(range)) : document.piece(range)
+        encoder.writeAndFlush(NIOAny(piece)).assumeIsolated().whenSuccess { [self] in
+            loop.assumeIsolated().execute {
+                self.sendPiece(of: document, at: range.upperBound, isChunked: isChunked, completion: completion)
+            }
         }
     }
 

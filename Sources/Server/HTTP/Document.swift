@@ -4,12 +4,13 @@ package import KVLimits
 package import KVProtocols
 internal import NIOCore
 
-/// An answer with a complete body. The fields that most answers of `/kv` have are properties of their own, so that
+/// An answer and its body. The fields that most answers of `/kv` have are properties of their own, so that
 /// creating an answer allocates no list of fields.
 package struct Document: Sendable {
     package enum ContentType: String, Sendable {
         case json = "application/json"
         case problemJSON = "application/problem+json"
+        case jsonLines = "application/x-ndjson"
         case octetStream = "application/octet-stream"
     }
 
@@ -28,6 +29,8 @@ package struct Document: Sendable {
     /// Further header fields.
     package var fields: [HTTPField]
     package var body: [UInt8]
+    /// Set if `body` is only the first part of a streamed body: waits for the next part.
+    package var rest: (@Sendable () async -> (part: [UInt8], isLast: Bool))?
     /// Accounts for a large body until the connection takes it over.
     package var lease: MemoryLease?
 
@@ -55,7 +58,15 @@ package struct Document: Sendable {
         if let server { headers.append(HTTPField(name: .kvServedBy, value: server)) }
         if let contentType { headers.append(HTTPField(name: .contentType, value: contentType.rawValue)) }
         headers.append(contentsOf: fields)
-        return Response(status: status, headers: headers, body: BodyPieces.body(count: body.count) { piece($0) })
+        return Response(status: status, headers: headers, body: BodyPieces.body(of: self))
+    }
+
+    /// The same document with the next part of its streamed body; `nil` after the last one.
+    func next() async -> Document? {
+        guard let (part, isLast) = await rest?() else { return nil }
+        var next: Document = self
+        (next.body, next.rest) = (part, isLast ? nil : rest)
+        return next
     }
 
     func piece(_ range: Range<Int>) -> ByteBuffer { body[range].withUnsafeBytes { ByteBuffer(bytes: $0) } }
@@ -84,7 +95,9 @@ package struct Document: Sendable {
             bytes.append(text: field.name.rawName)
             Self.write(": ", field.value, to: &bytes)
         }
-        if !isBodiless {
+        if rest != nil {
+            bytes.append("Transfer-Encoding: chunked\r\n")
+        } else if !isBodiless {
             bytes.append("Content-Length: ")
             bytes.append(decimal: UInt64(body.count))
             bytes.append("\r\n")

@@ -54,8 +54,7 @@ package final class EventStreams: Sendable {
         _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
     ) -> Response {
         var headers: HTTPFields = [.contentType: HTTPField.eventStream.value]
-        // By default, nginx holds back the response until it has filled a buffer.
-        if let name = HTTPField.Name("X-Accel-Buffering") { headers[name] = "no" }
+        headers.append(contentsOf: HTTPField.unbuffered)
         return Response(
             status: .ok, headers: headers,
             body: ResponseBody { writer in

@@ -1,7 +1,7 @@
 package import NIOCore
 
 /// Answers some requests of a route as soon as their bytes have arrived, without the general parser and without a task.
-/// Suitable for requests that are recognised by their head alone, have a short body, and get a complete answer.
+/// Suitable for requests that are recognised by their head alone and have a short body.
 package protocol FastPath: Sendable {
     /// The longest accepted body in bytes.
     var maximumBodyLength: Int { get }
@@ -11,5 +11,6 @@ package protocol FastPath: Sendable {
 
     /// Answers an accepted request. `completion` is called once, on any thread, perhaps before this returns.
     func answer(
-        _ head: RequestHead, body: ByteBuffer, requestID: String, completion: @escaping @Sendable (Document) -> Void)
+        _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
+        completion: @escaping @Sendable (Document) -> Void)
 }

@@ -194,7 +194,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
         let loop = context.eventLoop
         let handler = NIOLoopBound(self, eventLoop: loop)
-        current?.path.answer(head, body: body, requestID: id) { document in
+        current?.path.answer(head, body: body, requestID: id, on: loop) { document in
             if loop.inEventLoop {
                 handler.value.finish(document, id)
             } else {
@@ -228,8 +228,12 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         guard case .answering(let isHead) = state, let context, context.channel.isActive else { return }
         // No other request begins while the answer is being written, during which the channel may close.
         let (ends, status) = (endsWhenAnswered || common.windingDown.isUnderWay, document.status.code)
-        guard isHead || document.body.count <= BodyPieces.length else {
-            return connection.sendInPieces(document, requestID: id, ends: ends) { [self] in didSend(status: status) }
+        guard isHead || document.body.count <= BodyPieces.length && document.rest == nil else {
+            return connection.sendInPieces(document, requestID: id, ends: ends) { [self] in
+                // The server may have begun to stop after the head was sent.
+                if endsWhenAnswered, !ends { self.context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+                didSend(status: status)
+            }
         }
         connection.send(document, requestID: id, isHead: isHead, ends: ends)
         didSend(status: status)

@@ -37,3 +37,9 @@ extension HTTPField {
         HTTPField(name: .cacheControl, value: "no-cache"),
     ]
 }
+
+extension HTTPField {
+    /// For a streamed response. By default, nginx holds it back until it has filled a buffer.
+    package static let unbuffered: [HTTPField] =
+        Name("X-Accel-Buffering").map { [HTTPField(name: $0, value: "no")] } ?? []
+}

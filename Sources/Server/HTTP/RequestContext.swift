@@ -2,6 +2,7 @@ package import HTTPTypes
 internal import HummingbirdCore
 package import KVLimits
 package import KVSecurity
+package import NIOCore
 
 /// One request on the general path. Confined to one task.
 package struct RequestContext {
@@ -16,6 +17,8 @@ package struct RequestContext {
     /// The client's `X-Request-Id`, or a generated one.
     package let id: String
     package let body: BodyReader
+    /// The connection's event loop.
+    package let loop: any EventLoop
     /// The memory reserved for the response.
     package private(set) var lease: MemoryLease
     /// The metrics of this server's answers.
@@ -35,7 +38,8 @@ package struct RequestContext {
     /// Whether the connection closes after the response.
     var endsConnection = false
 
-    init(_ request: Request, id: String, common: ServerCommons) {
+    init(_ request: Request, id: String, on loop: any EventLoop, common: ServerCommons) {
+        self.loop = loop
         method = request.head.method
         headers = request.head.headerFields
         host = request.head.authority

@@ -34,6 +34,12 @@ struct MakeConfiguration: AsyncParsableCommand {
     var securityDir = "/etc/kv/security"
     @Flag(help: "Run the controller inside the nodes, with automatic failover. Recommended for production.")
     var embeddedController = false
+    @Option(
+        help: """
+            The number of partitions: a power of two, which cannot be changed later. With 1, a transaction may use \
+            any keys. (default: 64 for up to 8 nodes, 256 for up to 32, then 512)
+            """)
+    var partitions: Int?
 
     func validate() throws {
         // A relative path would depend on each process's working directory.
@@ -47,6 +53,9 @@ struct MakeConfiguration: AsyncParsableCommand {
         guard nodesPerHost == 1 || !hosts.isEmpty else { throw ValidationError("--nodes-per-host needs --hosts") }
         guard 1...50 ~= nodesPerHost, 1...50 ~= count else {
             throw ValidationError("a cluster must have 1 to 50 nodes")
+        }
+        if let partitions, !(1...Slot.count ~= partitions) || partitions.nonzeroBitCount != 1 {
+            throw ValidationError("--partitions must be a power of two from 1 to \(Slot.count)")
         }
         guard backend != "plugin" else {
             throw ValidationError(
@@ -145,9 +154,10 @@ struct MakeConfiguration: AsyncParsableCommand {
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         let volatile = isVolatile ? ", \"allow_volatile_storage\": true" : ""
         let isolation = nodesPerHost > 1 ? ", \"isolate_zones\": true" : ""
+        let partitions: Int = partitions ?? (count <= 8 ? 64 : count <= 32 ? 256 : 512)
         return """
             {
-              "cluster": { "name": "\(name)"\(security)\(volatile)\(isolation) },
+              "cluster": { "name": "\(name)", "partitions": \(partitions)\(security)\(volatile)\(isolation) },
               "controller": \(controller),
               "nodes": [
                 \(members.joined(separator: ",\n    "))

@@ -9,7 +9,7 @@ struct Transact: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "txn", abstract: "Atomically compare and update several keys.",
         discussion: """
-            All keys must share a hash tag in braces, so that they hash to the same slot:
+            Unless the cluster has one partition, all keys must share a hash tag in braces:
 
               kv txn --if '{cart7}state=open' --put '{cart7}state=paid'
 

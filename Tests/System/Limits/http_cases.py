@@ -126,6 +126,8 @@ def bulk_cases(sizes):
         "POST /batch": [
             Request("/batch", {"operations": gets("{large}", 4) * 250}, needs="large"),
             Request("/batch", padded({"operations": many}, BODY_BYTES), JSON),
+            Request("/batch?stream=true", {"operations": gets("{large}", 4) * 250}, needs="large"),
+            Request("/batch?stream=true", padded({"operations": many}, BODY_BYTES), JSON),
             beyond(400, "malformed_json", "/batch", {"operations": gets("page/", 1_001)}),
             beyond(413, "body_too_large", "/batch", padded({"operations": []}, BODY_BYTES + 1), JSON),
         ],

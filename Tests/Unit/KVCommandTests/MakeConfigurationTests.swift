@@ -23,6 +23,15 @@ import Testing
         #expect(Set(addresses + configuration.controlAddresses.map(\.description)).count == 2 * nodes + 1)
     }
 
+    @Test(arguments: [("--nodes 8", 64), ("--nodes 9", 256), ("--nodes 33", 512), ("--partitions 1", 1)])
+    func `the number of partitions suits the nodes, unless it is given`(arguments: String, partitions: Int) throws {
+        let command = try MakeConfiguration.parse(arguments.split(separator: " ").map(String.init))
+        let configuration = try ClusterConfiguration.load(
+            text: command.text, source: "test", knownBackends: BackendRegistry.standard)
+        #expect(configuration.partitions == partitions)
+        #expect(throws: (any Error).self) { try MakeConfiguration.parse(["--partitions", "3"]) }
+    }
+
     @Test(arguments: [["--nodes", "50"], ["--hosts", "10.0.0.1", "10.0.0.2"]])
     func `an embedded controller gets a port on every node`(_ arguments: [String]) throws {
         let command = try MakeConfiguration.parse(["--embedded-controller"] + arguments)

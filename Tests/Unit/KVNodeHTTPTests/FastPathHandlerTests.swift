@@ -17,7 +17,8 @@ import Testing
         func takes(_ head: RequestHead) -> Bool { true }
 
         func answer(
-            _ head: RequestHead, body: ByteBuffer, requestID: String, completion: @escaping @Sendable (Document) -> Void
+            _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
+            completion: @escaping @Sendable (Document) -> Void
         ) {
             asked.withLock { $0 += 1 }
             held.withLock { $0.append(completion) }

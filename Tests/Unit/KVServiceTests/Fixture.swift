@@ -19,6 +19,7 @@ final class RecordingNode: NodeService {
         var conditions: [NodeCondition] = []
         var operations: [Operation] = []
         var accesses = 0
+        var hasOnePartition = false
     }
 
     let name = "n1"
@@ -28,6 +29,7 @@ final class RecordingNode: NodeService {
     init(_ state: State) { self.state = Mutex(state) }
 
     var level: Int { state.withLock { $0.level } }
+    var hasOnePartition: Bool { state.withLock { $0.hasOnePartition } }
 
     private func access() -> State {
         state.withLock {
@@ -178,4 +180,29 @@ func put(_ name: String, bytes: Int = 1, expiresAt: UInt64 = 0, _ condition: Con
 
 func record(bytes: Int = 1, sequence: UInt64 = 1, expiresAt: UInt64 = 0) -> Record {
     Record(key: key("a"), version: version(sequence), value: Array(repeating: 65, count: bytes), expiresAt: expiresAt)
+}
+
+extension KeyService {
+    /// The results of an ordered batch.
+    func batch(
+        _ operations: [Operation], timeout: Int, as grant: Grant, lease: MemoryLease
+    ) async throws(ServiceError) -> [Answer?] {
+        let result: Result<[Answer?], ServiceError> = await withCheckedContinuation { continuation in
+            do throws(ServiceError) {
+                try startBatch(operations, isOrdered: true, timeout: timeout, as: grant, lease: lease) { started in
+                    do throws(ServiceError) {
+                        try started.get().takeResults { results, _ in
+                            continuation.resume(
+                                returning: .success(results.sorted { $0.index < $1.index }.map(\.answer)))
+                        }
+                    } catch {
+                        continuation.resume(returning: .failure(error))
+                    }
+                }
+            } catch {
+                continuation.resume(returning: .failure(error))
+            }
+        }
+        return try result.get()
+    }
 }

@@ -101,6 +101,12 @@ func expectError(
         #expect(fixture.accesses == 1)
     }
 
+    @Test func `with one partition a transaction may use any keys`() async throws {
+        let single = Fixture(.init(hasOnePartition: true))
+        try await single.transact(then: [put("a"), put("{t}b")])
+        #expect(single.operations.map(\.keys) == [[key("a"), key("{t}b")]])
+    }
+
     @Test func `listings are validated`() async {
         let invalid: [ListingQuery] = [
             .init(limit: 0), .init(limit: 1_001), .init(delimiter: [], limit: 1), .init(delimiter: [0xFF], limit: 1),

@@ -1,0 +1,84 @@
+internal import HTTPTypes
+internal import KVHTTP
+internal import KVLimits
+internal import KVNode
+internal import KVOperations
+internal import KVService
+internal import NIOCore
+
+/// Turns the results of a batch into its response. Completions are called once, on any thread.
+struct BatchResponse: Sendable {
+    /// How long a streamed batch waits for all results, in order to send them together.
+    private static let patience: TimeAmount = .milliseconds(20)
+    private static let answerFull = Problem(
+        .contentTooLarge, "batch_answer_full",
+        "the response has reached its limit of \(ServiceLimits.responseValueBytes) bytes of values; request this key again"
+    )
+
+    let items: [NamedOperation]
+    /// The name of this node.
+    let server: String
+    let lease: MemoryLease
+
+    /// One document with all results, in request order.
+    func collect(_ run: BatchRun, completion: @escaping @Sendable (Document) -> Void) {
+        takeLine(of: run, isStreamed: false) { line, _ in completion(document(line, .json)) }
+    }
+
+    /// Lines of results in the order in which they arrive.
+    func stream(_ run: BatchRun, on loop: any EventLoop, completion: @escaping @Sendable (Document) -> Void) {
+        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.patience) { run.hurry() }
+        takeLine(of: run, isStreamed: true) { line, isLast in
+            timer.cancel()
+            var document: Document = document(line, .jsonLines)
+            if !isLast {
+                document.fields = HTTPField.unbuffered
+                document.rest = {
+                    await withCheckedContinuation { continuation in
+                        takeLine(of: run, isStreamed: true) { continuation.resume(returning: ($0, $1)) }
+                    }
+                }
+            }
+            completion(document)
+        }
+    }
+
+    private func document(_ body: [UInt8], _ type: Document.ContentType) -> Document {
+        var document = Document(.ok, contentType: type, body: body)
+        lease.settle(at: body.count)
+        document.lease = lease
+        return document
+    }
+
+    private func takeLine(
+        of run: BatchRun, isStreamed: Bool, completion: @escaping @Sendable ([UInt8], _ isLast: Bool) -> Void
+    ) {
+        run.takeResults { results, isLast in
+            let bytes: Int = results.reduce(0) { $0 + ($1.answer?.outcome.valueBytes ?? 0) + 128 }
+            LargeWork.start(bytes: bytes) {
+                let ordered: [BatchRun.Result] = isStreamed ? results : results.sorted { $0.index < $1.index }
+                completion(encode(ordered, capacity: 64 + bytes, isStreamed: isStreamed), isLast)
+            }
+        }
+    }
+
+    private func encode(_ results: [BatchRun.Result], capacity: Int, isStreamed: Bool) -> [UInt8] {
+        var json = JSONWriter(capacity: capacity)
+        json.beginObject()
+        json.name("results")
+        json.beginArray()
+        for (index, answer) in results {
+            let length: Int = json.count
+            let leader: String? = isStreamed && answer?.leader != server ? answer?.leader : nil
+            json.result(of: items[index], index: isStreamed ? index : nil, leader: leader) { () throws(Problem) in
+                guard let answer else { throw Self.answerFull }
+                // Escapes may have made the earlier values longer than their reservation.
+                if case .value = answer.outcome { try lease.require(length + answer.outcome.valueBytes) }
+                return answer
+            }
+        }
+        json.endArray()
+        json.endObject()
+        return json.finishBytes()
+    }
+}
