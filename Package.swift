@@ -216,8 +216,8 @@ let package = Package(
         room(
             "KVClient", "Clients/Swift",
             [
-                "KVProtocols", "KVSystem", "KVDocuments", "KVSecurity", asyncHTTPClient, nioCore, nioHTTP1, nioPosix,
-                nioSSL,
+                "KVProtocols", "KVSystem", "KVDocuments", "KVJSON", "KVSecurity", asyncHTTPClient, nioCore, nioHTTP1,
+                nioPosix, nioSSL,
             ],
             exclude: ["README.md"]),
 

@@ -20,6 +20,8 @@ struct Request: Sendable {
     var isWrite: Bool
     /// Whether the request tells the server its timeout.
     var isTimed: Bool
+    /// The same call as an operation of a batch, if it can share a request with other calls.
+    var operation: BatchOperation?
 
     init(
         _ method: Transport.Method, _ path: String, _ query: [(String, String)] = [], key: Key? = nil,

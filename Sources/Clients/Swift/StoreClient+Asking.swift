@@ -3,21 +3,34 @@ internal import KVProtocols
 /// The common part of all calls: the choice of servers, retries, and the error when there is no answer.
 extension StoreClient {
     /// Repeats the request until there is an answer, as long as it can't have had an effect.
-    /// - Parameter read: converts an answer to the result, or throws its error.
+    /// - Parameters:
+    ///   - combined: converts the result of the request's `operation`.
+    ///   - read: converts an answer to the result, or throws its error.
     func call<Result>(
-        _ request: Request, _ read: (Reply) throws(StoreError) -> Result
+        _ request: Request, combined: (BatchResult) -> Result? = { _ in nil },
+        _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
         var attempts = Attempts(within: timeout)
-        return try await call(request, &attempts, read)
+        return try await call(request, &attempts, combined: combined, read)
     }
 
     func call<Result>(
-        _ request: Request, _ attempts: inout Attempts, _ read: (Reply) throws(StoreError) -> Result
+        _ request: Request, _ attempts: inout Attempts, combined: (BatchResult) -> Result? = { _ in nil },
+        _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
         while true {
             do throws(StoreError) {
                 let server = try await select(request.key, isCautious: request.isWrite || attempts.isRetry, attempts)
-                return try await exchange(request, server, attempts, read)
+                switch try await combine(request, server, attempts) {
+                case .alone(let slot):
+                    defer { if let slot { combiner.release(slot) } }
+                    return try await exchange(request, server, attempts, read)
+                case .result(let result, let leader):
+                    return try accept(result, to: request, from: server.address, leader: leader, combined)
+                case .failure(let error):
+                    report(error, at: server.address)
+                    throw error
+                }
             } catch {
                 guard error.isPassing else { throw error }
                 if await attempts.pause() { continue }
@@ -58,6 +71,36 @@ extension StoreClient {
             }
         }
         throw StoreError(.unavailable, "the call was cancelled before its request was sent")
+    }
+
+    private func combine(_ request: Request, _ server: Selection, _ attempts: Attempts) async throws(StoreError)
+        -> CombinedCall.Delivery
+    {
+        guard let operation = request.operation, attempts.mayShareRequest else { return .alone(nil) }
+        let destination = CallCombiner.Destination(address: server.address, isWrite: request.isWrite)
+        return try await combiner.submit(to: destination, headers: server.headers) { () throws(StoreError) in
+            let due: ContinuousClock.Instant =
+                .now + attempts.share(isWrite: request.isWrite, leavesTime: server.leavesTime)
+            return try CombinedCall(operation, deadlines: (due, request.isWrite ? attempts.deadline : due))
+        }
+    }
+
+    /// Treats the result of a combined call like the response to its own request.
+    private func accept<Result>(
+        _ result: BatchResult, to request: Request, from address: ServerAddress, leader: String?,
+        _ convert: (BatchResult) -> Result?
+    ) throws(StoreError) -> Result {
+        let hasWorked: Bool = result.error.map { $0.kind == .invalid } ?? true
+        directory.update {
+            if hasWorked { $0.worked(address, .now) }
+            if let key = request.key, let leader = leader { $0.heard(key, ledBy: leader) }
+        }
+        if result.error == nil, let value = convert(result) { return value }
+        let error: StoreError =
+            result.error
+            ?? StoreError(.notThisStore, "the response from \(address) is incomplete", mayHaveHappened: request.isWrite)
+        report(error, at: address)
+        throw error
     }
 
     /// Sends the request once.

@@ -13,6 +13,9 @@ public import KVProtocols
 /// until `timeout`; a write that may have taken effect is never repeated, and throws `StoreError` of the kind
 /// `outcomeUnknown`.
 ///
+/// Concurrent gets, and concurrent unconditional writes, share requests to their node. Each keeps its own outcome.
+/// A lone call is sent at once, and none waits more than 10 ms for others.
+///
 /// Copies share connections, and any task may use them. Idle connections are closed with the last copy. A cancelled
 /// task gets an error with the code `cancelled`; a write in progress has an unknown outcome then.
 public struct StoreClient: Sendable {
@@ -22,6 +25,7 @@ public struct StoreClient: Sendable {
 
     let transport: Transport
     let directory: Directory
+    let combiner: CallCombiner
 
     /// Creates a client without connecting. The first call asks all addresses for the cluster map.
     /// - Parameters:
@@ -69,6 +73,7 @@ public struct StoreClient: Sendable {
     package init(_ addresses: [ServerAddress], _ transport: Transport, _ timeout: Duration, discoversNodes: Bool = true)
     {
         directory = Directory(addresses, discoversNodes: discoversNodes)
+        combiner = CallCombiner(transport)
         self.transport = transport
         self.timeout = timeout
     }
@@ -79,8 +84,9 @@ public struct StoreClient: Sendable {
     /// - Throws: `StoreError` of the kinds `unavailable`, `invalid`, `refused` or `notThisStore`.
     public func get(_ key: String) async throws(StoreError) -> Entry? {
         let place = try Request.key(key)
-        let request = Request(.get, Request.path(key), key: place, headers: [("accept", Reply.rawType)])
-        return try await call(request) { reply throws(StoreError) in
+        var request = Request(.get, Request.path(key), key: place, headers: [("accept", Reply.rawType)])
+        request.operation = .get(key)
+        return try await call(request, combined: { .some($0.entry) }) { reply throws(StoreError) in
             try reply.unlessAbsent { () throws(StoreError) in
                 try reply.expect(200, type: Reply.rawType)
                 return Entry(
@@ -122,19 +128,22 @@ public struct StoreClient: Sendable {
         let place = try Request.key(key)
         var query: [(String, String)] = []
         if let ttl { query.append(("ttl", String(try Request.seconds(ttl)))) }
-        let request = Request(
+        let bytes: [UInt8] = try Request.value(value)
+        var request = Request(
             .put, Request.path(key), query, key: place,
-            headers: [("content-type", Reply.rawType)] + condition.headers, body: try Request.value(value),
-            isWrite: true)
-        return try await call(request) { reply throws(StoreError) in try reply.written(key).version }
+            headers: [("content-type", Reply.rawType)] + condition.headers, body: bytes, isWrite: true)
+        if condition == .always { request.operation = .put(key, bytes, ttl: ttl) }
+        return try await call(request, combined: \.version) { reply throws(StoreError) in try reply.written(key).version
+        }
     }
 
     /// Deletes a key, which need not have a value. Cost and errors are those of `put`.
     public func delete(_ key: String, ifVersion version: Version? = nil) async throws(StoreError) {
         let place = try Request.key(key)
         let condition: Condition = version.map { .ifVersion($0) } ?? .always
-        let request = Request(.delete, Request.path(key), key: place, headers: condition.headers, isWrite: true)
-        try await call(request) { reply throws(StoreError) in try reply.expect(204) }
+        var request = Request(.delete, Request.path(key), key: place, headers: condition.headers, isWrite: true)
+        if version == nil { request.operation = .delete(key) }
+        try await call(request, combined: { _ in () }) { reply throws(StoreError) in try reply.expect(204) }
     }
 
     /// Adds to an integer and returns the sum. A key without a value counts as 0; the number is stored as decimal text.
@@ -154,10 +163,11 @@ public struct StoreClient: Sendable {
         var fields = "\"by\":\(amount)"
         if let ttl { fields += ",\"ttl\":\(try Request.seconds(ttl))" }
         let place = try Request.key(key)
-        let request = Request(
+        var request = Request(
             .post, Request.path(key) + "/increment", key: place, headers: [("content-type", Reply.jsonType)],
             body: Array("{\(fields)}".utf8), isWrite: true)
-        return try await call(request) { reply throws(StoreError) in
+        request.operation = .increment(key, by: amount, ttl: ttl)
+        return try await call(request, combined: \.number) { reply throws(StoreError) in
             guard let sum = try reply.written(key).value.flatMap({ Int64($0) }) else { throw reply.isForeign() }
             return sum
         }

@@ -9,10 +9,11 @@ extension HTTPClient {
     ///
     /// The error alone does not show whether a request was sent: a reset or an unreachable host can occur before or
     /// after. Only the delegate API of the HTTP client reports that.
-    package func sendOnce(_ request: HTTPClient.Request, until deadline: NIODeadline) async throws(Silence)
-        -> ServerAnswer
-    {
-        let tracker = TrackedRequest()
+    package func sendOnce(
+        _ request: HTTPClient.Request, until deadline: NIODeadline,
+        onLines: (@Sendable (inout ServerAnswer) -> Void)? = nil
+    ) async throws(Silence) -> ServerAnswer {
+        let tracker = TrackedRequest(onLines: onLines)
         let task = execute(request: request, delegate: tracker, deadline: deadline)
         do {
             return try await withTaskCancellationHandler {
@@ -61,6 +62,9 @@ private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
 
     let isSent = Atomic(false)
     private let answer = Mutex(ServerAnswer(status: 0, body: [], headers: [:]))
+    private let onLines: (@Sendable (inout ServerAnswer) -> Void)?
+
+    init(onLines: (@Sendable (inout ServerAnswer) -> Void)?) { self.onLines = onLines }
 
     func didSendRequestHead(task: HTTPClient.Task<ServerAnswer>, _ head: HTTPRequestHead) {
         isSent.store(true, ordering: .releasing)
@@ -74,6 +78,7 @@ private final class TrackedRequest: HTTPClientResponseDelegate, Sendable {
     func didReceiveBodyPart(task: HTTPClient.Task<ServerAnswer>, _ buffer: ByteBuffer) -> EventLoopFuture<Void> {
         let length = answer.locked { answer in
             answer.body.append(contentsOf: buffer.readableBytesView)
+            if let onLines, buffer.readableBytesView.contains(UInt8(ascii: "\n")) { onLines(&answer) }
             return answer.body.count
         }
         guard length > Transport.maximumAnswerLength else { return task.eventLoop.makeSucceededVoidFuture() }

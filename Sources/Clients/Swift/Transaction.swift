@@ -43,9 +43,9 @@ extension StoreClient {
     /// Runs the operations of `then` if every comparison holds, and those of `otherwise` if not. They take effect at
     /// one moment: nobody sees some of them without the others. Reads show the values of before.
     ///
-    /// All keys have the same slot, which is that of the text in the first pair of braces: `{cart8}state` and
-    /// `{cart8}items` can be used together. Each list has up to 128 items and names a key once; the values have up to 1
-    /// MiB together.
+    /// Unless the cluster has one partition, all keys have the same slot, which is that of the text in the first pair
+    /// of braces: `{cart8}state` and `{cart8}items` can be used together. Each list has up to 128 items and names a key
+    /// once; the values have up to 1 MiB together.
     ///
     /// Cost: that of a `put`, and about twice its work for the nodes. Without writes, that of a `get`.
     /// - Throws: `StoreError` of the kinds that `put` throws. A comparison that does not hold is no error.

@@ -52,10 +52,11 @@ package final class Transport: Sendable {
     /// - Parameters:
     ///   - target: path and query, with everything escaped.
     ///   - limit: the timeout for the whole exchange.
+    ///   - onLines: called whenever a line of the body is complete. It may remove what it has read from the body.
     /// - Throws: `Silence` when there was no complete answer.
     package func send(
         _ method: Method, _ target: String, to address: ServerAddress, headers: [(String, String)] = [],
-        body: [UInt8]? = nil, within limit: Duration
+        body: [UInt8]? = nil, within limit: Duration, onLines: (@Sendable (inout ServerAnswer) -> Void)? = nil
     ) async throws(Silence) -> ServerAnswer {
         let request: HTTPClient.Request
         do {
@@ -65,7 +66,7 @@ package final class Transport: Sendable {
         } catch {
             throw Silence(error)
         }
-        return try await requests.sendOnce(request, until: .now() + TimeAmount(limit))
+        return try await requests.sendOnce(request, until: .now() + TimeAmount(limit), onLines: onLines)
     }
 
     /// The headers that make every other cluster reject a request.

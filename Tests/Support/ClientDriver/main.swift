@@ -3,11 +3,24 @@ import KVClient
 
 // Runs the Swift library for Tests/System/Failover: kv-client-driver SECONDS discover|given ADDRESS...
 // Each input line is an operation and a key. Each output line is the result, or the kind of the error.
+// For Tests/Bench, the line `load put|get TASKS KEYS MILLISECONDS` measures concurrent calls.
 
 func perform(_ operation: String, _ key: String, _ store: StoreClient) async throws(StoreError) -> String {
     switch operation {
     case "incr": return String(try await store.increment(key))
     case "get": return try await store.get(key).map { String(decoding: $0.value, as: UTF8.self) } ?? "absent"
+    case "burst":
+        // Increments `key0` to `key49` four times each, concurrently, and lists the results in order.
+        return await withTaskGroup(of: String.self) { group in
+            for number in 0..<200 {
+                group.addTask {
+                    do throws(StoreError) { return String(try await store.increment("\(key)\(number % 50)")) } catch {
+                        return error.mayHaveHappened ? "unknown" : "failed"
+                    }
+                }
+            }
+            return await group.reduce(into: []) { $0.append($1) }.sorted().joined(separator: " ")
+        }
     case "ls":
         var keys: [String] = []
         for try await found in store.keys(key) { keys.append(found) }
@@ -29,6 +42,11 @@ let client = try StoreClient(
     timeout: .seconds(Double(arguments[1]) ?? 0), discoversNodes: arguments[2] == "discover")
 while let words = readLine()?.split(separator: " ").map(String.init) {
     var result: String
+    if words[0] == "load" {
+        let report = try await load(client, puts: words[1] == "put", words[2...].compactMap { Int($0) })
+        FileHandle.standardOutput.write(Data((report + "\n").utf8))
+        continue
+    }
     do throws(StoreError) { result = try await perform(words[0], words[1], client) } catch {
         result = "\(error.mayHaveHappened ? "unknown" : "failed"): \(error)"
     }

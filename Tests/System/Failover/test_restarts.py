@@ -2,13 +2,14 @@
 
 import json
 import os
+import re
 import select
 import tempfile
 import threading
 import unittest
 from contextlib import closing
 
-from drivers import DRIVERS
+from drivers import DRIVERS, Swift
 from harness import http
 from harness.cluster import Cluster
 from harness.ports import host_port
@@ -94,6 +95,31 @@ class RestartTests(unittest.TestCase):
                 closing(driver([f"https://{host_port(relay.address)}"], 30, True, access)) as client,
             ):
                 check(client)
+
+    def test_rolling_restart_fails_no_combined_write(self):
+        cluster, is_over, bursts = self.start(3), threading.Event(), []
+        client = self.enterContext(closing(Swift([cluster.url()], 30, True, {})))
+
+        def count():
+            while not is_over.wait(0.05):
+                bursts.append(client.run("burst", "counter").split())
+
+        def batches():
+            texts = [http.request(cluster.http[name], "GET", "/metrics")[2].decode() for name in cluster.nodes]
+            return sum(map(int, re.findall(r'^kv_http_requests_total\{route="batch".* (\d+)$', "".join(texts), re.M)))
+
+        thread = background(count)
+        try:
+            # Three of them may be the client's probes.
+            eventually(lambda: batches() > 3, "calls are combined")
+            for name in cluster.nodes * ROUNDS:
+                self.assertEqual(cluster.servers[name].stop(120), 0)
+                cluster.start()
+        finally:
+            is_over.set()
+            thread.join()
+        for number, found in enumerate(bursts):
+            self.assertEqual(found, sorted([str(4 * number + step) for step in range(1, 5)] * 50))
 
     def test_rolling_restart_fails_no_write(self):
         cluster, is_over = self.start(3), threading.Event()

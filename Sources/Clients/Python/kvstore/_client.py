@@ -363,6 +363,7 @@ class Client:
         Gets return the values from before the transaction.
 
         All keys must share a hash tag, the text in the first pair of braces, as `{cart8}state` and `{cart8}items` do.
+        In a cluster with one partition, any keys can be used together.
         Each list has up to 128 items and may name a key only once. The values may total 1 MiB.
 
         Cost: the round trips of a `put` and about twice its server work. Without writes, the cost of a `get`.

@@ -46,6 +46,8 @@ extension StoreClient {
     /// A client with a shorter timeout that shares connections and routing with `other`.
     init(_ other: StoreClient, maximumTimeout: Duration) {
         (transport, directory, timeout) = (other.transport, other.directory, min(other.timeout, maximumTimeout))
+        // Combined calls share a deadline.
+        combiner = CallCombiner(transport)
     }
 
     /// The caller must `keep` and `release` the lock.

@@ -1,0 +1,117 @@
+internal import AsyncHTTPClient
+internal import KVSystem
+internal import NIOCore
+internal import Synchronization
+
+/// Combines a client's concurrent calls to one server into streamed batches.
+final class CallCombiner: Sendable {
+    /// Reads do not share requests with writes, which wait for the disk.
+    struct Destination: Hashable, Sendable {
+        let address: ServerAddress
+        let isWrite: Bool
+    }
+
+    /// A request in flight.
+    struct Slot: Sendable {
+        fileprivate let destination: Destination
+        fileprivate let id: UInt64
+    }
+
+    private struct Lane {
+        var queue: CallQueue<CombinedCall> = CallQueue()
+        var headers: [(String, String)] = []
+        /// Whether an empty batch has shown that the server, and any proxy in front of it, supports streamed batches.
+        var isSupported: Bool = false
+        /// Until then, calls are sent alone.
+        var pausedUntil: ContinuousClock.Instant?
+        var hasTimer: Bool = false
+    }
+
+    /// How long calls are sent alone after a server has shown that it has no streamed batches.
+    private static let unsupportedPause: Duration = .seconds(60)
+    /// The same after a batch that was of no use.
+    private static let shortPause: Duration = .seconds(1)
+
+    private let transport: Transport
+    private let lanes: Mutex<[Destination: Lane]> = Mutex([:])
+
+    init(_ transport: Transport) { self.transport = transport }
+
+    /// Returns at once if the call should send its own request.
+    /// - Parameter makeCall: returns `nil` if the call cannot be combined.
+    func submit(
+        to destination: Destination, headers: [(String, String)], _ makeCall: () throws(StoreError) -> CombinedCall?
+    ) async throws(StoreError) -> CombinedCall.Delivery {
+        if let slot = admitAlone(to: destination, headers: headers) { return .alone(slot) }
+        guard let call = try makeCall() else { return .alone(nil) }
+        return await call.wait {
+            advance(destination) { lane in
+                lane.headers = headers
+                lane.queue.add(call, bytes: call.json.count)
+            }
+        }
+    }
+
+    func release(_ slot: Slot) { advance(slot.destination) { $0.queue.finish(slot.id) } }
+
+    /// `nil` if the call should wait for others.
+    private func admitAlone(to destination: Destination, headers: [(String, String)]) -> Slot?? {
+        let now: ContinuousClock.Instant = .now
+        let (admission, probes): (Slot??, Bool) = lanes.locked { lanes in
+            func admit(to lane: inout Lane) -> (Slot??, Bool) {
+                if let until = lane.pausedUntil, now < until { return (.some(nil), false) }
+                if let id = lane.queue.startAlone(at: now) { return (Slot(destination: destination, id: id), false) }
+                guard !lane.isSupported else { return (nil, false) }
+                lane.pausedUntil = now + Self.unsupportedPause
+                return (.some(nil), true)
+            }
+            return admit(to: &lanes[destination, default: Lane()])
+        }
+        if probes { send([], to: destination, headers: headers, in: nil) }
+        return admission
+    }
+
+    /// Changes a lane, and sends the calls that may leave now.
+    private func advance(_ destination: Destination, _ change: (inout Lane) -> Void) {
+        let now: ContinuousClock.Instant = .now
+        let (request, headers, timer) = lanes.locked { lanes in
+            func step(_ lane: inout Lane) -> ((id: UInt64, calls: [CombinedCall])?, [(String, String)], Duration?) {
+                change(&lane)
+                let request = lane.queue.takeRequest(at: now)
+                let timer: Duration? = lane.hasTimer ? nil : lane.queue.dueAt.map { $0 - now }
+                if timer != nil { lane.hasTimer = true }
+                return (request, lane.headers, timer)
+            }
+            return step(&lanes[destination, default: Lane()])
+        }
+        if let timer {
+            HTTPClient.defaultEventLoopGroup.any().scheduleTask(in: TimeAmount(timer)) { [weak self] in
+                self?.advance(destination) { $0.hasTimer = false }
+            }
+        }
+        guard let request else { return }
+        let slot = Slot(destination: destination, id: request.id)
+        if request.calls.count == 1 {
+            if !request.calls[0].deliver(.alone(slot)) { release(slot) }
+        } else {
+            send(request.calls.filter { $0.markSent() }, to: destination, headers: headers, in: slot)
+        }
+    }
+
+    private func send(_ calls: [CombinedCall], to destination: Destination, headers: [(String, String)], in slot: Slot?)
+    {
+        Task {
+            let batch = StreamedBatch(calls, to: destination.address)
+            let verdict: StreamedBatch.Verdict = await batch.send(over: transport, headers: headers)
+            advance(destination) { lane in
+                if let slot { lane.queue.finish(slot.id) }
+                switch verdict {
+                case .worked where slot == nil: (lane.isSupported, lane.pausedUntil) = (true, nil)
+                case .worked: break
+                case .useless: lane.pausedUntil = .now + Self.shortPause
+                case .unsupported: (lane.isSupported, lane.pausedUntil) = (false, .now + Self.unsupportedPause)
+                }
+            }
+        }
+    }
+}

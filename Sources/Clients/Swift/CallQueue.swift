@@ -1,0 +1,52 @@
+/// Decides when the reads, or the writes, for one server are sent, and which of them share a request.
+///
+/// A call leaves at once while few requests are in flight. Otherwise it waits until one of them ends or is overdue.
+struct CallQueue<Call: Sendable>: Sendable {
+    typealias Instant = ContinuousClock.Instant
+
+    /// The longest time for which a request, which may be stalled, keeps calls waiting.
+    static var patience: Duration { .milliseconds(10) }
+    private static var maximumFlights: Int { 2 }
+    /// A node runs this many operations of a batch concurrently, so none of them waits for a stalled one.
+    private static var maximumCalls: Int { 64 }
+    /// With one more call, a request still takes a node's fast path.
+    private static var targetBytes: Int { 46 << 10 }
+
+    private var flights: [(id: UInt64, since: Instant)] = []
+    private var lastID: UInt64 = 0
+    private var waiting: [Call] = []
+    private var waitingBytes: Int = 0
+
+    /// When `takeRequest` returns the waiting calls at the latest; `nil` without any.
+    var dueAt: Instant? { waiting.isEmpty ? nil : flights.first.map { $0.since + Self.patience } }
+
+    /// Starts a request for a call that is not queued, unless it should be.
+    mutating func startAlone(at now: Instant) -> UInt64? { waiting.isEmpty && hasRoom(at: now) ? start(at: now) : nil }
+
+    mutating func add(_ call: Call, bytes: Int) {
+        waiting.append(call)
+        waitingBytes += bytes
+    }
+
+    /// The calls that leave now. Call it after each change, and at `dueAt`.
+    mutating func takeRequest(at now: Instant) -> (id: UInt64, calls: [Call])? {
+        let isFull: Bool = waiting.count >= Self.maximumCalls || waitingBytes >= Self.targetBytes
+        guard !waiting.isEmpty, hasRoom(at: now) || isFull else { return nil }
+        waitingBytes = 0
+        return (start(at: now), exchange(&waiting, with: []))
+    }
+
+    mutating func finish(_ id: UInt64) { flights.removeAll { $0.id == id } }
+
+    private mutating func hasRoom(at now: Instant) -> Bool {
+        flights.removeAll { now >= $0.since + Self.patience }
+        return flights.count < Self.maximumFlights
+    }
+
+    private mutating func start(at now: Instant) -> UInt64 {
+        lastID += 1
+        // Full requests leave beyond the limit. They are not tracked, so that they cannot prolong another call's wait.
+        if flights.count < Self.maximumFlights { flights.append((lastID, now)) }
+        return lastID
+    }
+}

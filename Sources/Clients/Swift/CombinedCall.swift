@@ -1,0 +1,107 @@
+internal import KVJSON
+internal import KVProtocols
+internal import KVSystem
+internal import Synchronization
+
+/// A call that waits to be sent together with others, and then for its result.
+final class CombinedCall: Sendable {
+    enum Delivery: Sendable {
+        /// Nothing of the call has been applied. It sends its own request, and then releases the slot.
+        case alone(CallCombiner.Slot?)
+        /// - Parameter leader: the name of the node that leads the key, if the result shows it.
+        case result(BatchResult, leader: String?)
+        case failure(StoreError)
+    }
+
+    private enum State {
+        case new
+        case waiting(CheckedContinuation<Delivery, Never>, isSent: Bool)
+        case finished
+    }
+
+    /// Longer operations, in bytes of JSON, gain little from sharing a request.
+    private static let maximumLength: Int = 16 << 10
+
+    let operation: BatchOperation
+    let json: [UInt8]
+    /// When the server has to respond, and when the call gives up.
+    let deadlines: (server: ContinuousClock.Instant, client: ContinuousClock.Instant)
+    private let state: Mutex<State> = Mutex(.new)
+
+    var isWrite: Bool { operation.action != .get }
+
+    /// `nil` for an operation that is too long.
+    init?(_ operation: BatchOperation, deadlines: (server: ContinuousClock.Instant, client: ContinuousClock.Instant))
+        throws(StoreError)
+    {
+        var json = JSONWriter()
+        json.beginObject()
+        json.name("key")
+        json.string(operation.key)
+        json.name("op")
+        var ttl: Duration?
+        switch operation.action {
+        case .get: json.string("get")
+        case .delete: json.string("delete")
+        case .put(let value, let lifetime):
+            guard value.count <= Self.maximumLength else { return nil }
+            json.string("put")
+            json.value(value)
+            ttl = lifetime
+        case .increment(let amount, let lifetime):
+            json.string("increment")
+            json.name("by")
+            json.integer(amount)
+            ttl = lifetime
+        }
+        if let ttl {
+            json.name("ttl")
+            json.raw(Array(String(try Request.seconds(ttl)).utf8))
+        }
+        json.endObject()
+        guard json.count <= Self.maximumLength else { return nil }
+        (self.operation, self.json, self.deadlines) = (operation, json.finishBytes(), deadlines)
+    }
+
+    /// Waits for the delivery, or until the task is cancelled.
+    /// - Parameter enqueue: is not called if the task is cancelled already.
+    func wait(after enqueue: () -> Void) async -> Delivery {
+        await withTaskCancellationHandler {
+            await withCheckedContinuation { continuation in
+                let isNew: Bool = state.locked { state in
+                    guard case .new = state else { return false }
+                    state = .waiting(continuation, isSent: false)
+                    return true
+                }
+                if isNew { enqueue() } else { continuation.resume(returning: cancellation(isSent: false)) }
+            }
+        } onCancel: {
+            guard case .waiting(let continuation, let isSent) = finish() else { return }
+            continuation.resume(returning: cancellation(isSent: isSent))
+        }
+    }
+
+    /// Returns `false` if the call was cancelled, and must not be sent.
+    func markSent() -> Bool {
+        state.locked { state in
+            guard case .waiting(let continuation, _) = state else { return false }
+            state = .waiting(continuation, isSent: true)
+            return true
+        }
+    }
+
+    /// Returns `false` if the call has ended before.
+    @discardableResult
+    func deliver(_ delivery: Delivery) -> Bool {
+        guard case .waiting(let continuation, _) = finish() else { return false }
+        continuation.resume(returning: delivery)
+        return true
+    }
+
+    private func finish() -> State { state.locked { exchange(&$0, with: .finished) } }
+
+    private func cancellation(isSent: Bool) -> Delivery {
+        let kind: StoreError.Kind = !isWrite ? .unavailable : isSent ? .outcomeUnknown : .notApplied
+        return .failure(StoreError(kind, "the call was cancelled", code: StoreError.cancelled))
+    }
+}

@@ -1,0 +1,96 @@
+internal import KVDocuments
+internal import KVJSON
+internal import KVProtocols
+internal import KVSystem
+internal import Synchronization
+
+/// One request for several calls. It is sent once, and gives each call its result as soon as that arrives.
+final class StreamedBatch: Sendable {
+    /// What the response says about further batches to this server.
+    enum Verdict {
+        case worked
+        /// It failed, or had values so large that separate requests are cheaper.
+        case useless
+        case unsupported
+    }
+
+    private static let mediaType: String = "application/x-ndjson"
+    private static let largeResponseBytes: Int = 256 << 10
+    /// The timeout of an empty batch.
+    private static let probeTimeout: Duration = .seconds(5)
+
+    private let calls: [CombinedCall]
+    private let address: ServerAddress
+    private let progress: Mutex<(bytes: Int, isMalformed: Bool)> = Mutex((0, false))
+
+    init(_ calls: [CombinedCall], to address: ServerAddress) { (self.calls, self.address) = (calls, address) }
+
+    /// Every call has had its delivery when this returns.
+    func send(over transport: Transport, headers: [(String, String)]) async -> Verdict {
+        let now: ContinuousClock.Instant = .now
+        let limit: Duration = calls.map { $0.deadlines.server - now }.min() ?? Self.probeTimeout
+        let wait: Duration = calls.map { $0.deadlines.client - now }.min() ?? Self.probeTimeout
+        var body: [UInt8] = Array(#"{"operations":["#.utf8)
+        for (index, call) in calls.enumerated() {
+            if index > 0 { body.append(UInt8(ascii: ",")) }
+            body += call.json
+        }
+        body += "]}".utf8
+        let answer: ServerAnswer
+        do {
+            answer = try await transport.send(
+                .post, Request(.post, "/batch", [("stream", "true")]).target(within: limit), to: address,
+                headers: headers + [("content-type", Reply.jsonType)], body: body, within: wait
+            ) { self.takeLines(from: &$0) }
+        } catch {
+            for call in calls { call.deliver(.failure(StoreError(error, from: address, isWrite: call.isWrite))) }
+            return .useless
+        }
+        return finish(with: answer)
+    }
+
+    private func finish(with answer: ServerAnswer) -> Verdict {
+        let reply = Reply(answer: answer, address: address, isWrite: calls.first?.isWrite ?? false)
+        let error: StoreError = answer.status >= 400 ? reply.failure() : reply.isForeign()
+        // The store rejects a whole batch for one invalid or forbidden operation, and applies none of it.
+        let isRejected: Bool = 400..<500 ~= answer.status && !error.mayHaveHappened && !error.code.isEmpty
+        for call in calls { call.deliver(isRejected ? .alone(nil) : .failure(error)) }
+        let (bytes, isMalformed) = progress.locked { $0 }
+        if answer.status >= 500 || isRejected && error.code != "unknown_parameter" { return .useless }
+        guard Self.isStream(answer), bytes > 0, !isMalformed else { return .unsupported }
+        return bytes > Self.largeResponseBytes ? .useless : .worked
+    }
+
+    private static func isStream(_ answer: ServerAnswer) -> Bool {
+        answer.status == 200 && answer.isOfNode && answer.header("content-type") == mediaType
+            && answer.header("content-encoding").isEmpty
+    }
+
+    /// Removes the complete lines from the body, and delivers their results.
+    private func takeLines(from answer: inout ServerAnswer) {
+        guard Self.isStream(answer), !progress.locked({ $0.isMalformed }) else { return }
+        let server: String = answer.header("kv-served-by")
+        var start: Int = 0
+        answer.body.withUnsafeBytes { bytes in
+            while let end = bytes[start...].firstIndex(of: UInt8(ascii: "\n")) {
+                let results: [StreamedResult]? = StreamedResult.list(in: .init(rebasing: bytes[start..<end]))
+                let isValid: Bool = results?.allSatisfy { deliver($0, from: server) } ?? false
+                progress.locked { $0 = ($0.bytes + end + 1 - start, !isValid) }
+                start = end + 1
+                guard isValid else { return }
+            }
+        }
+        answer.body.removeFirst(start)
+    }
+
+    /// Returns `false` for a result that does not belong to any of the calls.
+    private func deliver(_ streamed: StreamedResult, from server: String) -> Bool {
+        guard calls.indices.contains(streamed.index), let result = streamed.result(of: calls[streamed.index].operation)
+        else { return false }
+        let isCutOff: Bool = result.error?.code == Reply.cutOff && !calls[streamed.index].isWrite
+        // Only a leader decides an operation, but any node can reject it.
+        let leader: String? = streamed.leader ?? (result.error == nil ? server : nil)
+        calls[streamed.index].deliver(isCutOff ? .alone(nil) : .result(result, leader: leader))
+        return true
+    }
+}
