@@ -115,6 +115,8 @@ class Caller:
 
     def _content(self, headers, body):
         kind = media_type(headers)
+        if kind == "application/x-ndjson":
+            return body.decode()
         if kind.endswith("json"):
             return json.loads(body)
         return body.decode() if kind.startswith("text/") else body

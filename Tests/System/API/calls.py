@@ -108,6 +108,7 @@ def lists(ask, node):
     ask("POST", f"/batch?timeout=5000&node={node}", 200, body={"operations": puts + others})
     # This comes first, because the tombstone is soon purged.
     ask("GET", f"/replicas?key={prefix}c", 200)
+    ask("POST", "/batch?stream=true", 200, body={"operations": [{"op": "get", "key": f"{prefix}number"}]})
     ask("POST", "/batch", 400, "malformed_json", body={"operations": [{"op": "put", "key": "a"}]})
     ask("POST", "/batch", 413, "body_too_large", body=b" " * (4 << 20), headers=JSON)
     ask("POST", "/batch", 415, "form_body", body=b"a=b", headers=FORM)
