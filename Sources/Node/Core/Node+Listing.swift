@@ -22,9 +22,11 @@ extension Node {
             todo = groups.leaderless
             merged.uncommitted = []
             var refused: [(NodeID, PartitionID)] = []
+            // A leader may miss the deadline of a late attempt just because little time was left.
+            let isLate: Bool = Clocks.monotonicMilliseconds() + Self.questionMilliseconds / 2 > deadline
             for (node, partitions, reply) in await ask(groups.led, request, deadline: deadline) {
                 guard case .list(let entries, let reach, let unable)? = reply else {
-                    core.put(.distrust(node, partitions))
+                    if !isLate { core.put(.distrust(node, partitions)) }
                     todo += partitions
                     continue
                 }
