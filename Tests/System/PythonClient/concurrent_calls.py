@@ -11,6 +11,7 @@ from kvstore._lane import _Lane
 
 PATIENCE = 60
 """Seconds after which a wait is considered hung."""
+_begun = []
 
 
 def begin(work):
@@ -24,7 +25,16 @@ def begin(work):
             future.set_exception(error)
 
     threading.Thread(target=run, daemon=True).start()
+    _begun.append(future)
     return future
+
+
+def await_begun_calls():
+    """Patches apply to whole classes, so a call that outlived its test would be counted by the next one."""
+    running = concurrent.futures.wait(_begun, PATIENCE).not_done
+    _begun.clear()
+    if running:
+        raise AssertionError(f"{len(running)} calls outlived their test")
 
 
 def outcome(future):
@@ -39,6 +49,7 @@ class Gate:
     With `awaits_probes`, the caller runs the batch probe, so that the first calls of a test can be combined."""
 
     def __init__(self, test, awaits_probes=True):
+        test.addCleanup(await_begun_calls)
         if awaits_probes:
             test.enterContext(mock.patch.object(_BatchSupport, "_start_probe", _BatchSupport._probe))
         self._is_closed, self._offered, self._lanes = False, queue.SimpleQueue(), set()
