@@ -43,6 +43,8 @@ package protocol ApplicationHost: AnyObject {
     /// For the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
     var reader: any PartitionReader { get }
     var areReadsSlow: Bool { get }
+    /// The cluster level, as far as the node knows.
+    var level: Int { get }
 
     /// Whether the key belongs to the partition.
     func holds(_ key: Key) -> Bool

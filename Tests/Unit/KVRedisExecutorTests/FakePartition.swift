@@ -9,6 +9,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     static let layout = KeyLayout(database: "test")!
 
     var records: [Key: Record] = [:]
+    var level = ClusterLevel.newest
     var isFull = false
     var acceptsReclaimNotes = false
     /// Offloaded work is skipped, as if no thread could be started.

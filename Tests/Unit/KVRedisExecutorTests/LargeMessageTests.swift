@@ -14,6 +14,7 @@ struct LargeMessageTests {
         var now: UInt64 { base.now }
         var wall: UInt64 { base.wall }
         var reader: any PartitionReader { base }
+        var level: Int { base.level }
         var areReadsSlow: Bool { false }
 
         func holds(_ key: Key) -> Bool { true }

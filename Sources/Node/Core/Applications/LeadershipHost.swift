@@ -48,6 +48,7 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
     var wall: UInt64 { context.wall }
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { context.prefetcher.isSlow }
+    var level: Int { operations.level }
 
     func holds(_ key: Key) -> Bool { key.partition(of: context.settings.partitions) == partition }
 

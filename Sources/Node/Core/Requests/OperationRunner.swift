@@ -48,6 +48,7 @@ final class OperationRunner {
     func distrust(_ node: NodeID, _ partition: PartitionID) { router.distrust(node, partition, in: self) }
     func noteClientTraffic() { servedAt = now }
     var acceptsReclaimNotes: Bool { disk.acceptsNotes }
+    var level: Int { cluster.level }
     func close(with refusal: Refusal) { closure = refusal }
 
     func lacksSpace(in partition: PartitionID) -> Bool {

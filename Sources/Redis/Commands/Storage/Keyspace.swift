@@ -9,6 +9,8 @@ package final class Keyspace {
     package var random: SplitMix64
     /// Marks the pages that this group commit writes.
     package let stamp: UInt64
+    /// The cluster level, which decides the formats that may be written.
+    package var level: Int = ClusterLevel.newest
     /// For a full disk, which accepts only deletes: each request must end with `UnrecordedGarbage(replacingTasksOf:)`.
     package var reclaimsImmediately = false
     /// Whether a full disk also accepts reclaim tasks and the root, which makes `UnrecordedGarbage` unnecessary.

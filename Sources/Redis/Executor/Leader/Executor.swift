@@ -142,6 +142,7 @@ final class Executor {
         let records = RecordSet(source: source, now: host.wall, limits: limits)
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = incompleteSince == nil
+        keyspace.level = host.level
         keyspace.storesTasksOnFullDisk = longWorkHost?.acceptsReclaimNotes == true
         return (keyspace, source)
     }

@@ -58,6 +58,7 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     var wall: UInt64 { base.wall }
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { base.areReadsSlow }
+    var level: Int { base.level }
 
     func holds(_ key: Key) -> Bool { base.holds(key) }
 
