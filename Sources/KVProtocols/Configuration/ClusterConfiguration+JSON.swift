@@ -120,6 +120,7 @@ extension LimitsConfiguration {
             ("disk_reserve_bytes", .whole(diskReserveBytes)),
             ("max_streams", .whole(maxStreams)),
             ("keep_alive_ms", .milliseconds(keepAlive)),
+            ("redis_script_timeout_ms", .milliseconds(redisScriptTimeout)),
         ]
         if let memoryBytes { members.append(("memory_bytes", .whole(memoryBytes))) }
         return .members(members)

@@ -175,6 +175,8 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. `nil` unless configured: the
     /// node then derives it from its machine.
     public let memoryBytes: Int?
+    /// How long the Redis scripts of one command or transaction may run where this node leads. 5 s unless configured.
+    public let redisScriptTimeout: Duration
 }
 
 /// What a process logs, and how.

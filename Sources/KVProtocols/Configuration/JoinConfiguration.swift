@@ -28,6 +28,12 @@ package struct JoinConfiguration {
         let limits = cluster.nodes.map(\.limits)
         template.set(node: "limits", "max_value_bytes", to: limits.map(\.maxValueBytes).max())
         template.set(node: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
+        // Older releases reject keys that they do not know, so a default is omitted.
+        if let timeout = limits.map(\.redisScriptTimeout).max(),
+            timeout != .milliseconds(RedisDraft.scriptMilliseconds)
+        {
+            template.set(node: "limits", "redis_script_timeout_ms", to: Int((timeout / .milliseconds(1)).rounded()))
+        }
         let types = cluster.nodes.map(\.backend.type)
         let counts = Dictionary(types.map { ($0, 1) }, uniquingKeysWith: +)
         template.set(node: "backend", "type", to: types.first { counts[$0] == counts.values.max() })

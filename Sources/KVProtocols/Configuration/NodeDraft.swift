@@ -65,7 +65,7 @@ extension NodeDraft {
     static let limitKeys = [
         "max_value_bytes", "max_body_bytes", "overlay_bytes", "journal_segment_bytes", "max_inflight",
         "scrub_bytes_per_second", "scrub_interval_ms", "disk_reserve_bytes", "max_streams", "keep_alive_ms",
-        "memory_bytes",
+        "memory_bytes", "redis_script_timeout_ms",
     ]
 
     private static let mebibyte = 1 << 20
@@ -93,9 +93,10 @@ extension NodeDraft {
         let streams = fields.integer("max_streams", in: 1...4096, default: 128, &problems)
         let keepAlive = fields.integer("keep_alive_ms", in: 1_000...3_600_000, default: 120_000, &problems)
         let memory = fields.integer("memory_bytes", in: mebibyte...1 << 50, default: 0, &problems)
+        let script = fields.integer(
+            "redis_script_timeout_ms", in: 10...60_000, default: RedisDraft.scriptMilliseconds, &problems)
         guard let value, let body, let overlay, let segment, let inflight, let scrub, let scrubInterval, let reserve,
-            let streams,
-            let keepAlive, let memory
+            let streams, let keepAlive, let memory, let script
         else { return nil }
         let demand = MemoryPlan.Demand(
             overlayBytes: overlay.value, hasControlPort: hasControlPort, redis: redis.compactMap(\.value))
@@ -114,7 +115,7 @@ extension NodeDraft {
             journalSegmentBytes: segment.value, maxInflight: inflight.value,
             scrubBytesPerSecond: scrub.value, scrubInterval: .milliseconds(scrubInterval.value),
             diskReserveBytes: reserve.value, maxStreams: streams.value, keepAlive: .milliseconds(keepAlive.value),
-            memoryBytes: memory.value == 0 ? nil : memory.value)
+            memoryBytes: memory.value == 0 ? nil : memory.value, redisScriptTimeout: .milliseconds(script.value))
     }
 
     private static func content(of demand: MemoryPlan.Demand) -> String {

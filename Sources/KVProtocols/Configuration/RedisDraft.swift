@@ -9,6 +9,7 @@ struct RedisDraft {
     static let maximumListeners = 16
     /// The pages of collections are stored as values, so they must fit `max_value_bytes`.
     static let minimumValueBytes = 65_536
+    static let scriptMilliseconds: Int = 5_000
 
     /// The node's valid list entries. Anything else is reported.
     static func all(in fields: Fields, _ problems: inout ProblemLog) -> [RedisDraft] {

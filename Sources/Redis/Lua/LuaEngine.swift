@@ -7,7 +7,9 @@ package import KVRedisCommands
 package final class LuaEngine: ScriptEngine {
     package struct Limits: Sendable {
         /// Wall-clock time, shared by the scripts of one transaction.
-        package var milliseconds: UInt64 = 1_000
+        package var milliseconds: UInt64 = 5_000
+        /// A lower limit for read-only tokens, because their scripts delay the database's writes.
+        package var readOnlyMilliseconds: UInt64 = 1_000
         /// The memory of one script, including its arguments and its reply.
         package var memoryBytes = 64 << 20
         /// Above this size, the interpreter is replaced, and scripts are compiled again when they are next used.
@@ -24,6 +26,7 @@ package final class LuaEngine: ScriptEngine {
     /// The command or transaction to which `deadline` applies.
     private weak var timedContext: CommandContext?
     private var deadline: UInt64 = 0
+    private var grantedMilliseconds: UInt64 = 0
 
     package convenience init() { self.init(limits: Limits()) }
     package init(limits: Limits) { self.limits = limits }
@@ -73,7 +76,9 @@ package final class LuaEngine: ScriptEngine {
     private func budget(for context: CommandContext) -> KVLuaBudget {
         if timedContext !== context {
             timedContext = context
-            deadline = kv_lua_now() + limits.milliseconds * 1_000_000
+            let isReadOnlyToken: Bool = context.environment.cursors.servesReadOnlyToken
+            grantedMilliseconds = min(limits.milliseconds, isReadOnlyToken ? limits.readOnlyMilliseconds : .max)
+            deadline = kv_lua_now() + grantedMilliseconds * 1_000_000
         }
         return KVLuaBudget(deadline: deadline, memory: limits.memoryBytes)
     }
@@ -86,7 +91,7 @@ package final class LuaEngine: ScriptEngine {
         if let failure { throw failure }
         let excess =
             outcome == .outOfTime
-            ? "ran for more than \(limits.milliseconds) ms" : "used more than \(limits.memoryBytes) bytes of memory"
+            ? "ran for more than \(grantedMilliseconds) ms" : "used more than \(limits.memoryBytes) bytes of memory"
         throw CommandAbort(CommandError(code: "BUSY", "the script \(excess) and was stopped; nothing was changed"))
     }
 

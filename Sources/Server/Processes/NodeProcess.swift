@@ -216,7 +216,7 @@ package struct NodeProcess {
         settings.controlAddress = configuration.control?.advertise.description
         settings.settingsChecksum = ControllerSettings(cluster).checksum
         settings.backupBytes = memory.backupBytes
-        settings.makeApplication = RedisAssembly.makeApplication
+        settings.makeApplication = RedisAssembly.applicationFactory(configuration.limits)
         return settings
     }
 

@@ -18,12 +18,16 @@ import KVRedisServer
 
 /// A node's Redis listeners, and the executor that it runs even without any, because it may lead their partitions.
 struct RedisAssembly {
+    typealias ApplicationFactory = @Sendable (any ApplicationHost) -> any PartitionApplication
+
     private(set) var listeners: [any Service] = []
     private(set) var metrics: KeyService.FrontEndMetrics = { ([], []) }
 
     #if Redis
-    static var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)? {
-        var settings = RedisApplication.Settings(makeEngine: { LuaEngine() })
+    static func applicationFactory(_ limits: LimitsConfiguration) -> ApplicationFactory? {
+        var scripts: LuaEngine.Limits = LuaEngine.Limits()
+        scripts.milliseconds = UInt64(limits.redisScriptTimeout.milliseconds)
+        var settings = RedisApplication.Settings(makeEngine: { [scripts] in LuaEngine(limits: scripts) })
         // Tiny pages make trees split and merge in short tests. The stored format does not depend on the size.
         if let bytes = ProcessInfo.processInfo.environment["TEST_REDIS_PAGE_BYTES"].flatMap({ Int($0) }) {
             settings.limits.pageBytes = min(max(bytes, 16), 8 << 10)
@@ -52,7 +56,7 @@ struct RedisAssembly {
         }
     }
     #else
-    static var makeApplication: (@Sendable (any ApplicationHost) -> any PartitionApplication)? { nil }
+    static func applicationFactory(_ limits: LimitsConfiguration) -> ApplicationFactory? { nil }
 
     init(
         _ configuration: NodeConfiguration, memory: MemoryPlan, node: Node, security: ServerSecurity,

@@ -10,6 +10,7 @@ import urllib.parse
 import differential
 from generator import Generator
 from harness import processes
+from harness.configuration import CONTROLLER
 from harness.http import request
 from harness.program import executable
 from harness.redis_servers import RedisCluster, ReferenceRedis
@@ -26,9 +27,15 @@ _directory = tempfile.TemporaryDirectory(prefix="kv-redis-")
 binary = functools.cache(executable)
 
 
+def node_limits(**limits):
+    """An `extra` for a cluster. Values have the same limit as in the reference, which also keeps the tests small."""
+    return lambda name: {} if name == CONTROLLER else {"limits": {"max_value_bytes": VALUE_BYTES} | limits}
+
+
 def new_cluster(nodes=1, settings=None, **options):
     """A cluster that is not started yet."""
     folder = tempfile.mkdtemp(dir=_directory.name)
+    options.setdefault("extra", node_limits())
     return RedisCluster(binary(), folder, nodes, settings={"partitions": 4} | (settings or {}), **options)
 
 

@@ -6,7 +6,7 @@ import socket
 
 from harness.resp import encode
 from harness.waiting import eventually
-from support import VALUE_BYTES, SharedCase, info, metrics
+from support import VALUE_BYTES, SharedCase, info, metrics, node_limits
 
 MIB = 1 << 20
 LARGEST = b"v" * VALUE_BYTES
@@ -61,9 +61,13 @@ class SizeTests(SharedCase):
         self.assertIsNone(replies[-1])
 
     def test_scripts_without_end(self):
-        for script in ("while true do end", "local s = 'x' while true do s = s .. s end"):
-            self.assert_error(self.redis.call("EVAL", f"redis.call('set', 'k', 1) {script}", 0), "BUSY")
-            self.assertIsNone(self.redis.call("GET", "k"))
+        hasty = self.connect(self.start(extra=node_limits(redis_script_timeout_ms=200)).redis())
+        for redis, script, cause in (
+            (hasty, "while true do end", "more than 200 ms"),
+            (self.redis, "local s = 'x' while true do s = s .. s end", ""),
+        ):
+            self.assert_error(redis.call("EVAL", f"redis.call('set', 'k', 1) {script}", 0), "BUSY", cause)
+            self.assertIsNone(redis.call("GET", "k"))
 
 
 class ConnectionTests(SharedCase):

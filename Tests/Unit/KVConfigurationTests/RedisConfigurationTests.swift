@@ -67,6 +67,29 @@ import Testing
         #expect(Fixture.problems(text).map(\.path) == paths)
     }
 
+    @Test(arguments: [("{}", 5_000), (#"{"redis_script_timeout_ms": 60000}"#, 60_000)])
+    func `the script timeout needs no listener, and joining nodes inherit it`(limits: String, expected: Int) throws {
+        let cluster = try Fixture.load(Fixture.changed([("nodes.0.limits", limits)]))
+        #expect(cluster.nodes[0].limits.redisScriptTimeout == .milliseconds(expected))
+        #expect(try Fixture.load(cluster.json) == cluster)
+        #expect(try Self.joined(cluster).redisScriptTimeout == .milliseconds(expected))
+        #expect(JoinConfiguration.template(of: cluster).contains("redis") == (expected != 5_000))
+    }
+
+    @Test(arguments: [9, 60_001]) func `the script timeout has a range`(milliseconds: Int) throws {
+        let text = try Fixture.changed([("nodes.0.limits", #"{"redis_script_timeout_ms": \#(milliseconds)}"#)])
+        #expect(Fixture.problems(text).map(\.path) == ["$.nodes[0].limits.redis_script_timeout_ms"])
+    }
+
+    private static func joined(_ cluster: ClusterConfiguration) throws -> LimitsConfiguration {
+        var joining = try JoinConfiguration(text: JoinConfiguration.template(of: cluster), source: "template")
+        joining.set(node: "name", to: "joined")
+        joining.set(node: "listen", to: "127.0.0.1:8009")
+        joining.set(node: "peer_listen", to: "127.0.0.1:9009")
+        joining.set(dataDirectory: "data/joined", securityDirectory: "security")
+        return try Fixture.load(joining.text).nodes[0].limits
+    }
+
     @Test func `overrides change only the first listener`() throws {
         let listeners = #"[{"listen": "127.0.0.1:1", "database": "a"}, {"listen": "127.0.0.1:2"}]"#
         let overrides = Overrides(environment: ["KV_NODE_NAME": "worker1", "KV_NODE_REDIS_LISTEN": "127.0.0.1:3"])

@@ -73,6 +73,13 @@ import Testing
         }
     }
 
+    @Test(arguments: [(true, 40, 20), (true, 10, 10), (false, 40, 40)])
+    func aReadOnlyTokenHasTheLowerOfTwoTimeLimits(isReadOnly: Bool, configured: UInt64, granted: Int) {
+        let redis = MemoryDatabase.withLua(milliseconds: configured) { $0.readOnlyMilliseconds = 20 }
+        redis.cursors.servesReadOnlyToken = isReadOnly
+        #expect(redis.luaError("while true do end").hasPrefix("BUSY the script ran for more than \(granted) ms"))
+    }
+
     @Test func aScriptCannotCatchALimitOfTheDatabase() {
         let redis = MemoryDatabase.withLua()
         redis.limits.writtenRecords = 10
