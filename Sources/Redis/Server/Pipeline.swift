@@ -9,6 +9,8 @@ enum Action {
     case request(Request)
     /// Starts when the earlier commands have been answered, and reports an encoded reply.
     case deferred((_ finish: @escaping (Bytes) -> Void) -> Void)
+    /// Starts when the earlier requests have been answered, without waiting for earlier announcements.
+    case announcement(Announcement)
 }
 
 /// Runs a connection's commands in program order, and keeps their replies in that order.
@@ -26,7 +28,7 @@ final class Pipeline {
     private(set) var isBlocked = false
     /// The number of actions up to the last request whose result later commands depend on.
     private var barrier = 0
-    private var deferredCount = 0
+    private var announcementCount = 0
     /// Whether a request may have taken effect since the connection was last idle.
     private var hasApplied = false
     /// After a failure, the requests that the client sent without waiting for it fail too.
@@ -55,14 +57,14 @@ final class Pipeline {
 
     func add(_ action: Action) {
         if case .request(let request) = action, request.changesSession { barrier = actions.count + 1 }
-        if case .deferred = action { deferredCount += 1 }
+        if case .announcement = action { announcementCount += 1 }
         actionBytes += Self.bytes(of: action)
         actions.append(action)
     }
 
     /// Adds a published message. It must not overtake the confirmation of its subscription.
     func push(_ message: Bytes) {
-        if deferredCount > 0 { add(.reply(message)) } else { output.append(message) }
+        if announcementCount > 0 { add(.reply(message)) } else { output.append(message) }
     }
 
     func takeOutput() -> OutputQueue { exchange(&output, with: OutputQueue()) }
@@ -104,14 +106,28 @@ final class Pipeline {
                 var isStarting = true
                 isWaiting = true
                 start { [self] reply in
-                    (isWaiting, deferredCount) = (false, deferredCount - 1)
+                    isWaiting = false
                     finishFirst(with: reply)
                     if !isStarting { onProgress?() }
                 }
                 isStarting = false
+            case .announcement(let announcement):
+                if !announcement.isDone { startAnnouncements() }
+                guard announcement.isDone else { return }
+                announcementCount -= 1
+                finishFirst(with: announcement.confirmations)
             }
         }
         if actions.isEmpty, isInputDrained { (hasApplied, rejection) = (false, nil) }
+    }
+
+    /// An earlier PUBLISH of this connection must not see a subscription, so they stop at the next request.
+    private func startAnnouncements() {
+        for action in actions {
+            if case .request = action { return }
+            guard case .announcement(let announcement) = action, !announcement.isStarted else { continue }
+            announcement.start(with: listener.client) { [self] in onProgress?() }
+        }
     }
 
     private func submit() {
@@ -119,7 +135,7 @@ final class Pipeline {
         collecting: for action in actions {
             switch action {
             case .reply: continue
-            case .deferred: break collecting
+            case .deferred, .announcement: break collecting
             case .request(let request):
                 let isAlone = request.travelsAlone
                 if requests.isEmpty || !isAlone { requests.append(request) }
@@ -192,6 +208,7 @@ final class Pipeline {
         switch action {
         case .reply(let reply): reply.count
         case .request(let request): request.bytes
+        case .announcement(let announcement): announcement.confirmations.count
         case .deferred: 0
         }
     }

@@ -53,7 +53,7 @@ final class Session {
             request.isSilent = true
             return .request(request)
         // Confirmations of subscriptions are pushes, which stay on.
-        case .deferred where arguments[0].keyword.hasSuffix("subscribe"): return action
+        case .announcement: return action
         case .reply, .deferred: return .reply([])
         }
     }
@@ -178,10 +178,10 @@ final class Session {
         case "echo": return reply(.bulk(arguments[1]))
         case "ping": return reply(try ping(arguments))
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
-
-            // The confirmations wait for the executor, so that a later PUBLISH at any node sees the change.
             let (confirmations, changed) = try topics.change(arguments, version: version, readOnlyToken: readOnlyToken)
-            return .deferred { [client = listener.client] finish in client.announce(changed) { finish(confirmations) } }
+            // A read-only token must not be able to delay writes.
+            let precedesWrites: Bool = readOnlyToken == nil && !name.hasSuffix("unsubscribe")
+            return .announcement(Announcement(changed, confirmations: confirmations, precedesWrites: precedesWrites))
         case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: version)
         default: return call.command.handler == nil ? reply(try answer(call)) : request(.call(call))
         }

@@ -21,6 +21,16 @@ final class ListenerFixture {
             let completion: @Sendable (ApplicationReply) -> Void
 
             var isPoll: Bool { if case .poll? = try? ListenerMessage(decoding: message).body { true } else { false } }
+
+            var requests: [Request] {
+                if case .batch(let batch)? = try? ListenerMessage(decoding: message).body { batch.requests } else { [] }
+            }
+
+            func answer(_ reply: String) {
+                var bytes: [UInt8] = []
+                for _ in requests { Response.reply(Array(reply.utf8)).write(to: &bytes) }
+                completion(.response(bytes))
+            }
         }
 
         let level = ClusterLevel.newest

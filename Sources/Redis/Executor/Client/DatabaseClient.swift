@@ -39,6 +39,7 @@ package final class DatabaseClient {
     private let courier: Courier
     private let reads: Lane
     private let writes: Lane
+    private let barrier: SubscriptionBarrier
     private let blocked: BlockedCommands
     private var session: UInt64 = 0
     private var receivedEvents: UInt64 = 0
@@ -54,13 +55,14 @@ package final class DatabaseClient {
     package init(host: any ClientHost, settings: Settings) {
         courier = Courier(host: host, settings: settings)
         (reads, writes) = (Lane(courier, isForWrites: false), Lane(courier, isForWrites: true))
+        barrier = SubscriptionBarrier(before: writes)
         blocked = BlockedCommands(courier) { [reads, writes] in ($0.requests[0].mayWrite ? writes : reads).add($0) }
     }
 
     package var blockedCount: Int { blocked.count }
     package var batches: UInt64 { reads.batches + writes.batches }
     package var resends: UInt64 { writes.resends }
-    package var isIdle: Bool { reads.isIdle && writes.isIdle }
+    package var isIdle: Bool { reads.isIdle && writes.isIdle && barrier.isIdle }
 
     /// Runs requests in order, each at most once. To keep program order, a client must wait for the completion before
     /// it submits more. Writes are durable when their responses arrive.
@@ -86,12 +88,23 @@ package final class DatabaseClient {
     }
 
     /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.
+    /// - Parameter precedesWrites: makes later writes wait for it, for at most a third of their timeout.
     /// - Parameter completion: called after the first success or timeout.
-    package func announce(_ topics: [Topic], completion: @escaping () -> Void = {}) {
+    package func announce(_ topics: [Topic], precedesWrites: Bool = false, completion: @escaping () -> Void = {}) {
+        guard precedesWrites, !topics.isEmpty, !isStopped else { return report(topics[...], completion: completion) }
+        let ticket: SubscriptionBarrier.Ticket = barrier.raise(until: courier.host.now + courier.settings.timeout / 3)
+        report(topics[...]) { [courier] in
+            ticket.isAnnounced = true
+            courier.host.schedule(after: 0)
+            completion()
+        }
+    }
+
+    private func report(_ topics: ArraySlice<Topic>, completion: @escaping () -> Void) {
         guard !topics.isEmpty, !isStopped else { return completion() }
-        let (first, rest) = (Array(topics.prefix(1_000)), Array(topics.dropFirst(1_000)))
+        let first: [Topic] = Array(topics.prefix(1_000))
         _ = enqueue([subscriptions.request(for: first)], from: ClientIdentity()) { [self] result in
-            guard case .failed = result else { return announce(rest, completion: completion) }
+            guard case .failed = result else { return report(topics.dropFirst(first.count), completion: completion) }
             unannounced.formUnion(topics)
             completion()
         }
@@ -107,6 +120,7 @@ package final class DatabaseClient {
         let now = courier.host.now
         blocked.advance(now: now)
         reads.advance(now: now)
+        barrier.advance(now: now)
         writes.advance(now: now)
         guard let due = nextPoll, !isStopped else { return }
         if now >= due { poll() } else { courier.host.schedule(after: due - now) }
@@ -125,7 +139,7 @@ package final class DatabaseClient {
         let submission = Submission(
             requests, from: client, deadline: deadline, finalDeadline: deadline + (isWrite ? 0 : Self.readPatience),
             completion: completion)
-        (isWrite ? writes : reads).add(submission)
+        if isWrite { barrier.add(submission) } else { reads.add(submission) }
         return submission
     }
 
