@@ -54,7 +54,7 @@ enum ServerCommands {
             // Counting keys takes a scan.
             ("Keyspace", [:]),
         ]
-        let wanted = Set(arguments.dropFirst().map(\.keyword))
+        let wanted = Set(arguments.dropFirst().prefix(128).map(\.keyword))
         let isAll = wanted.isEmpty || !wanted.isDisjoint(with: ["all", "default", "everything"])
         let text = sections.filter { isAll || wanted.contains($0.0.lowercased()) }
             .map { title, fields in "# \(title)\r\n" + fields.map { "\($0):\($1)\r\n" }.joined() }

@@ -9,11 +9,11 @@ struct SubscriptionState {
     private var topics: [Topic: (sequence: Int, quota: SubscriptionQuota)] = [:]
     private var sequence = 0
     private(set) var bytes = 0
+    private(set) var patternCount: Int = 0
 
     init(client: DatabaseClient, subscriber: Connection) { (self.client, self.subscriber) = (client, subscriber) }
 
     var count: Int { topics.count }
-    var patternCount: Int { topics.keys.count(where: \.isPattern) }
 
     /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE. Returns the encoded confirmations, and the topics to announce.
     mutating func change(_ arguments: [Bytes], version: ProtocolVersion, readOnlyToken: String?) throws -> (
@@ -21,20 +21,33 @@ struct SubscriptionState {
     ) {
         let name = arguments[0].keyword
         let (isPattern, isAdding) = (name.hasPrefix("p"), !name.hasSuffix("unsubscribe"))
-        var named = arguments.dropFirst().map { Topic($0, isPattern: isPattern) }
+        var names: ArraySlice<Bytes> = arguments.dropFirst()
         let quota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
-        if isAdding { try quota.check(named.filter { topics[$0] == nil }) }
-        if named.isEmpty {
-            named = topics.filter { $0.key.isPattern == isPattern }.sorted { $0.value.sequence < $1.value.sequence }
-                .map(\.key)
+        if isAdding {
+            // Lazily, so that a command far beyond the quota ends early.
+            try quota.check(names.lazy.map { Topic($0, isPattern: isPattern) }.filter { [topics] in topics[$0] == nil })
         }
-        guard !named.isEmpty else {
+        if names.isEmpty {
+            names = topics.filter { $0.key.isPattern == isPattern }.sorted { $0.value.sequence < $1.value.sequence }
+                .map(\.key.name)[...]
+        }
+        guard !names.isEmpty else {
             return (Reply.push([.text(name), .null, .count(count)]).encoded(as: version), [])
         }
-        var (confirmations, changed) = (Bytes(), [Topic]())
-        for topic in named {
-            if isAdding ? add(topic, to: quota) : remove(topic) { changed.append(topic) }
-            Reply.push([.text(name), .bulk(topic.name), .count(count)]).write(to: &confirmations, as: version)
+        // There may be a million confirmations, so they are written without allocating a reply for each.
+        var (head, confirmations, changed): (Bytes, Bytes, [Topic]) = ([], [], [])
+        head.appendHeader(version == .resp3 ? ">" : "*", 3)
+        Reply.text(name).write(to: &head, as: version)
+        confirmations.reserveCapacity(names.reduce(0) { $0 + head.count + $1.count + 20 })
+        for name in names {
+            if isAdding || !topics.isEmpty, case let topic = Topic(name, isPattern: isPattern),
+                isAdding ? add(topic, to: quota) : remove(topic)
+            {
+                changed.append(topic)
+            }
+            confirmations += head
+            Reply.bulk(name).write(to: &confirmations, as: version)
+            confirmations.appendHeader(":", Int64(count))
         }
         return (confirmations, changed)
     }
@@ -50,6 +63,7 @@ struct SubscriptionState {
         sequence += 1
         topics[topic] = (sequence, quota)
         quota.add(topic)
+        if topic.isPattern { patternCount += 1 }
         bytes += topic.name.count + 128
         client.subscriptions.add(subscriber, to: topic)
         return true
@@ -58,6 +72,7 @@ struct SubscriptionState {
     private mutating func remove(_ topic: Topic) -> Bool {
         guard let removed = topics.removeValue(forKey: topic) else { return false }
         removed.quota.remove(topic)
+        if topic.isPattern { patternCount -= 1 }
         bytes -= topic.name.count + 128
         client.subscriptions.remove(subscriber, from: topic)
         return true

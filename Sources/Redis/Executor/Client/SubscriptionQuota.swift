@@ -23,9 +23,9 @@ package final class SubscriptionQuota {
     package init(_ limits: Limits) { self.limits = limits }
 
     /// Throws if a client cannot subscribe to these topics, which it does not have yet.
-    package func check(_ topics: [Topic]) throws(CommandError) {
-        var wanted = used
-        for topic in Set(topics) {
+    package func check(_ topics: some Sequence<Topic>) throws(CommandError) {
+        var (wanted, seen): (Limits, Set<Topic>) = (used, [])
+        for topic in topics where seen.insert(topic).inserted {
             let limit = topic.isPattern ? CommandLimits.patternBytes : CommandLimits.channelBytes
             guard topic.name.count <= limit else { throw CommandError("the name is longer than \(limit) bytes") }
             wanted.count(topic, 1, isDistinct: subscribers[topic] == nil)
