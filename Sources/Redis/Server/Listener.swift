@@ -18,6 +18,7 @@ final class Listener: ClientHost {
     private static let handshakeMilliseconds: UInt64 = 1_000
 
     var flushes: FlushAudit?
+    var master: NamedMaster
     let settings: ListenerSettings
     let layout: KeyLayout
     let access: AccessControl?
@@ -58,10 +59,14 @@ final class Listener: ClientHost {
         }
         (self.settings, self.layout, self.node, self.access) = (settings, layout, node, access)
         (self.metrics, self.loop, self.logger, self.clock) = (metrics, loop, logger, clock)
-        startedAt = clock()
+        (startedAt, master) = (clock(), NamedMaster(own: settings.address))
     }
 
     func start() {
+        client.onPoll = { [unowned self] in
+            guard let change = master.update(client.listeners, now: now) else { return }
+            SentinelCommand.announce(change, self)
+        }
         client.advance()
         sweep()
     }

@@ -5,20 +5,20 @@ import KVRedisExecutor
 enum SentinelCommand {
     static func run(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
         let (own, name) = (listener.settings.address, listener.settings.database)
-        let known = listener.client.listeners
-        // Any listener can serve, but the leader's saves a round trip.
-        let master = known.first(where: \.isAtLeader)?.address ?? own
-        let others = known.map(\.address).filter { $0 != own }
-        let description = describe(
-            master, name: name, flags: listener.isCutOff ? "master,s_down,disconnected" : "master",
-            ["num-other-sentinels": "\(others.count)", "quorum": "1", "num-slaves": "0"])
+        let others = listener.client.listeners.map(\.address).filter { $0 != own }
+        var description: Reply {
+            describe(
+                listener.master.name(), name: name, flags: listener.isCutOff ? "master,s_down,disconnected" : "master",
+                ["num-other-sentinels": "\(others.count)", "quorum": "1", "num-slaves": "0"])
+        }
         let isKnown = arguments.count == 3 && arguments[2].text == name
         switch (arguments[1].keyword, arguments.count) {
         case ("masters", 2): return .array([description])
         case ("myid", 2): return .text(ServerCommands.runID(listener))
         case ("get-master-addr-by-name", 3):
-            return isKnown && !listener.isCutOff
-                ? .array([.text(split(master).host), .text(split(master).port)]) : .nullArray
+            guard isKnown, !listener.isCutOff else { return .nullArray }
+            let (host, port) = split(listener.master.name())
+            return .array([.text(host), .text(port)])
         case ("master", 3) where isKnown: return description
         case ("replicas", 3) where isKnown, ("slaves", 3) where isKnown: return .array([])
         case ("sentinels", 3) where isKnown:
@@ -27,6 +27,13 @@ enum SentinelCommand {
             throw CommandError("No such master with that name")
         default: throw CommandError.unknownSubcommand(arguments)
         }
+    }
+
+    /// Each listener tells its own subscribers, as each Sentinel does.
+    static func announce(_ change: NamedMaster.Switch, _ listener: Listener) {
+        let (old, new) = (split(change.old), split(change.new))
+        let message: String = "\(listener.settings.database) \(old.host) \(old.port) \(new.host) \(new.port)"
+        listener.client.subscriptions.deliver(Array(message.utf8), channel: Array("+switch-master".utf8))
     }
 
     private static func describe(_ address: String, name: String, flags: String, _ more: KeyValuePairs<String, String>)

@@ -14,13 +14,14 @@ enum ServerCommands {
         String(SHA256.hexadecimal(Array(String(listener.sender).utf8)).prefix(40))
     }
 
-    static func info(_ arguments: [Bytes], _ listener: Listener) -> Reply {
+    static func info(_ arguments: [Bytes], _ listener: Listener, isSentinel: Bool) -> Reply {
         let uptime = (listener.now - listener.startedAt) / 1_000
         let sections: [(String, KeyValuePairs<String, any CustomStringConvertible>)] = [
             (
                 "Server",
                 [
-                    "redis_version": redisVersion, "server_name": "kvstore", "redis_mode": "standalone",
+                    "redis_version": redisVersion, "server_name": "kvstore",
+                    "redis_mode": isSentinel ? "sentinel" : "standalone",
                     "run_id": runID(listener), "tcp_port": listener.settings.port, "uptime_in_seconds": uptime,
                     "uptime_in_days": uptime / 86_400, "arch_bits": Int.bitWidth,
                 ]

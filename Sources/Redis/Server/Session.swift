@@ -17,6 +17,7 @@ final class Session {
     private(set) var hasQuit = false
     private(set) var transaction = TransactionState()
     private(set) var topics: SubscriptionState
+    private(set) var activity = SessionActivity()
     var labels = ClientLabels()
     var replyMode = ReplyMode.on
 
@@ -65,6 +66,7 @@ final class Session {
         } catch {
             return reject(arguments, error)
         }
+        activity.note(call)
         do {
             if transaction.isOpen, let action = try handleInTransaction(call) { return action }
             return try run(call)
@@ -194,7 +196,7 @@ final class Session {
         case "client": try ClientCommand.run(call.arguments, self, listener)
         case "command": try CommandInfo.run(call.arguments)
         case "config": try ServerCommands.config(call.arguments, listener)
-        case "info": ServerCommands.info(call.arguments, listener)
+        case "info": ServerCommands.info(call.arguments, listener, isSentinel: activity.isSentinelClient)
         case "role": ServerCommands.role(listener)
         case "sentinel": try SentinelCommand.run(call.arguments, listener)
         case "unwatch": .ok

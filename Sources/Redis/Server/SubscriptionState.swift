@@ -28,7 +28,8 @@ struct SubscriptionState {
             try quota.check(names.lazy.map { Topic($0, isPattern: isPattern) }.filter { [topics] in topics[$0] == nil })
         }
         if names.isEmpty {
-            names = topics.filter { $0.key.isPattern == isPattern }.sorted { $0.value.sequence < $1.value.sequence }
+            names =
+                topics.filter { $0.key.isPattern == isPattern }.sorted { $0.value.sequence < $1.value.sequence }
                 .map(\.key.name)[...]
         }
         guard !names.isEmpty else {

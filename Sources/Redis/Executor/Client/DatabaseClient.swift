@@ -36,6 +36,8 @@ package final class DatabaseClient {
     package let subscriptions = Subscriptions()
     /// The database's listeners, as of the last poll; empty if that failed.
     package private(set) var listeners: [ListenerAddress] = []
+    /// Called after each poll, when `listeners` is up to date.
+    package var onPoll: () -> Void = {}
     private let courier: Courier
     private let reads: Lane
     private let writes: Lane
@@ -149,7 +151,10 @@ package final class DatabaseClient {
         nextPoll = nil
         let poll = Poll(session: session, received: receivedEvents, address: courier.settings.address)
         courier.send(.poll(poll), timeout: 4 * Listeners.pollMilliseconds) { [self] reply in
-            defer { courier.host.schedule(after: 0) }
+            defer {
+                courier.host.schedule(after: 0)
+                onPoll()
+            }
             guard case .response(let bytes) = reply, let news = try? PollReply(decoding: bytes) else {
                 (nextPoll, listeners) = (courier.host.now + Self.pollPause, [])
                 return

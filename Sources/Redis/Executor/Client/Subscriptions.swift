@@ -40,7 +40,7 @@ package final class Subscriptions {
 
     var topics: [Topic] { Array(subscribers.keys) }
 
-    func deliver(_ message: Bytes, channel: Bytes) {
+    package func deliver(_ message: Bytes, channel: Bytes) {
         for subscriber in (subscribers[Topic(channel, isPattern: false)] ?? [:]).values {
             subscriber.receive(message, channel: channel, pattern: nil)
         }
