@@ -56,7 +56,7 @@ package enum MachineMemory {
         }
     }
 
-    private static func contents(of path: String) -> String? {
+    static func contents(of path: String) -> String? {
         let descriptor = Int32(Posix.retrying { Int(open(path, O_RDONLY | O_CLOEXEC)) })
         guard descriptor >= 0 else { return nil }
         defer { _ = Posix.close(descriptor) }

@@ -33,11 +33,9 @@ enum ClientCommand {
             case "lib-ver": session.labels.libraryVersion = try ClientLabels.checked(arguments[3], "lib-ver")
             default: throw CommandError("Unrecognized option '\(arguments[2].excerpt)'")
             }
-        case ("info", 2): return list([session.id], listener)
-        case ("list", 2): return list(listener.connections.keys.sorted(), listener)
-        case ("list", 4...) where arguments[2].keyword == "id":
-            let ids = try arguments[3...].map { Int(try $0.integer(or: CommandError("Invalid client ID"))) }
-            return list(Set(ids).sorted(), listener)
+        case ("info", 2): return list(ClientFilter().select(ids: [session.id], at: listener, for: session), listener)
+        case ("list", _): return try list(arguments[2...], session, listener)
+        case ("kill", 3...): return try kill(arguments[2...], session, listener)
         case ("reply", 3):
             guard let mode = Session.ReplyMode(rawValue: arguments[2].keyword) else { throw CommandError.syntax }
             if mode != .skip || session.replyMode != .off { session.replyMode = mode }
@@ -63,18 +61,52 @@ enum ClientCommand {
         return .count(target.unblock(with: error) ? 1 : 0)
     }
 
-    private static func list(_ ids: [Int], _ listener: Listener) -> Reply {
-        let lines = ids.compactMap { id -> String? in
-            guard let connection = listener.connections[id], let session = connection.session else { return nil }
-            let (labels, patterns) = (session.labels, session.topics.patternCount)
+    private static func kill(_ options: ArraySlice<Bytes>, _ session: Session, _ listener: Listener) throws -> Reply {
+        let isOldForm: Bool = options.count == 1
+        var filter: ClientFilter = isOldForm ? ClientFilter() : try ClientFilter(killing: options)
+        if isOldForm { filter.address = options.first?.excerpt }
+        let clients: [ClientFilter.Client] = filter.select(at: listener, for: session)
+        for client in clients {
+            if client.session === session { session.hasQuit = true } else { client.connection.close() }
+        }
+        guard isOldForm else { return .count(clients.count) }
+        guard !clients.isEmpty else { throw CommandError("No such client") }
+        return .ok
+    }
+
+    private static func list(_ options: ArraySlice<Bytes>, _ session: Session, _ listener: Listener) throws -> Reply {
+        var (filter, ids): (ClientFilter, Set<Int>?) = (ClientFilter(), nil)
+        switch (options.first?.keyword, options.count) {
+        case (nil, _): break
+        case ("type", 2): try filter.require(type: options[options.startIndex + 1])
+        case ("id", 2...):
+            let named: [Int] = try options.dropFirst().map {
+                Int(try $0.integer(or: CommandError("Invalid client ID")))
+            }
+            ids = Set(named.lazy.filter { listener.connections[$0] != nil })
+        default: throw CommandError.syntax
+        }
+        return list(filter.select(ids: ids, at: listener, for: session), listener)
+    }
+
+    /// Clients parse all of Redis 7.0's fields. There is no fixed reply buffer (`rbs`, `rbp`, `obl`), and SwiftNIO does
+    /// not reveal the descriptor, for which Redis has -1.
+    private static func list(_ clients: [ClientFilter.Client], _ listener: Listener) -> Reply {
+        let now: UInt64 = listener.now
+        let lines = clients.map { connection, session -> String in
+            let (labels, patterns, buffers) = (session.labels, session.topics.patternCount, connection.buffers)
             let flags =
                 connection.isBlocked ? "b" : session.topics.count > 0 ? "P" : session.transaction.isOpen ? "x" : "N"
             return """
-                id=\(id) addr=\(connection.address) laddr=\(listener.settings.address) name=\(labels.name?.text ?? "") \
-                age=\((listener.now - session.createdAt) / 1_000) flags=\(flags) db=\(session.database) \
-                sub=\(session.topics.count - patterns) psub=\(patterns) \
+                id=\(session.id) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 \
+                name=\(labels.name?.text ?? "") age=\((now - session.createdAt) / 1_000) \
+                idle=\((now - max(connection.inputAt, session.createdAt)) / 1_000) flags=\(flags) \
+                db=\(session.database) sub=\(session.topics.count - patterns) psub=\(patterns) ssub=0 \
                 multi=\(session.transaction.isOpen ? session.transaction.queuedCount : -1) \
-                tot-mem=\(connection.bufferBytes) user=\(session.user) resp=\(session.version.rawValue) \
+                qbuf=\(buffers.input) qbuf-free=\(buffers.spareInput) argv-mem=\(buffers.commands) \
+                multi-mem=\(session.transaction.bytes) rbs=0 rbp=0 obl=0 oll=\(buffers.outputPieces) \
+                omem=\(buffers.output) tot-mem=\(connection.bufferBytes) events=\(buffers.output > 0 ? "rw" : "r") \
+                cmd=\(session.activity.lastCommand) user=\(session.user) redir=-1 resp=\(session.version.rawValue) \
                 lib-name=\(labels.library?.text ?? "") lib-ver=\(labels.libraryVersion?.text ?? "")\n
                 """
         }

@@ -13,6 +13,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private static let departureDelay: UInt64 = 500
 
     private(set) var address = ""
+    private(set) var localAddress: String = ""
     private(set) var session: Session?
     /// As last reported to the listener.
     private(set) var bufferBytes = 0
@@ -30,7 +31,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var isReadWanted = false
     private var hasInputEnded = false
     private var isEnding = false
-    private var inputAt: UInt64 = 0
+    private(set) var inputAt: UInt64 = 0
     /// Set after a failure and during a shutdown, which must both apply to whole pipelines.
     private var pipelineEnd: PipelineEnd?
 
@@ -38,13 +39,22 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     var isBlocked: Bool { pipeline?.isBlocked == true }
 
+    /// For CLIENT LIST. All but `outputPieces` are bytes.
+    var buffers: (input: Int, spareInput: Int, commands: Int, output: Int, outputPieces: Int) {
+        let (held, replies): (Int, Int) = (pipeline?.bufferBytes ?? 0, pipeline?.outputBytes ?? 0)
+        let pieces: Int = (unsentBytes + replies + OutputQueue.pieceBytes - 1) / OutputQueue.pieceBytes
+        return (parser.unparsedBytes, parser.spareBytes, held - replies, unsentBytes + replies, pieces)
+    }
+
     func unblock(with error: CommandError?) -> Bool { pipeline?.unblock(with: error) ?? false }
 
     // MARK: Events
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        address = context.remoteAddress.map { "\($0.ipAddress ?? ""):\($0.port ?? 0)" } ?? ""
+        let describe: (SocketAddress) -> String = { "\($0.ipAddress ?? ""):\($0.port ?? 0)" }
+        address = context.remoteAddress.map(describe) ?? ""
+        localAddress = context.localAddress.map(describe) ?? listener.settings.address
         guard let id = listener.admit(self) else { return }
         let session = Session(id: id, listener: listener, connection: self)
         self.session = session
@@ -66,6 +76,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         let input = unwrapInboundIn(data)
         input.withUnsafeReadableBytes { parser.append($0) }
         pipelineEnd?.noteInput(bytes: input.readableBytes)
+        listener.statistics.inputBytes += input.readableBytes
         (isStarved, inputAt) = (false, listener.now)
     }
 
@@ -199,13 +210,16 @@ final class Connection: ChannelDuplexHandler, Subscriber {
                 isEnding = true
             }
         }
-        if count > 0 { listener.metrics.commands.count(count) }
+        guard count > 0 else { return }
+        listener.metrics.commands.count(count)
+        listener.statistics.commands += count
     }
 
     private func write(_ output: OutputQueue) {
         guard context != nil else { return }
         if unsentBytes == 0, output.count > 0 { progressAt = listener.now }
         unsentBytes += output.count
+        listener.statistics.outputBytes += output.count
         backlog.append(output)
         // The channel gets the next piece when the socket has taken the last one.
         while let context, unsentBytes == backlog.count, let piece = backlog.takePiece() {

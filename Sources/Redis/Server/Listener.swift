@@ -19,6 +19,8 @@ final class Listener: ClientHost {
 
     var flushes: FlushAudit?
     var master: NamedMaster
+    var statistics: ListenerStatistics = ListenerStatistics()
+    var slowLog: SlowLog = SlowLog()
     let settings: ListenerSettings
     let layout: KeyLayout
     let access: AccessControl?
@@ -38,6 +40,7 @@ final class Listener: ClientHost {
     private let node: any ApplicationGateway
     private let loop: any EventLoop
     private let logger: Logger
+    /// Monotonic nanoseconds.
     private let clock: () -> UInt64
     private var isCheckingLinks = false
     private var lastID = 0
@@ -52,14 +55,14 @@ final class Listener: ClientHost {
 
     init(
         _ settings: ListenerSettings, node: any ApplicationGateway, access: AccessControl?, metrics: ListenerMetrics,
-        loop: any EventLoop, logger: Logger, clock: @escaping () -> UInt64 = Clocks.monotonicMilliseconds
+        loop: any EventLoop, logger: Logger, clock: @escaping () -> UInt64 = Clocks.monotonicNanoseconds
     ) throws {
         guard let layout = KeyLayout(database: settings.database) else {
             throw StorageError(.invalid, "a Redis database name must have 1 to 32 of the characters a-z0-9_-")
         }
         (self.settings, self.layout, self.node, self.access) = (settings, layout, node, access)
         (self.metrics, self.loop, self.logger, self.clock) = (metrics, loop, logger, clock)
-        (startedAt, master) = (clock(), NamedMaster(own: settings.address))
+        (startedAt, master) = (clock() / 1_000_000, NamedMaster(own: settings.address))
     }
 
     func start() {
@@ -99,8 +102,12 @@ final class Listener: ClientHost {
     func admit(_ connection: Connection) -> Int? {
         if isAtConnectionLimit {
             metrics.dropped.count()
-            guard closeOldestUnauthenticated() else { return nil }
+            guard closeOldestUnauthenticated() else {
+                statistics.rejectedConnections += 1
+                return nil
+            }
         }
+        statistics.connections += 1
         metrics.connections.count()
         lastID += 1
         connections[lastID] = connection
@@ -149,13 +156,23 @@ final class Listener: ClientHost {
         connection.close()
     }
 
-    /// Counts commands for the console.
-    func note(_ completion: Completion, requests: [Request], startedAt: UInt64) {
+    /// Counts commands for the console, INFO and SLOWLOG.
+    /// - Parameter startedAt: in microseconds.
+    func note(_ completion: Completion, requests: [Request], from session: Session, startedAt: UInt64) {
+        // The time that a command spends blocked is not latency.
+        let duration: UInt64 = requests[0].isBlocking ? 0 : microseconds - startedAt
+        var answered: ArraySlice<Request> = requests[...]
+        defer {
+            if slowLog.isSlow(microseconds: duration) {
+                slowLog.add(answered, microseconds: duration, wall: wall, from: session)
+            }
+        }
         switch completion {
         case .responses(let responses):
-            // The time that a command spends blocked is not latency.
-            let step = Traffic.step(of: requests[0].isBlocking ? 0 : now - startedAt)
-            let writes = requests.prefix(responses.count).count(where: \.mayWrite)
+            answered = requests.prefix(responses.count)
+            statistics.note(answered, microseconds: duration)
+            let step = Traffic.step(of: duration / 1_000)
+            let writes = answered.count(where: \.mayWrite)
             traffic.writes[step] += UInt64(writes)
             traffic.reads[step] += UInt64(responses.count - writes)
         case .failed(.uncertain):
@@ -174,6 +191,7 @@ final class Listener: ClientHost {
         // The limit is shared with the node's other listeners, which cannot close the connections of this one.
         if isAtConnectionLimit { while closeOldestUnauthenticated() { metrics.dropped.count() } }
         checkLinks()
+        statistics.sample(now: time)
         if traffic != Traffic() { node.count(exchange(&traffic, with: Traffic())) }
         let current = (blocked: client.blockedCount, batches: client.batches, resends: client.resends)
         metrics.blocked.count(current.blocked - reported.blocked)
@@ -219,7 +237,8 @@ final class Listener: ClientHost {
 
     // MARK: ClientHost
 
-    var now: UInt64 { clock() }
+    var now: UInt64 { clock() / 1_000_000 }
+    var microseconds: UInt64 { clock() / 1_000 }
     var level: Int { node.level }
     var wall: UInt64 { Clocks.wallMilliseconds() }
 

@@ -144,15 +144,16 @@ final class Pipeline {
         }
         (isWaiting, isBlocked) = (true, requests[0].isBlocking)
         isSubmissionRead = !requests.contains(where: \.mayWrite)
-        let startedAt = listener.now
+        let startedAt = listener.microseconds
         // The connection may have closed by the time of the result.
         let flusher: (token: String?, address: String)? =
             !isSubmissionRead && requests.contains(where: FlushAudit.hasFlush)
             ? (listener.access == nil ? nil : session.user, listener.connections[session.id]?.address ?? "") : nil
         handle = listener.client.submit(requests, from: session.identity) { [self] completion in
-            listener.note(completion, requests: requests, startedAt: startedAt)
+            listener.note(completion, requests: requests, from: session, startedAt: startedAt)
             if let flusher {
                 listener.flushes?.record(requests, completion, token: flusher.token, client: flusher.address)
+                listener.client.census.invalidate()
             }
             (isWaiting, isBlocked, isSubmissionRead, handle) = (false, false, false, nil)
             complete(requests, completion)

@@ -21,6 +21,7 @@ package struct RequestParser {
     package init() {}
 
     package var unparsedBytes: Int { buffer.count - offset }
+    var spareBytes: Int { buffer.capacity - buffer.count }
     package var bufferedBytes: Int { buffer.count + requestBytes + 32 * arguments.count }
     package var isBetweenCommands: Bool { unparsedBytes == 0 && missingArguments == 0 }
 

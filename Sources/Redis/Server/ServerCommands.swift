@@ -2,9 +2,8 @@ import KVProtocols
 import KVRedisCommands
 import KVRedisExecutor
 import KVSystem
-import Synchronization
 
-/// INFO, ROLE, CONFIG and WAIT, with the fields that clients check.
+/// ROLE, CONFIG and WAIT, with the fields that clients check.
 enum ServerCommands {
     /// Clients choose their commands by this, and some reject versions before 7.
     static let redisVersion = "7.2.4"
@@ -12,54 +11,6 @@ enum ServerCommands {
     /// 40 hexadecimal digits, different for each listener and start.
     static func runID(_ listener: Listener) -> String {
         String(SHA256.hexadecimal(Array(String(listener.sender).utf8)).prefix(40))
-    }
-
-    static func info(_ arguments: [Bytes], _ listener: Listener, isSentinel: Bool) -> Reply {
-        let uptime = (listener.now - listener.startedAt) / 1_000
-        let sections: [(String, KeyValuePairs<String, any CustomStringConvertible>)] = [
-            (
-                "Server",
-                [
-                    "redis_version": redisVersion, "server_name": "kvstore",
-                    "redis_mode": isSentinel ? "sentinel" : "standalone",
-                    "run_id": runID(listener), "tcp_port": listener.settings.port, "uptime_in_seconds": uptime,
-                    "uptime_in_days": uptime / 86_400, "arch_bits": Int.bitWidth,
-                ]
-            ),
-            (
-                "Clients",
-                [
-                    "connected_clients": listener.connections.count, "blocked_clients": listener.client.blockedCount,
-                    "maxclients": listener.settings.maximumConnections,
-                ]
-            ),
-            (
-                "Memory",
-                [
-                    "used_memory": listener.metrics.bufferBytes.load(ordering: .relaxed), "maxmemory": 0,
-                    "maxmemory_policy": "noeviction",
-                ]
-            ),
-            ("Persistence", ["loading": 0, "aof_enabled": 1]),
-            (
-                "Stats",
-                ["total_commands_processed": listener.metrics.commands.load(ordering: .relaxed), "evicted_keys": 0]
-            ),
-            (
-                "Replication",
-                listener.isCutOff
-                    ? ["role": "slave", "master_link_status": "down", "connected_slaves": 0, "master_repl_offset": 0]
-                    : ["role": "master", "connected_slaves": 0, "master_repl_offset": 0]
-            ),
-            ("Cluster", ["cluster_enabled": 0]),
-            // Counting keys takes a scan.
-            ("Keyspace", [:]),
-        ]
-        let wanted = Set(arguments.dropFirst().prefix(128).map(\.keyword))
-        let isAll = wanted.isEmpty || !wanted.isDisjoint(with: ["all", "default", "everything"])
-        let text = sections.filter { isAll || wanted.contains($0.0.lowercased()) }
-            .map { title, fields in "# \(title)\r\n" + fields.map { "\($0):\($1)\r\n" }.joined() }
-        return .verbatim(format: Array("txt".utf8), Array(text.joined(separator: "\r\n").utf8))
     }
 
     /// A listener that is cut off looks like a replica without a master, which no health check or client accepts.
@@ -75,11 +26,12 @@ enum ServerCommands {
             code: "LOADING", "this node cannot reach a quorum of the database's replicas; use another node")
     }
 
-    static func config(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
+    static func config(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Reply {
         let values: KeyValuePairs<String, any CustomStringConvertible> = [
             "appendonly": "yes", "appendfsync": "always", "save": "", "databases": CommandLimits.databases,
             "maxmemory": 0, "maxmemory-policy": "noeviction", "maxclients": listener.settings.maximumConnections,
             "notify-keyspace-events": "", "proto-max-bulk-len": listener.settings.valueBytes, "timeout": 0,
+            "slowlog-log-slower-than": listener.slowLog.threshold, "slowlog-max-len": listener.slowLog.maximumLength,
         ]
         switch (arguments[1].keyword, arguments.count) {
         case ("get", 3...):
@@ -87,9 +39,31 @@ enum ServerCommands {
             let found = values.filter { name, _ in patterns.contains { $0.matches(Array(name.utf8)) } }
             return .map(found.flatMap { [.text($0), .text($1.description)] })
         case ("set", 4...):
-            throw CommandError("CONFIG SET is not supported; settings are in the node's configuration file")
+            guard session.readOnlyToken == nil else { throw CommandError.noPermission("config|set") }
+            try set(arguments[2...], listener)
+            return .ok
         default: throw CommandError.unknownSubcommand(arguments)
         }
+    }
+
+    /// Applies all settings or none. They last until the node restarts.
+    private static func set(_ settings: ArraySlice<Bytes>, _ listener: Listener) throws {
+        var (rest, threshold, length) = (settings, listener.slowLog.threshold, listener.slowLog.maximumLength)
+        while let name = rest.popFirst()?.keyword {
+            guard let value = rest.popFirst() else { throw CommandError.syntax }
+            func number(in range: ClosedRange<Int64>) throws -> Int64 {
+                if let number = value.asInteger, range.contains(number) { return number }
+                throw CommandError("\(name) must be an integer from \(range.lowerBound) to \(range.upperBound)")
+            }
+            switch name {
+            case "slowlog-log-slower-than": threshold = try number(in: -1 ... .max)
+            case "slowlog-max-len": length = Int(try number(in: SlowLog.lengths))
+            default:
+                throw CommandError(
+                    "CONFIG SET is not supported for '\(name)'; settings are in the node's configuration file")
+            }
+        }
+        (listener.slowLog.threshold, listener.slowLog.maximumLength) = (threshold, length)
     }
 
     /// Every acknowledged write is already durable on a write quorum, so there is nothing to wait for.

@@ -12,9 +12,11 @@ final class Session {
 
     let id: Int
     let createdAt: UInt64
+    let address: String
     private(set) var database = 0
     private(set) var version = ProtocolVersion.resp2
-    private(set) var hasQuit = false
+    /// Whether the connection closes after the replies to the commands so far.
+    var hasQuit = false
     private(set) var transaction = TransactionState()
     private(set) var topics: SubscriptionState
     private(set) var activity = SessionActivity()
@@ -25,7 +27,7 @@ final class Session {
     private var credentials: Credentials
 
     init(id: Int, listener: Listener, connection: Connection) {
-        (self.id, self.listener, createdAt) = (id, listener, listener.now)
+        (self.id, self.listener, createdAt, address) = (id, listener, listener.now, connection.address)
         credentials = Credentials(
             access: listener.access, prefix: listener.layout.prefix, readers: listener.metrics.readOnlyConnections)
         topics = SubscriptionState(client: listener.client, subscriber: connection)
@@ -177,6 +179,7 @@ final class Session {
         case "hello": return reply(try hello(arguments))
         case "quit": hasQuit = true
         case "reset": return reset()
+        case "info": return InfoCommand(arguments, self, listener).action(version: version)
         case "echo": return reply(.bulk(arguments[1]))
         case "ping": return reply(try ping(arguments))
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
@@ -195,10 +198,11 @@ final class Session {
         switch call.command.name {
         case "client": try ClientCommand.run(call.arguments, self, listener)
         case "command": try CommandInfo.run(call.arguments)
-        case "config": try ServerCommands.config(call.arguments, listener)
-        case "info": ServerCommands.info(call.arguments, listener, isSentinel: activity.isSentinelClient)
+        case "config": try ServerCommands.config(call.arguments, self, listener)
+        case "info": InfoCommand(call.arguments, self, listener).replyNow()
         case "role": ServerCommands.role(listener)
         case "sentinel": try SentinelCommand.run(call.arguments, listener)
+        case "slowlog": try listener.slowLog.run(call.arguments, readOnlyToken: readOnlyToken)
         case "unwatch": .ok
         default: throw CommandError("Command not allowed inside a transaction")
         }

@@ -8,6 +8,13 @@ struct SessionActivity {
         "auth", "hello", "info", "ping", "psubscribe", "punsubscribe", "role", "sentinel", "subscribe", "unsubscribe",
     ]
 
+    private static let containers: Set<String> = [
+        "client", "command", "config", "memory", "pubsub", "script", "sentinel", "slowlog", "xgroup", "xinfo",
+    ]
+
+    private var lastName: String = "NULL"
+    /// The second argument, if it may be a subcommand.
+    private var lastWord: Bytes?
     private var hasListedMasters: Bool = false
     private var hasUsedDatabase: Bool = false
 
@@ -15,9 +22,19 @@ struct SessionActivity {
     /// from a master, but here both have the same port.
     var isSentinelClient: Bool { hasListedMasters && !hasUsedDatabase }
 
+    /// Such as `get` or `client|list`.
+    var lastCommand: String {
+        guard Self.containers.contains(lastName), let word = lastWord?.keyword,
+            word.utf8.allSatisfy({ (0x61...0x7A).contains($0) || $0 == UInt8(ascii: "-") })
+        else { return lastName }
+        return "\(lastName)|\(word)"
+    }
+
     mutating func note(_ call: Request.Call) {
-        guard !hasUsedDatabase else { return }
         let name: String = call.command.name
+        let mayHaveSubcommand: Bool = call.command.arity < 0 && call.arguments.count > 1 && call.arguments[1].count < 32
+        (lastName, lastWord) = (name, mayHaveSubcommand ? call.arguments[1] : nil)
+        guard !hasUsedDatabase else { return }
         hasUsedDatabase = !Self.sentinelCommands.contains(name)
         if name == "sentinel", call.arguments[1].keyword == "masters" { hasListedMasters = true }
     }

@@ -84,7 +84,7 @@ final class ListenerFixture {
             let listener = try Listener(
                 settings, node: node, access: access, metrics: metrics, loop: loop,
                 logger: Logger(label: "listener") { _ in SwiftLogNoOpLogHandler() }
-            ) { [loop] in loop.now.uptimeNanoseconds / 1_000_000 }
+            ) { [loop] in loop.now.uptimeNanoseconds }
             listener.start()
             listeners.append(listener)
         }

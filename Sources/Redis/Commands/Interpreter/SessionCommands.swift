@@ -37,6 +37,7 @@ enum SessionCommands {
         Command("info", -1, .noScript, nil),
         Command("role", 1, .noScript, nil),
         Command("sentinel", -2, .noScript, nil),
+        Command("slowlog", -2, .noScript, nil),
         Command("time", 1) { _, context in
             .array([.text(String(context.now / 1_000)), .text(String(context.now % 1_000 * 1_000))])
         },

@@ -2,6 +2,7 @@
 enum DatabaseCommands {
     static let all = [
         Command("dbsize", 1, [.long, .incremental]) { _, context in
+            if CensusStep.isRequested(context) { return .encoded(try CensusStep(context).encoded) }
             var count = 0
             try KeyWalk.visitAll(context) { count += $0.count }
             return .count(count)

@@ -34,6 +34,9 @@ package final class DatabaseClient {
     private static let rememberedSessions = 64
 
     package let subscriptions = Subscriptions()
+    package private(set) lazy var census: KeyCensus = KeyCensus(courier) { [unowned self] in
+        _ = enqueue([$0], from: ClientIdentity(), $1)
+    }
     /// The database's listeners, as of the last poll; empty if that failed.
     package private(set) var listeners: [ListenerAddress] = []
     /// Called after each poll, when `listeners` is up to date.
@@ -121,6 +124,7 @@ package final class DatabaseClient {
     package func advance() {
         let now = courier.host.now
         blocked.advance(now: now)
+        if isStopped { census.stop() } else { census.advance(now: now) }
         reads.advance(now: now)
         barrier.advance(now: now)
         writes.advance(now: now)

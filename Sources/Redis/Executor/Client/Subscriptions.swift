@@ -13,6 +13,9 @@ package final class Subscriptions {
     private var subscribers: [Topic: [ObjectIdentifier: any Subscriber]] = [:]
     private var patterns: [(name: Bytes, glob: Glob)] = []
 
+    package var channelCount: Int { subscribers.count - patterns.count }
+    package var patternCount: Int { patterns.count }
+
     /// - Parameter token: the name of a read-only token, or `nil` for all other clients.
     package func quota(ofReadOnly token: String?) -> SubscriptionQuota {
         guard let token else { return sharedQuota }

@@ -1,0 +1,106 @@
+import KVProtocols
+
+/// A numbered database's line in INFO. Keys are counted, but their expiry is estimated from a sample.
+package struct KeyCount: Hashable, Sendable {
+    package var keys: Int = 0
+    package var expiring: Int = 0
+    /// The remaining milliseconds of the expiring keys. A sum of far expiry times exceeds an integer.
+    var totalLifetime: Double = 0
+
+    package init() {}
+
+    package var averageLifetime: Int { Int(min(totalLifetime / Double(max(expiring, 1)), 9e18)) }
+
+    package mutating func add(_ other: KeyCount) {
+        keys += other.keys
+        expiring += other.expiring
+        totalLifetime += other.totalLifetime
+    }
+}
+
+/// A short part of the walk over all numbered databases that counts their keys. Since cluster level 9.
+///
+/// It is requested as DBSIZE with a position that starts with NUL, which no stored key contains and no client can set.
+/// The database's number and the position in it follow.
+package struct CensusStep {
+    package static let start: Bytes = [0, 0]
+    private static let sampledKeys: Int = 64
+    private static let sampledBytes: Int = 256 << 10
+
+    /// By database.
+    package private(set) var counts: [KeyCount] = Array(repeating: KeyCount(), count: CommandLimits.databases)
+    /// The work, as a number of listed keys. A kilobyte of values counts as one.
+    package private(set) var cost: Int = 0
+    /// `nil` after the last database.
+    package private(set) var next: Bytes?
+
+    static func isRequested(_ context: CommandContext) -> Bool { context.resumePosition?.first == 0 }
+
+    init(_ context: CommandContext) throws {
+        // Until the new leader has passed its barrier, a scan would make all other commands wait for that.
+        guard context.keyspace.allowsBlindWrites else { throw CommandError("the leader is not ready to count keys") }
+        let position: Bytes = context.resumePosition ?? []
+        var database: Int = Int(position.dropFirst().first ?? 0)
+        var after: Bytes? = position.count > 2 ? Array(position[2...]) : nil
+        while database < counts.count, cost < KeyWalk.pageSize {
+            let readBytes: Int = context.keyspace.records.readBytes
+            let page = try context.keyspace.scan(database, after: after, limit: KeyWalk.pageSize)
+            counts[database].add(try Self.count(page.keys, in: database, context))
+            cost += page.reach == nil ? page.keys.count : KeyWalk.pageSize
+            cost += (context.keyspace.records.readBytes - readBytes) >> 10
+            after = page.reach
+            if after == nil { database += 1 }
+        }
+        next = database < counts.count ? [0, UInt8(database)] + (after ?? []) : nil
+    }
+
+    private static func count(_ keys: [Bytes], in database: Int, _ context: CommandContext) throws -> KeyCount {
+        let (records, size): (RecordSet, Int) = (context.keyspace.records, min(keys.count, sampledKeys))
+        let sample: [Key] = try (0..<size).map {
+            try context.keyspace.storedKey(keys[$0 * keys.count / size], in: database)
+        }
+        var (sampled, lifetimes): (Int, [Double]) = (0, [])
+        let start: Int = records.readBytes
+        // Values may be large, so those so far must show that the next part is affordable. Each part is spread evenly.
+        for step in [sampledKeys, 8, 1] {
+            let part: [Key] = stride(from: 0, to: size, by: step).map { sample[$0] }
+            guard (records.readBytes - start) * part.count <= sampledBytes * sampled else { break }
+            try records.prefetch(part, upTo: sampledBytes)
+            (sampled, lifetimes) = (0, [])
+            for key in part where sampled == 0 || records.readBytes - start <= 4 * sampledBytes {
+                let expiresAt: UInt64 = try records.get(key)?.expiresAt ?? 0
+                sampled += 1
+                if expiresAt > context.now { lifetimes.append(Double(expiresAt - context.now)) }
+            }
+        }
+        var count: KeyCount = KeyCount()
+        count.keys = keys.count
+        count.expiring = keys.count * lifetimes.count / max(sampled, 1)
+        count.totalLifetime = lifetimes.reduce(0, +) * Double(count.expiring) / Double(max(lifetimes.count, 1))
+        return count
+    }
+
+    /// Starts with NUL, unlike an error reply.
+    var encoded: Bytes {
+        var bytes: Bytes = [0]
+        bytes.appendCount(cost)
+        bytes.appendSized(next ?? [])
+        for count in counts {
+            for number in [count.keys, count.expiring, count.averageLifetime] { bytes.appendVarint(UInt64(number)) }
+        }
+        return bytes
+    }
+
+    package init(decoding bytes: Bytes) throws {
+        var reader: ByteReader = ByteReader(bytes)
+        guard try reader.byte() == 0 else { throw MalformedBytes() }
+        cost = Int(min(try reader.varint(), 1 << 20))
+        let position: Bytes = try reader.sized()
+        next = position.isEmpty ? nil : position
+        for index in counts.indices {
+            counts[index].keys = Int(min(try reader.varint(), 1 << 20))
+            counts[index].expiring = Int(min(try reader.varint(), 1 << 20))
+            counts[index].totalLifetime = Double(try reader.varint()) * Double(counts[index].expiring)
+        }
+    }
+}

@@ -1,0 +1,109 @@
+import KVProtocols
+package import KVRedisCommands
+
+extension ClusterLevel {
+    /// The first level at which a leader knows `CensusStep`.
+    static let keyCensus: Int = 9
+}
+
+/// Counts a database's keys for INFO, on demand and in the background, so that writes need not maintain a counter.
+///
+/// All clients of a listener share one count, and its steps are paced by their cost. So no client can make the leader
+/// do more, however often it asks. Times are in milliseconds, and costs in listed keys.
+package final class KeyCensus {
+    typealias Enqueue = (Request, @escaping (Completion) -> Void) -> Void
+
+    private static let costPerMillisecond: Int = 50
+    /// This much may be spent without a pause.
+    private static let burst: Int = 100_000
+    /// For a step's round trip and its scans of empty databases.
+    private static let stepCost: Int = 1_000
+    /// A cheaper count is repeated for each INFO. A dearer one is kept for four times as long as the excess takes.
+    private static let smallCost: Int = 20_000
+    private static let restFactor: Int = 4
+    /// How long INFO waits for a new count.
+    private static let patience: UInt64 = 300
+
+    private let courier: Courier
+    private let enqueue: Enqueue
+    private var finished: [KeyCount]?
+    private var finishedCost: Int = 0
+    private var current: (counts: [KeyCount], cost: Int, position: Bytes, isOutdated: Bool)?
+    private var isStepRunning: Bool = false
+    /// When the work so far would have ended at the steady rate.
+    private var paidUntil: UInt64 = 0
+    private var restsUntil: UInt64 = 0
+    private var waiters: [(until: UInt64, resume: () -> Void)] = []
+
+    init(_ courier: Courier, enqueue: @escaping Enqueue) { (self.courier, self.enqueue) = (courier, enqueue) }
+
+    /// By numbered database: the last complete count, or else the keys that the first one has found so far.
+    package var counts: [KeyCount] { finished ?? current?.counts ?? [] }
+
+    /// Starts a count if one is due.
+    /// - Parameter completion: called when it has finished, or earlier if that may take long.
+    package func refresh(completion: @escaping () -> Void = {}) {
+        let now: UInt64 = courier.host.now
+        if current == nil, now >= restsUntil, courier.host.level >= ClusterLevel.keyCensus {
+            current = (Array(repeating: KeyCount(), count: CommandLimits.databases), 0, CensusStep.start, false)
+        }
+        guard let current else { return completion() }
+        courier.host.schedule(after: 0)
+        guard now >= nextStep, max(current.cost, finishedCost) <= Self.smallCost else { return completion() }
+        waiters.append((now + Self.patience, completion))
+    }
+
+    /// Makes the next `refresh` count again, however large the database was.
+    package func invalidate() {
+        (restsUntil, finishedCost) = (0, 0)
+        current?.isOutdated = true
+    }
+
+    private var nextStep: UInt64 { paidUntil - min(paidUntil, UInt64(Self.burst / Self.costPerMillisecond)) }
+
+    /// While a step runs, its lane keeps the timer going.
+    func advance(now: UInt64) {
+        guard let position = current?.position else { return }
+        resume(waiters.prefix { now >= $0.until || now < nextStep }.count)
+        guard !isStepRunning else { return }
+        guard now >= nextStep else { return courier.host.schedule(after: nextStep - now) }
+        guard let call = try? Request.Call([Array("dbsize".utf8)]) else { return }
+        var request: Request = Request(.call(call), isWritePermitted: false)
+        request.resumePosition = position
+        isStepRunning = true
+        enqueue(request) { [self] in receive($0) }
+    }
+
+    /// Abandons the count in progress.
+    func stop() {
+        current = nil
+        resume(waiters.count)
+    }
+
+    private func receive(_ completion: Completion) {
+        let now: UInt64 = courier.host.now
+        var step: CensusStep?
+        if case .responses(let responses) = completion, case .reply(let bytes)? = responses.first {
+            step = try? CensusStep(decoding: bytes)
+        }
+        let cost: Int = Self.stepCost + (step?.cost ?? 0)
+        (isStepRunning, paidUntil) = (false, max(paidUntil, now) + UInt64(cost / Self.costPerMillisecond))
+        guard var count = current, let step else { return stop() }
+        for index in count.counts.indices { count.counts[index].add(step.counts[index]) }
+        count.cost += cost
+        if let next = step.next {
+            count.position = next
+            current = count
+            return
+        }
+        (finished, finishedCost) = (count.counts, count.isOutdated ? 0 : count.cost)
+        restsUntil = now + UInt64(max(finishedCost - Self.smallCost, 0) * Self.restFactor / Self.costPerMillisecond)
+        stop()
+    }
+
+    private func resume(_ count: Int) {
+        let due: [() -> Void] = waiters.prefix(count).map(\.resume)
+        waiters.removeFirst(count)
+        for resume in due { resume() }
+    }
+}

@@ -1,0 +1,105 @@
+import KVRedisCommands
+import KVRedisExecutor
+
+/// A listener's slowest recent requests, timed from their submission to their reply. The commands that the listener
+/// answers itself are never logged, so neither are the tokens in AUTH and HELLO.
+struct SlowLog {
+    private struct Entry {
+        let id: Int
+        /// Seconds since 1970.
+        let time: UInt64
+        let microseconds: UInt64
+        let arguments: [Bytes]
+        let address: String
+        let name: Bytes?
+        let readOnlyToken: String?
+    }
+
+    static let lengths: ClosedRange<Int64> = 0...1_024
+    private static let maximumArguments: Int = 32
+    private static let argumentBytes: Int = 128
+    private static let help: [String] = [
+        "SLOWLOG <subcommand> [<arg> ...]. Subcommands are:",
+        "GET [<count>]", "    Return the newest <count> entries: 10 by default, or all for -1.",
+        "LEN", "    Return the number of entries.",
+        "RESET", "    Remove all entries.",
+        "HELP", "    Print this help.",
+    ]
+
+    /// In microseconds. A negative one turns the log off.
+    var threshold: Int64 = 10_000
+    var maximumLength: Int = 128 {
+        didSet { (entries, readOnlyEntries) = (entries.suffix(maximumLength), readOnlyEntries.suffix(maximumLength)) }
+    }
+    private var entries: ArraySlice<Entry> = []
+    /// Separate, so that read-only tokens cannot displace the entries of others.
+    private var readOnlyEntries: ArraySlice<Entry> = []
+    private var nextID: Int = 0
+
+    func isSlow(microseconds: UInt64) -> Bool { threshold >= 0 && microseconds >= UInt64(threshold) }
+
+    /// Pipelined requests are answered together, so they get one entry, which shows the most likely cause.
+    mutating func add(_ requests: ArraySlice<Request>, microseconds: UInt64, wall: UInt64, from session: Session) {
+        guard let request = requests.first(where: Self.mayBeLong) ?? requests.first else { return }
+        let arguments: [Bytes] =
+            if case .call(let call) = request.body { Self.shortened(call.arguments) } else {
+                [Array((request.commandName ?? "").utf8)]
+            }
+        let entry: Entry = Entry(
+            id: nextID, time: wall / 1_000, microseconds: microseconds, arguments: arguments, address: session.address,
+            name: session.labels.name, readOnlyToken: request.isWritePermitted ? nil : session.readOnlyToken ?? "")
+        nextID += 1
+        if request.isWritePermitted {
+            Self.append(entry, to: &entries, limit: maximumLength)
+        } else {
+            Self.append(entry, to: &readOnlyEntries, limit: maximumLength)
+        }
+    }
+
+    /// A read-only token sees only its own entries: arguments can be messages and values that it could not read.
+    mutating func run(_ arguments: [Bytes], readOnlyToken: String?) throws -> Reply {
+        let visible: [Entry] =
+            readOnlyToken == nil
+            ? Array(entries) + readOnlyEntries : readOnlyEntries.filter { $0.readOnlyToken == readOnlyToken }
+        switch (arguments[1].keyword, arguments.count) {
+        case ("len", 2): return .count(visible.count)
+        case ("help", 2): return .array(Self.help.map(Reply.simple))
+        case ("get", 2...3):
+            let count: Int64 = arguments.count == 3 ? arguments[2].asInteger ?? .min : 10
+            guard count >= -1 else { throw CommandError("count should be greater than or equal to -1") }
+            return .array(visible.sorted { $0.id > $1.id }.prefix(count < 0 ? .max : Int(count)).map(Self.describe))
+        case ("reset", 2):
+            guard readOnlyToken == nil else { throw CommandError.noPermission("slowlog|reset") }
+            (entries, readOnlyEntries) = ([], [])
+            return .ok
+        default: throw CommandError.unknownSubcommand(arguments)
+        }
+    }
+
+    private static func append(_ entry: Entry, to log: inout ArraySlice<Entry>, limit: Int) {
+        log.append(entry)
+        if log.count > limit { log.removeFirst() }
+    }
+
+    private static func mayBeLong(_ request: Request) -> Bool {
+        guard case .call(let call) = request.body else { return true }
+        return call.command.flags.contains(.long) || call.arguments.count > maximumArguments
+    }
+
+    private static func shortened(_ arguments: [Bytes]) -> [Bytes] {
+        let count: Int = arguments.count > maximumArguments ? maximumArguments - 1 : arguments.count
+        let shown: [Bytes] = arguments.prefix(count).map {
+            guard $0.count > argumentBytes else { return $0 }
+            return Array($0.prefix(argumentBytes)) + "... (\($0.count - argumentBytes) more bytes)".utf8
+        }
+        return count == arguments.count
+            ? shown : shown + [Array("... (\(arguments.count - count) more arguments)".utf8)]
+    }
+
+    private static func describe(_ entry: Entry) -> Reply {
+        .array([
+            .count(entry.id), .integer(Int64(clamping: entry.time)), .integer(Int64(clamping: entry.microseconds)),
+            .array(entry.arguments.map(Reply.bulk)), .text(entry.address), .bulk(entry.name ?? []),
+        ])
+    }
+}
