@@ -369,11 +369,16 @@ SESSIONS = {
     "echo": ("ECHO $message", "! ECHO $long_message"),
     "ping": ("PING $message", "queued* PING"),
     "hello": ("HELLO 3 {SETNAME name}*read_keys", "? HELLO 3 SETNAME $message"),
-    "client": ("CLIENT LIST ID {#}*read_keys", "? CLIENT SETNAME $message; CLIENT LIST"),
+    "client": (
+        "CLIENT LIST ID {#}*read_keys",
+        "? CLIENT SETNAME $message; CLIENT LIST",
+        "CLIENT KILL {TYPE master}*read_keys",
+    ),
     "command": ("COMMAND", "? COMMAND INFO {get}*arguments", "? COMMAND GETKEYS DEL {#}*arguments"),
     "config": ("CONFIG GET *", "? CONFIG GET {*#}*arguments", "? CONFIG GET *$message"),
     "info": ("INFO everything", "? INFO {#}*arguments"),
     "sentinel": ("SENTINEL MASTERS", "? SENTINEL GET-MASTER-ADDR-BY-NAME $message"),
+    "slowlog": ("SLOWLOG GET -1", "? SLOWLOG GET $message"),
     "memory": "MEMORY USAGE @zset SAMPLES 0",
 }
 

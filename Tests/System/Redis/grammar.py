@@ -204,6 +204,7 @@ TRANSACTIONS = {"multi", "exec", "discard", "watch", "unwatch"}
 
 NOT_DATA = {
     *("auth", "client", "command", "config", "hello", "info", "quit", "reset", "role", "sentinel", "time"),
+    "slowlog",
     *("memory", "wait", "waitaof", "pubsub", "subscribe", "unsubscribe", "psubscribe", "punsubscribe"),
 }
 """Their replies describe the server or the connection, so other tests check them."""
