@@ -27,11 +27,7 @@ final class Listener: ClientHost {
     let metrics: ListenerMetrics
     let startedAt: UInt64
     let sender = UInt64.random(in: .min ... .max)
-    private(set) lazy var client = DatabaseClient(
-        host: self,
-        settings: DatabaseClient.Settings(
-            database: settings.database, sender: sender, address: settings.address,
-            timeout: settings.timeoutMilliseconds, valueBytes: settings.valueBytes))
+    private(set) lazy var client = DatabaseClient(host: self, settings: settings.forClient(sender: sender))
     private(set) var connections: [Int: Connection] = [:]
     private(set) var isStopping = false
     /// Whether missing links keep this node from serving the database, so that clients should use another listener.

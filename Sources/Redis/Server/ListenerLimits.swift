@@ -1,3 +1,5 @@
+import KVRedisExecutor
+
 /// The fixed limits of a Redis listener. Sizes are in bytes and times in milliseconds.
 package enum ListenerLimits {
     // Exceeding one of these is a protocol error, which closes the connection.
@@ -32,18 +34,26 @@ package struct ListenerSettings: Sendable {
     package let address: String
     package let database: String
     package let timeoutMilliseconds: UInt64
-    package let valueBytes: Int
+    /// The longest value, which can rise with the cluster level.
+    package var valueBytes: Int { valueLimit() }
+    private let valueLimit: @Sendable () -> Int
     /// For all listeners that share their metrics.
     package let maximumConnections: Int
     /// When the buffers of this listener's connections exceed this, the connection with the largest is closed.
     package let bufferBytes: Int
 
     package init(
-        host: String, port: Int, address: String, database: String, timeoutMilliseconds: UInt64, valueBytes: Int,
+        host: String, port: Int, address: String, database: String, timeoutMilliseconds: UInt64,
+        valueBytes: @autoclosure @escaping @Sendable () -> Int,
         maximumConnections: Int, bufferBytes: Int = 256 << 20
     ) {
         (self.host, self.port, self.address, self.database) = (host, port, address, database)
-        (self.timeoutMilliseconds, self.valueBytes) = (timeoutMilliseconds, valueBytes)
+        (self.timeoutMilliseconds, valueLimit) = (timeoutMilliseconds, valueBytes)
         (self.maximumConnections, self.bufferBytes) = (maximumConnections, bufferBytes)
+    }
+
+    func forClient(sender: UInt64) -> DatabaseClient.Settings {
+        DatabaseClient.Settings(
+            database: database, sender: sender, address: address, timeout: timeoutMilliseconds, valueBytes: valueBytes)
     }
 }

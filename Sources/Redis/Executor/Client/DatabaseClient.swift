@@ -12,11 +12,16 @@ package final class DatabaseClient {
         package var address: String
         /// Milliseconds after which a request without a result fails.
         package var timeout: UInt64
-        package var valueBytes: Int
+        /// The longest value, which can rise with the cluster level.
+        package var valueBytes: Int { valueLimit() }
+        private let valueLimit: @Sendable () -> Int
 
-        package init(database: String, sender: UInt64, address: String, timeout: UInt64, valueBytes: Int) {
+        package init(
+            database: String, sender: UInt64, address: String, timeout: UInt64,
+            valueBytes: @autoclosure @escaping @Sendable () -> Int
+        ) {
             (self.database, self.sender, self.address) = (database, sender, address)
-            (self.timeout, self.valueBytes) = (timeout, valueBytes)
+            (self.timeout, valueLimit) = (timeout, valueBytes)
         }
     }
 
