@@ -98,7 +98,9 @@ class RedisImportTests(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.folder = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="kv-import-"))
-        cls.cluster = cls.enterClassContext(RedisCluster(executable(build=False), cls.folder, nodes=2))
+        limits = {f"worker{number}": {"limits": {"max_value_bytes": LIMIT}} for number in (1, 2)}
+        cluster = RedisCluster(executable(build=False), cls.folder, nodes=2, extra=lambda name: limits.get(name, {}))
+        cls.cluster = cls.enterClassContext(cluster)
         cls.redis = cls.enterClassContext(ReferenceRedis(cls.folder, "--databases", "20"))
 
     def setUp(self):
