@@ -71,11 +71,16 @@ def collections(prefix, count, step, item):
     }
 
 
+JOBS = "$step* XADD KEY #-0 field #; XGROUP CREATE KEY g# 0; XREADGROUP GROUP g1000000 c# STREAMS KEY >"
+"""A stream whose entries are all pending in the group `g1000000`."""
+
 DATA = {
     # name: (request that adds `step` items, number of items, step)
     **collections("", "elements", 25_000, "#"),
     **collections("small:", "copied_elements", 25_000, "#"),
     **collections("fat:", 8, 2, "$element#"),
+    "jobs": (JOBS, "elements", 5_000),
+    "small:jobs": (JOBS, "copied_elements", 5_000),
     "tiny:list": ("RPUSH KEY {1}*$step", "tiny_elements", 500_000),
     "string": ("SET KEY $value", 1, 1),
     "binaries": ("MSET {binary:# $binary}*$step", "read_values", 8),
@@ -334,7 +339,23 @@ STREAMS = {
     "xrange": reads("XRANGE @stream - +"),
     "xread": (*reads("XREAD STREAMS @stream 0"), "XREAD BLOCK 10 STREAMS {absent#}*read_keys {0}*read_keys"),
     "xrevrange": reads("XREVRANGE @stream + -"),
-    "xtrim": "XTRIM ~stream MAXLEN 1",
+    "xtrim": ("XTRIM ~stream MAXLEN 1", "XTRIM ~jobs MAXLEN 1"),
+    "xsetid": "XSETID ~stream 99999999",
+    "xack": ("XACK ~jobs g1000000 {#-0}*copied_elements", "? XACK ~jobs g1000000 {#-0}*arguments"),
+    "xautoclaim": ("XAUTOCLAIM ~jobs g1000000 c 0 - COUNT 1000000000", "XAUTOCLAIM @jobs g1000000 c 999999999 -"),
+    "xclaim": "XCLAIM ~jobs g1000000 c 0 {#-0}*copied_elements",
+    "xgroup": (
+        "XGROUP DESTROY ~jobs g1000000",
+        "XGROUP DELCONSUMER ~jobs g1000000 c1000000",
+        "! XGROUP CREATE ~jobs $long_value 0",
+    ),
+    "xinfo": ("XINFO STREAM @jobs FULL", "? XINFO STREAM @jobs FULL COUNT 0", "XINFO STREAM @fat:stream"),
+    "xpending": ("XPENDING @jobs g1000000", "? XPENDING @jobs g1000000 - + 1000000000"),
+    "xreadgroup": (
+        "XREADGROUP GROUP g1000000 c1000000 STREAMS ~jobs 0",
+        "XGROUP CREATE @fat:stream g 0; 8* XREADGROUP GROUP g c STREAMS @fat:stream >; XGROUP DESTROY @fat:stream g",
+        "! XREADGROUP GROUP g1000000 $long_value STREAMS ~jobs >",
+    ),
 }
 
 SCRIPTING = {

@@ -198,11 +198,53 @@ class RedisImportTests(unittest.TestCase):
             self.assertIn(f'"huge": its value exceeds the limit of {LIMIT} bytes', report)
             self.assertIn('"list": one of its elements exceeds', report)
             self.assertIn("the key exceeds the limit of 65536 bytes", report)
-            self.assertIn('warning: "stream": consumer groups are not imported', report)
-            self.assertIn('warning: "empty": an empty stream is not imported', report)
             self.assertIn("0 already present, 4 failed", report)
             self.assertNotIn("\x1b", report)
-        self.assertEqual(set(contents(self.target)), {b"fits", b"stream"})
+        self.assertEqual(set(contents(self.target)), {b"fits", b"stream", b"empty"})
+
+    def test_consumer_groups_are_copied_and_compared(self):
+        def state(server, key):
+            stream = server.call("XINFO", "STREAM", key)
+            groups = server.call("XINFO", "GROUPS", key)
+            pending = [server.call("XPENDING", key, group[1], "-", "+", 9_999) for group in groups]
+            return stream[:2] + stream[6:], groups, [[row[:2] + row[3:] for row in rows] for rows in pending]
+
+        self.fill(
+            [
+                *(("XADD", "jobs", number, "n", number) for number in range(1, 621)),
+                ("XDEL", "jobs", 620),
+                ("XGROUP", "CREATE", "jobs", BINARY, 0),
+                ("XGROUP", "CREATE", "jobs", "late", "$", "ENTRIESREAD", 620),
+                ("XGROUP", "CREATECONSUMER", "jobs", "late", "idle"),
+                ("XREADGROUP", "GROUP", BINARY, "a", "COUNT", 600, "STREAMS", "jobs", ">"),
+                ("XCLAIM", "jobs", BINARY, "b", 0, 7, "IDLE", 900_000),
+                ("XGROUP", "CREATE", "empty", "group", 0, "MKSTREAM"),
+            ]
+        )
+        self.assertIn("2 written", self.load())
+        for key in ("jobs", "empty"):
+            self.assertEqual(state(self.target, key), state(self.source, key))
+        idle = self.target.call("XPENDING", "jobs", BINARY, "IDLE", 900_000, "-", "+", 9)
+        self.assertEqual([row[0] for row in idle], [b"7-0"])
+        self.assertIn("0 written, 2 already present", self.load("--overwrite"))
+        self.fill([("XACK", "jobs", BINARY, 555), ("XDEL", "jobs", 3)])
+        self.target.call("XDEL", "jobs", 3)
+        self.assertIn("1 written, 1 already present", self.load("--overwrite"))
+        self.assertEqual(self.target.call("XPENDING", "jobs", BINARY)[0], 598)
+        self.assertIn("0 written, 2 already present", self.load("--overwrite"))
+
+    def test_a_cluster_without_consumer_groups_gets_the_entries(self):
+        self.fill([("XADD", "stream", 1, "a", "b"), ("XGROUP", "CREATE", "stream", "group", 0)])
+        self.fill([("XGROUP", "CREATE", "empty", "group", 0, "MKSTREAM")])
+
+        def old_release(command, forward):
+            return resp.Error("ERR unknown command") if command[0] == b"XPENDING" else forward(*command)
+
+        with proxy(self.cluster.redis(), old_release) as address:
+            report = self.load(to=address)
+        self.assertIn('warning: "stream": consumer groups are not imported: upgrade', report)
+        self.assertIn('warning: "empty": an empty stream is not imported', report)
+        self.assertEqual(set(contents(self.target)), {b"stream"})
 
     def test_other_types_are_reported(self):
         self.fill([("SET", "json", "{}")])

@@ -8,8 +8,10 @@ SCANS = {"scan": 1, "sscan": 1, "hscan": 2, "zscan": 2}
 """The number of items that make up an element."""
 TIMES = {"ttl": 1, "expiretime": 1, "pttl": 1_000, "pexpiretime": 1_000}
 """Units per second."""
-OPEN_ENDED = ("ERR Unsupported option ", "ERR string exceeds maximum allowed size ")
-"""The rest of these errors differs: we quote at most 128 bytes of an argument, and name our own setting."""
+OPEN_ENDED = ("ERR Unsupported option ", "ERR string exceeds maximum allowed size ", "ERR Unrecognized XCLAIM option ")
+OPEN_ENDED += ("NOGROUP No such key ", "NOGROUP No such consumer group ", "ERR Unbalanced ")
+"""The rest of these errors differs: we quote at most 128 bytes of an argument, name our own setting, or follow 7.2."""
+VOLATILE_INFO = {b"radix-tree-keys", b"radix-tree-nodes", b"idle", b"inactive", b"seen-time", b"active-time"}
 TOLERANCE = 1_000
 """The two servers run a command at most this many seconds apart. Generated times differ by ten times as much."""
 
@@ -49,6 +51,24 @@ def in_order(reply, size):
     return [list(group) for group in sorted(groups(reply, size))]
 
 
+def comparable_info(reply):
+    """XINFO without times, internals and idle consumers, which Redis 7.2 creates earlier than 7.0 does."""
+    if isinstance(reply, Aggregate):
+        return reply.kind, comparable_info([part for pair in reply.items for part in pair])
+    if not isinstance(reply, list):
+        return reply
+    if reply[:1] not in ([b"name"], [b"length"]):
+        return [each for each in map(comparable_info, reply) if each not in ({}, ("%", {}))]
+    fields = {name: value for name, value in zip(reply[::2], reply[1::2], strict=True) if name not in VOLATILE_INFO}
+    if b"lag" not in fields and fields.get(b"pending") in (0, []):
+        return {}
+    if isinstance(fields.get(b"consumers"), int):
+        del fields[b"consumers"]
+    if isinstance(fields.get(b"pending"), list):
+        fields[b"pending"] = [row[:-2] + row[-1:] for row in fields[b"pending"]]
+    return {name: value if "entr" in name.decode() else comparable_info(value) for name, value in fields.items()}
+
+
 def agree(command, ours, theirs):
     if name_of(command) == "eval" and command[1:2] and command[1] in WRAPPERS:
         command = command[3:]
@@ -63,8 +83,15 @@ def agree(command, ours, theirs):
         if (ours[0], theirs[0], command[1 if name == "scan" else 2]) != (b"0", b"0", b"0"):
             return ours[0].isdigit() and len(ours[1]) % SCANS[name] == 0
         return same_leaves(in_order(ours[1], SCANS[name]), in_order(theirs[1], SCANS[name]), has_scores)
+    if name == "xinfo":
+        return comparable_info(ours) == comparable_info(theirs)
     if shape(ours) != shape(theirs):
         return False
+    if name == "xgroup" and command[1].upper() == b"CREATECONSUMER":
+        return ours <= theirs  # As in Redis 7.2, a read or claim that finds nothing has created the consumer.
+    if name == "xpending" and len(command) > 3 and isinstance(ours, list):
+        rows = zip(ours, theirs, strict=True)
+        return all(a[:2] + a[3:] == b[:2] + b[3:] and abs(a[2] - b[2]) <= TOLERANCE * 1_000 for a, b in rows)
     if name in UNORDERED or name == "hgetall":
         size = 2 if name == "hgetall" else 1
         return in_order(ours, size) == in_order(theirs, size)

@@ -96,6 +96,8 @@ def compare_contents(ours, theirs):
         kinds = dict(zip(keys, theirs.pipeline(["TYPE", key] for key in keys), strict=True))
         for key, kind in kinds.items():
             listing += [[b"TYPE", key], reader(kind, key), [b"PEXPIRETIME", key]]
+            if kind == "stream":
+                listing.append([b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"])
         if difference := compare_step(listing, ours.pipeline(listing), theirs.pipeline(listing)):
             return difference
         for name, *key in [["scan"], *([SCANNERS[kind], key] for key, kind in kinds.items() if kind in SCANNERS)]:

@@ -27,7 +27,7 @@ JUNK = (*EXTREMES, "", " 1", "1 ", "+1", "01", "1.5", "-1", "0", "1", "2", "nan"
 
 WRAPPERS = (b"return redis.call(unpack(ARGV))", b"return redis.pcall(unpack(ARGV))")
 RANDOM = {"spop", "srandmember", "hrandfield", "zrandmember", "randomkey"}
-GROWING = {"set", "hset", "rpush", "lpush", "sadd", "zadd", "xadd"}
+GROWING = {"set", "hset", "rpush", "lpush", "sadd", "zadd", "xadd", "xgroup", "xreadgroup"}
 RARE = {"flushall", "flushdb", "swapdb", "select"}
 TIMEOUT_AT = {"blmpop": 1, "bzmpop": 1} | dict.fromkeys(
     ("blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax"), -1
@@ -82,6 +82,12 @@ def is_comparable(command):
         return all(word.isdigit() or word.isalpha() for word in words[1 if name == "scan" else 2 :][:1])
     if name in ("zrank", "zrevrank"):
         return len(words) < 4  # WITHSCORE is new in Redis 7.2.
+    if name in ("xclaim", "xautoclaim", "xpending"):
+        # Whether an entry has been idle for a few milliseconds depends on the machine.
+        idle = [after for word, after in itertools.pairwise(words) if word == b"IDLE"]
+        return not any(0 < (number(time) or 0) < 10**7 for time in idle + (words[4:5] if "claim" in name else []))
+    if name == "xsetid" and len(words) > 2:
+        return words[2].endswith(b"-99")  # Only Redis 7.2 rejects an ID below the largest deleted one.
     if name == "lpos":
         return b"%d" % -(2**63) not in words  # Redis 7.2 rejects this rank.
     if name in RANDOM:
@@ -93,7 +99,8 @@ def is_comparable(command):
 
 
 class Generator:
-    def __init__(self, seed):
+    def __init__(self, seed, only=None):
+        """With `only`, other commands appear just once."""
         self.random = random.Random(seed)
         self.clock, self.key_count = 0, 1
         # Each program favours some families, so that their collections grow.
@@ -102,6 +109,8 @@ class Generator:
             (8 if name in GROWING else 0.1 if name in RARE else 1) * (5 if any(name in f for f in favourites) else 1)
             for name in TREES
         ]
+        if only:
+            self.weights = [(3 if name in GROWING else 1) * (name in only) for name in TREES]
         # Ranges by member are defined only if all scores are equal.
         self.has_equal_scores = seed % 4 == 3
 
@@ -122,6 +131,7 @@ class Generator:
         queued = [command, *self.others(self.random.randrange(5))]
         # Redis rejects a malformed subcommand when it is queued, and we do when it runs.
         queued = [[b"SCRIPT", b"FLUSH"] if name_of(each) == "script" else each for each in queued]
+        queued = [each for each in queued if name_of(each) not in ("xgroup", "xinfo")]
         steps = [[b"MULTI"], *queued, [b"DISCARD" if self.random.random() < 0.1 else b"EXEC"]]
         if self.random.random() < 0.3:
             key, other = self.argument("string"), self.argument("string")
@@ -200,6 +210,13 @@ class Generator:
                 return pick((between(0, 20), between(0, 3_000)))
             case "database":
                 return pick((0, *DATABASES))
+            case "group":
+                return pick((b"g", b"g", b"g", b"", LONG))
+            case "consumer":
+                return pick((b"a", b"b", b"", b"\xff" * 700))
+            case "idle":
+                # Each value that a claim can set is far from every threshold, or has reached it.
+                return pick((0, 0, 0, 10**8, 10**9))
             case "timeout":
                 return "0.002"
             case "pattern":
@@ -241,6 +258,9 @@ class Generator:
             case "new_id":
                 self.clock += between(0, 1)
                 return pick((f"{self.clock}-*", f"{self.clock}-*", f"{self.clock}-{between(0, 2)}", self.clock))
+            case "last_id":
+                self.clock += 1
+                return f"{self.clock}-99"
             case "id":
                 return pick((f"{between(0, self.clock)}-{between(0, 1)}", between(0, self.clock)))
             case "id_bound":

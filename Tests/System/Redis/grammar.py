@@ -186,6 +186,20 @@ STREAMS = {
     "xread": "[COUNT count] STREAMS (stream id | stream stream id id | stream $)",
     "xrevrange": "stream id_bound id_bound [COUNT count]",
     "xtrim": f"stream {TRIM}",
+    "xsetid": "stream last_id [ENTRIESADDED count] [MAXDELETEDID id]",
+}
+
+NEW_GROUP = "CREATE stream group (0 | id | $) [MKSTREAM] [ENTRIESREAD count]"
+GROUPS = {
+    "xadd": STREAMS["xadd"],
+    "xack": "stream group {id}",
+    "xautoclaim": "stream group consumer idle id_bound [COUNT count] [JUSTID]",
+    "xclaim": "stream group consumer idle {id} [IDLE idle] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
+    "xgroup": f"({NEW_GROUP} | {NEW_GROUP} | {NEW_GROUP} | SETID stream group (id | $) [ENTRIESREAD count]"
+    " | DESTROY stream group | (CREATECONSUMER | DELCONSUMER) stream group consumer)",
+    "xinfo": "(STREAM stream [FULL [COUNT count]] | GROUPS stream | CONSUMERS stream group)",
+    "xpending": "stream group [[IDLE idle] id_bound id_bound count [consumer] | - + 100]",
+    "xreadgroup": "GROUP group consumer [COUNT count] [NOACK] STREAMS (stream (> | > | 0 | id) | stream stream > >)",
 }
 
 SCRIPTS = {
@@ -196,7 +210,7 @@ SCRIPTS = {
     "script": "(LOAD script | LOAD script | EXISTS {digest} | FLUSH [SYNC | ASYNC])",
 }
 
-FAMILIES = (STRINGS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, STREAMS, SCRIPTS)
+FAMILIES = (STRINGS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, STREAMS, GROUPS, SCRIPTS)
 SYNTAX = {name: syntax for family in FAMILIES for name, syntax in family.items()}
 
 TRANSACTIONS = {"multi", "exec", "discard", "watch", "unwatch"}

@@ -7,7 +7,7 @@ import grammar
 from comparison import agree, is_sample
 from generator import Generator, name_of
 from harness.resp import Aggregate, Error, NullArray
-from support import TINY_PAGES, Case, SharedCase, reference
+from support import TINY_PAGES, Case, SharedCase, first_seed, reference
 
 
 class DifferentialTests(SharedCase):
@@ -18,6 +18,7 @@ class DifferentialTests(SharedCase):
 
     def test_arities_and_key_positions(self):
         names = sorted({*grammar.SYNTAX, *grammar.TRANSACTIONS} - {"zrank", "zrevrank"})  # Changed in Redis 7.2.
+        names = [name for name in names if name not in ("xgroup", "xinfo")]  # Redis lists their keys by subcommand.
         theirs = self.connect(reference().address).call("COMMAND", "INFO", *names)
         for ours, row in zip(self.redis.call("COMMAND", "INFO", *names), theirs, strict=True):
             with self.subTest(row[0]):
@@ -25,6 +26,12 @@ class DifferentialTests(SharedCase):
 
     def test_through_a_follower(self):
         self.assert_like_redis(self.address, range(4), 600)
+
+    def test_consumer_groups(self):
+        for seed in range(first_seed, first_seed + 2):
+            generator = Generator(seed, only=grammar.STREAMS | grammar.GROUPS)
+            report = differential.check((self.address, reference().address), 2 + seed % 2, generator.program(800))
+            self.assertIsNone(report, f"--seed {seed}, {report}")
 
 
 class BackendTests(Case):

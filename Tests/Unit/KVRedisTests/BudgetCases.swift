@@ -1,7 +1,8 @@
 /// A case for every row of the command table, on the data of `RequestBudgetTests`.
 ///
 /// The keys `list`, `set`, `zset`, `hash` and `stream` are large collections, `text` is a long string, and `short` and
-/// `number` are small strings. `MANY(words)` repeats its words, with a counter in place of `#`.
+/// `number` are small strings. The stream's group `g` has many pending entries, and `h` has read nothing.
+/// `MANY(words)` repeats its words, with a counter in place of `#`.
 enum BudgetCases {
     /// Their work grows with the data or the arguments, so a small budget must stop them.
     static let expensive = lines(
@@ -28,6 +29,9 @@ enum BudgetCases {
         zunion 2 zset set; zunionstore new 1 zset
         xadd stream * MANY(f# v); xdel stream MANY(#-1); xrange stream - +; xread streams stream 0
         xrevrange stream + -; xtrim stream maxlen ~ 1; memory usage list samples 0
+        xreadgroup group h c streams stream >; xreadgroup group g c streams stream 0; xack stream g MANY(#-1)
+        xpending stream g - + 1000; xpending stream g idle 9 - + 1 c; xclaim stream g d 0 MANY(#-1)
+        xautoclaim stream g d 9 -; xinfo stream stream full count 0; xgroup delconsumer stream g c
         script exists MANY(k# l#); pubsub numsub MANY(k#)
         """)
 
@@ -43,7 +47,7 @@ enum BudgetCases {
         lset list 300 v; rpoplpush list list; scard set; sismember set m1; smove set new m1
         zcard zset; zcount zset -inf inf; zincrby zset 9 m1; zlexcount zset - +; zrank zset m1; zrevrank zset m1
         zscore zset m1; xlen stream; publish channel message; echo x; ping; select 1; time; flushall; flushdb
-        swapdb 0 1
+        swapdb 0 1; xsetid stream 9999; xgroup create stream new $; xpending stream g - + 1
         """)
 
     /// The reason why a command with a handler has no case.

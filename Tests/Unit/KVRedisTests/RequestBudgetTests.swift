@@ -21,6 +21,8 @@ struct RequestBudgetTests {
             }
             try stream.save()
         }
+        for group in ["g", "h"] { redis("xgroup", "create", "stream", group, 0) }
+        redis("xreadgroup", "group", "g", "c", "count", elements / 2, "streams", "stream", ">")
         redis("setrange", "text", 200_000, "x")
         redis("mset", "short", "some text", "number", 5)
         return redis.records
@@ -106,6 +108,7 @@ struct RequestBudgetTests {
             "lrange list 5 30", "lrange list 5 1", "hgetall h", "hkeys h", "hvals h", "hgetall absent", "smembers s",
             "smembers absent", "zrange zset 0 9", "zrevrange zset 0 9 withscores", "zrange absent 0 -1 withscores",
             "xrevrange stream + - count 3", "xread count 2 streams stream stream 0 5",
+            "xinfo stream stream full count 2", "xinfo groups stream", "xpending stream g - + 2",
         ] {
             let arguments = BudgetCases.arguments(of: line, repetitions: 1)
             let encoded = try redis.commit { context in

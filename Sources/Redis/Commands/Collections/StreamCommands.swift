@@ -1,4 +1,4 @@
-/// Streams without consumer groups.
+/// Commands on the entries of streams.
 enum StreamCommands {
     static let all = [
         Command("xadd", -5, .write, keys: .one, add),
@@ -7,8 +7,13 @@ enum StreamCommands {
         Command("xrange", -4, keys: .one) { try range($0, $1, isReversed: false) },
         StreamRead.command,
         Command("xrevrange", -4, keys: .one) { try range($0, $1, isReversed: true) },
+        Command("xsetid", -3, .write, keys: .one, setLastID),
         Command("xtrim", -4, .write, keys: .one, trim),
     ]
+
+    /// Commands on consumer groups.
+    static let groups: [Command] =
+        [GroupManagement.command, GroupRead.command, StreamInfo.command] + PendingCommands.all + StreamClaim.all
 
     /// The ID argument of XADD.
     private enum NewID: Equatable {
@@ -78,6 +83,35 @@ enum StreamCommands {
         let removed = try arguments[2...].map { try StreamID($0) }.count(where: stream.remove)
         try stream.save()
         return .count(removed)
+    }
+
+    private static func setLastID(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let id: StreamID = try StreamID(arguments[2])
+        let tooSmall: (String) -> CommandError = { CommandError("The ID specified in XSETID is smaller than \($0)") }
+        var (rest, added, deleted): (ArraySlice<Bytes>, Int64?, StreamID) = (arguments[3...], nil, .min)
+        while let option = rest.popFirst()?.keyword {
+            switch option {
+            case "entriesadded" where !rest.isEmpty:
+                added = try rest.removeFirst().integer()
+                guard added ?? 0 >= 0 else { throw CommandError("entries_added must be positive") }
+            case "maxdeletedid" where !rest.isEmpty:
+                deleted = try StreamID(rest.removeFirst())
+                guard id >= deleted else { throw tooSmall("the provided max_deleted_entry_id") }
+            default: throw CommandError.syntax
+            }
+        }
+        let stream: EntryStream = try EntryStream(withGroups: arguments[1], context)
+        guard stream.exists else { throw CommandError.noSuchKey }
+        guard id >= stream.metadata.maxDeletedID else { throw tooSmall("current max_deleted_entry_id") }
+        guard try stream.count == 0 || id >= stream.id(at: stream.count - 1) else {
+            throw tooSmall("the target stream top item")
+        }
+        guard added ?? .max >= stream.count else {
+            throw CommandError("The entries_added specified in XSETID is smaller than the target stream length")
+        }
+        stream.setLastID(id, entriesAdded: added, maxDeletedID: deleted == .min ? nil : deleted)
+        try stream.save()
+        return .ok
     }
 
     private static func range(_ arguments: [Bytes], _ context: CommandContext, isReversed: Bool) throws -> Reply {

@@ -30,7 +30,7 @@ package struct Command: Sendable {
         /// The argument at this position is the number of keys that follow it. With `hasDestination`, argument 1 is a
         /// key too.
         case counted(at: Int, hasDestination: Bool = false)
-        /// XREAD: the first half of the arguments after `STREAMS`.
+        /// XREAD and XREADGROUP: the first half of the arguments after `STREAMS`.
         case streams
         /// SORT: argument 1, and the argument of the last `STORE`.
         case sort
@@ -69,7 +69,10 @@ package struct Command: Sendable {
             else { return [] }
             return (hasDestination ? [arguments[1]] : []) + arguments[(position + 1)...].prefix(Int(count))
         case .streams:
-            let rest = arguments.dropFirst().drop { $0.keyword != "streams" }.dropFirst()
+            var rest = arguments.dropFirst()
+            while let option = rest.popFirst()?.keyword, option != "streams" {
+                if option == "group" { rest = rest.dropFirst(2) }
+            }
             return rest.count.isMultiple(of: 2) ? Array(rest.prefix(rest.count / 2)) : []
         case .sort:
             var (keys, rest) = (Array(arguments.dropFirst().prefix(1)), arguments.dropFirst(2))

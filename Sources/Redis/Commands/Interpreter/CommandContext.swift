@@ -3,7 +3,8 @@ package protocol CommandEnvironment: AnyObject {
     var cursors: CursorTable { get }
     var scripts: (any ScriptEngine)? { get }
     /// The number of blocked clients that wait for the key and arrived before `ticket`.
-    func waiters(for key: Bytes, in database: Int, type: ValueType, before ticket: UInt64?) -> Int
+    /// - Parameter group: counts only the readers of this consumer group.
+    func waiters(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int
     /// The number of clients subscribed to each pattern.
     var patterns: [Bytes: Int] { get }
     /// For each listener, the number of its clients that subscribe to each topic.
@@ -16,6 +17,8 @@ package final class CommandContext {
     package struct Wait: Hashable, Sendable {
         package var keys: [Bytes]
         package var type: ValueType
+        /// The consumer group that it reads.
+        package var group: Bytes?
         /// In milliseconds; 0 means forever.
         package var timeout: UInt64
         /// The command to run when a key is ready, if it differs from the original.
@@ -127,15 +130,22 @@ package final class CommandContext {
     /// - Throws: `CommandError.wrongType`, but not on a retry, when the client keeps waiting as it does in Redis.
     package func isReady(_ key: Bytes, as type: ValueType) throws -> Bool {
         guard let entry = try ticket == nil ? get(key, as: type) : get(key), entry.type == type else { return false }
-        return !isStandalone || entry.count > environment.waiters(for: key, in: database, type: type, before: ticket)
+        return !isStandalone
+            || entry.count > environment.waiters(for: key, in: database, type: type, group: nil, before: ticket)
+    }
+
+    /// The number of blocked clients for which a read of a consumer group has to leave entries.
+    func earlierReaders(of group: Bytes, at key: Bytes) -> Int {
+        isStandalone ? environment.waiters(for: key, in: database, type: .stream, group: group, before: ticket) : 0
     }
 
     /// Blocks the client until a key is ready, when the command runs again. Return the result from the handler.
     /// - Parameter reply: sent on a timeout, or immediately inside a transaction or script.
     package func wait(
-        for keys: [Bytes], type: ValueType, timeout: UInt64, retry: [Bytes]? = nil, otherwise reply: Reply
+        for keys: [Bytes], type: ValueType, group: Bytes? = nil, timeout: UInt64, retry: [Bytes]? = nil,
+        otherwise reply: Reply
     ) -> Reply {
-        if isStandalone { pendingWait = Wait(keys: keys, type: type, timeout: timeout, retry: retry) }
+        if isStandalone { pendingWait = Wait(keys: keys, type: type, group: group, timeout: timeout, retry: retry) }
         return reply
     }
 

@@ -9,7 +9,7 @@ package enum CommandTable {
         ("list", ListCommands.all),
         ("set", SetCommands.all),
         ("sorted-set", SortedSetCommands.all),
-        ("stream", StreamCommands.all),
+        ("stream", StreamCommands.all + StreamCommands.groups),
         ("scripting", ScriptCommands.all),
         ("transactions", SessionCommands.transactions),
         ("pubsub", SessionCommands.pubsub),

@@ -18,9 +18,20 @@ final class Environment: CommandEnvironment {
         self.makeEngine = makeEngine
     }
 
-    func waiters(for key: Bytes, in database: Int, type: ValueType, before ticket: UInt64?) -> Int {
+    func waiters(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int {
         guard yieldsToWaiters, !waitList.isEmpty else { return 0 }
-        return waitList.count(for: WaitList.Target(database: database, key: key, type: type), before: ticket)
+        let target: WaitList.Target = WaitList.Target(database: database, key: key, type: type, group: group)
+        return waitList.count(for: target, before: ticket)
+    }
+
+    /// How many of the clients that wait for a stream should try again.
+    func readiness(ofStream target: WaitList.Target, in keyspace: Keyspace) throws -> Int {
+        guard let group = target.group else { return .max }
+        keyspace.records.beginUnit()
+        let (count, expiresAt): (Int, UInt64) = try keyspace.readiness(
+            ofGroup: group, at: target.key, in: target.database)
+        waitList.noteExpiry(of: target, at: expiresAt)
+        return count
     }
 
     var patterns: [Bytes: Int] { listeners.patterns }

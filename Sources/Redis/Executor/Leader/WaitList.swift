@@ -14,11 +14,19 @@ struct WaitList {
         let database: Int
         let key: Bytes
         let type: ValueType
+        /// Each consumer group of a stream has its own line.
+        var group: Bytes?
+
+        /// Whether its waiters compete for elements. Those of XREAD do not.
+        var isContested: Bool { type != .stream || group != nil }
+
+        fileprivate var withoutGroup: Target { Target(database: database, key: key, type: type) }
 
         /// Several times faster for long keys than the synthesized version.
         func hash(into hasher: inout Hasher) {
             hasher.combine(database)
             key.withUnsafeBytes { hasher.combine(bytes: $0) }
+            group?.withUnsafeBytes { hasher.combine(bytes: $0) }
         }
     }
 
@@ -35,6 +43,10 @@ struct WaitList {
     private var waiters: [ID: Waiter] = [:]
     /// Each sorted by ticket.
     private var lines: [Target: [(ticket: UInt64, id: ID)]] = [:]
+    /// The lines of each stream's consumer groups.
+    private var groupLines: [Target: Set<Target>] = [:]
+    /// When the key of such a line expires, in milliseconds since 1970.
+    private var expiries: [Target: UInt64] = [:]
     private var lastTicket: UInt64 = 0
 
     var isEmpty: Bool { waiters.isEmpty }
@@ -58,6 +70,27 @@ struct WaitList {
         return waiters.sorted { $0.key < $1.key }.flatMap(\.value.targets).filter { seen.insert($0).inserted }
     }
 
+    /// The lines that a write to the key affects, in a repeatable order.
+    func affected(by written: Target) -> [Target] {
+        guard written.type == .stream, let groups = groupLines[written] else { return [written] }
+        return [written] + sorted(groups)
+    }
+
+    /// - Parameter wall: 0 for never.
+    mutating func noteExpiry(of target: Target, at wall: UInt64) {
+        expiries[target] = wall == 0 || lines[target] == nil ? nil : wall
+    }
+
+    /// The readers of a group must get an error when its key expires, which no command reports.
+    func expired(wall: UInt64) -> [Target] { sorted(expiries.filter { $0.value <= wall }.keys) }
+
+    private func sorted(_ targets: some Sequence<Target>) -> [Target] {
+        let order: [(first: ID, target: Target)] = targets.compactMap { target in
+            lines[target]?.first.map { ($0.id, target) }
+        }
+        return order.sorted { $0.first < $1.first }.map(\.target)
+    }
+
     mutating func add(_ id: ID, ticket: UInt64, targets: [Target]) {
         remove(id)
         var seen: Set<Target> = []
@@ -67,6 +100,7 @@ struct WaitList {
         for target in distinct {
             let position = Self.position(of: ticket, in: lines[target] ?? [])
             lines[target, default: []].insert((ticket, id), at: position)
+            if target.group != nil { groupLines[target.withoutGroup, default: []].insert(target) }
         }
     }
 
@@ -78,9 +112,16 @@ struct WaitList {
             guard var line = lines.removeValue(forKey: target) else { continue }
             let start = Self.position(of: waiter.ticket, in: line)
             if let index = line[start...].firstIndex(where: { $0.id == id }) { line.remove(at: index) }
-            if !line.isEmpty { lines[target] = line }
+            if !line.isEmpty { lines[target] = line } else if target.group != nil { forgetGroupLine(target) }
         }
         return waiter.targets
+    }
+
+    private mutating func forgetGroupLine(_ target: Target) {
+        let stream: Target = target.withoutGroup
+        groupLines[stream]?.remove(target)
+        if groupLines[stream]?.isEmpty == true { groupLines[stream] = nil }
+        expiries[target] = nil
     }
 
     /// Returns those of the first `count` waiters that were not woken yet.

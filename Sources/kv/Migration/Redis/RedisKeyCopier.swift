@@ -25,6 +25,8 @@ struct RedisKeyCopier: Sendable {
         let expiresAt: Int64?
         let length: Int64
         let reader: RedisValueReader
+        /// For a stream, if both servers support it.
+        var groups: RedisGroupCopier?
     }
 
     /// Another client changed the key on either side.
@@ -91,16 +93,18 @@ struct RedisKeyCopier: Sendable {
             } else {
                 type == .string ? 1 : try await source.call(type.length(of: key)).integer()
             }
-        let original = Original(
+        var original = Original(
             key: key, type: type, expiresAt: ttl < 0 ? nil : overflows ? .max : sum, length: length, reader: reader)
         var warning: String?
         if type == .stream {
-            guard original.length > 0 else {
-                return Result(status: .omitted, warning: "an empty stream is not imported")
-            }
-            let groups = try await source.call(RedisCommand("XINFO", Bytes("GROUPS"), key))
-            if groups != .array([]) {
-                warning = "consumer groups are not imported" + (groups.errorCode == nil ? "" : ", if it has any")
+            let groups: RedisGroupCopier = RedisGroupCopier(source: source, target: target, key: key)
+            if let obstacle = try await groups.obstacle() {
+                guard original.length > 0 else {
+                    return Result(status: .omitted, warning: "an empty stream is not imported: \(obstacle.cause)")
+                }
+                if obstacle.mayHaveGroups { warning = "consumer groups are not imported: \(obstacle.cause)" }
+            } else {
+                original.groups = groups
             }
         }
         return Result(status: try await copy(original, budget: budget), warning: warning)
@@ -139,7 +143,7 @@ struct RedisKeyCopier: Sendable {
                 return false
             }
         }
-        return true
+        return try await original.groups?.isPresent() ?? true
     }
 
     private func hasExpired(_ original: Original) -> Bool { original.expiresAt.map { $0 <= now } ?? false }
@@ -160,6 +164,7 @@ struct RedisKeyCopier: Sendable {
         let temporary = Self.temporaryKey()
         do {
             try await fill(temporary, from: original)
+            try await original.groups?.copy(to: temporary, length: original.length)
             return try await publish(temporary, as: original)
         } catch  where !(error is CommandFailure) {
             try await target.call(RedisCommand("DEL", temporary)).requireSuccess()
@@ -187,7 +192,7 @@ struct RedisKeyCopier: Sendable {
     }
 
     private func publish(_ temporary: Bytes, as original: Original) async throws -> Result.Status {
-        guard original.length > 0 else { throw Changed() }
+        guard original.length > 0 || original.groups != nil else { throw Changed() }
         let replies = try await target.transaction([
             original.expiresAt.map { RedisCommand("PEXPIREAT", temporary, Bytes(decimal: $0)) }
                 ?? RedisCommand("PERSIST", temporary),

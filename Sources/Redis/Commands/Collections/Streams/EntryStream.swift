@@ -1,29 +1,57 @@
+import KVProtocols
+
 /// An open stream. A missing key is an empty stream, but an empty stream may exist.
 ///
-/// Its one tree maps `StreamID.stored` to the entry: the number of fields and values together (varint), and then each
-/// of them (sized). The metadata is the last ID added. This format is permanent.
+/// Its first tree maps `StreamID.stored` to the entry: the number of fields and values together (varint), and then each
+/// of them (sized). This format is permanent. See also `StreamMetadata` and `GroupTree`.
 final class EntryStream {
+    /// A request that has written more records leaves destroyed groups alone, so that they cannot make it fail.
+    private static let sweepingWrites: Int = 100
+
+    let key: Bytes
     let exists: Bool
-    /// It survives the removal of its entry, so that IDs never repeat.
-    private(set) var lastID = StreamID.min
-    private let key: Bytes
+    private(set) var metadata: StreamMetadata
+    private(set) var isChanged = false
     private let collection: TreeCollection
     private let keyspace: Keyspace
-    private var isChanged = false
 
     /// - Throws: `CommandError.wrongType` if the key has another type.
-    init(_ key: Bytes, _ context: CommandContext) throws {
+    convenience init(_ key: Bytes, _ context: CommandContext) throws {
         let stored = try TreeCollection.open(key, as: .stream, context)
-        (self.key, keyspace, exists) = (key, context.keyspace, stored != nil)
-        collection = stored ?? TreeCollection(replacing: key, as: .stream, context)
-        do { lastID = exists ? try StreamID(stored: collection.metadata) : .min } catch {
-            throw CommandError.corrupt(key)
-        }
+        try self.init(key, stored ?? TreeCollection(replacing: key, as: .stream, context), exists: stored != nil)
+    }
+
+    /// For commands that need the format of cluster level 9.
+    convenience init(withGroups key: Bytes, _ context: CommandContext) throws {
+        try self.init(key, context)
+        guard !metadata.isExtended else { return }
+        throw CommandError(
+            "consumer groups and XSETID need cluster level \(ClusterLevel.consumerGroups); upgrade all nodes and run "
+                + "`kv upgrade finish`")
+    }
+
+    init(_ key: Bytes, _ collection: TreeCollection, exists: Bool = true) throws {
+        (self.key, self.collection, self.exists, keyspace) = (key, collection, exists, collection.store.keyspace)
+        metadata =
+            try exists
+            ? collection.store.decode(collection.metadata) { try StreamMetadata(&$0, count: collection.count) }
+            : StreamMetadata()
+        if keyspace.level >= ClusterLevel.consumerGroups { metadata.isExtended = true }
     }
 
     private var tree: Tree { collection.tree() }
 
+    /// Call `noteChange` after changing it.
+    var groupTree: GroupTree { GroupTree(tree: collection.tree(1)) }
     var count: Int { collection.count }
+    var pageCount: Int { collection.store.pageCount }
+    var lastID: StreamID { metadata.lastID }
+
+    func contains(_ id: StreamID) throws -> Bool { try tree.contains(id.stored) }
+
+    func id(at rank: Int) throws -> StreamID {
+        try collection.store.decode(tree.item(at: rank, .keys).key) { try StreamID(&$0) }
+    }
 
     func count(below id: StreamID) throws -> Int { try tree.search(id.stored).rank }
 
@@ -40,17 +68,29 @@ final class EntryStream {
     /// Each entry as its ID and an array of its fields and values.
     func reply(in ranks: Range<Int>, reversed: Bool = false, _ context: CommandContext) throws -> Reply {
         var reply = try AggregateReply(.array, count: ranks.clamped(to: tree.ranks).count, context)
-        try tree.forEach(in: ranks, reversed: reversed) { item in
-            var reader = ByteReader(item.value)
-            var header = reader
-            try context.budget.spend(Work.edit + 2 * Work.value * ((try? header.length()) ?? 0))
-            guard let id = try? StreamID(stored: item.key), let fields = try? reader.list({ try $0.sized() }) else {
-                throw CommandError.corrupt(key)
-            }
-            try reply.append(.array([.bulk(id.text), .array(fields.map(Reply.bulk))]))
+        try forEachEntry(in: ranks, reversed: reversed) { _, entry in
+            try reply.append(entry)
             return true
         }
         return reply.reply
+    }
+
+    /// Visits the ID and the reply of each entry, until `body` returns false.
+    func forEachEntry(in ranks: Range<Int>, reversed: Bool = false, _ body: (StreamID, Reply) throws -> Bool) throws {
+        try tree.forEach(in: ranks, reversed: reversed) { item in
+            guard let id = try? StreamID(stored: item.key) else { throw CommandError.corrupt(key) }
+            return try body(id, reply(id, stored: item.value))
+        }
+    }
+
+    func entry(_ id: StreamID) throws -> Reply? { try tree.get(id.stored).map { try reply(id, stored: $0) } }
+
+    private func reply(_ id: StreamID, stored: Bytes) throws -> Reply {
+        var reader = ByteReader(stored)
+        var header = reader
+        try keyspace.budget.spend(Work.edit + 2 * Work.value * ((try? header.length()) ?? 0))
+        guard let fields = try? reader.list({ try $0.sized() }) else { throw CommandError.corrupt(key) }
+        return .array([.bulk(id.text), .array(fields.map(Reply.bulk))])
     }
 
     /// - Parameters:
@@ -64,24 +104,61 @@ final class EntryStream {
             value.appendSized(field)
         }
         try tree.append(id.stored, value)
-        (lastID, collection.metadata, isChanged) = (id, id.stored, true)
+        (metadata.lastID, metadata.entriesAdded, isChanged) = (id, metadata.entriesAdded &+ 1, true)
     }
 
     /// Returns whether the entry existed.
     func remove(_ id: StreamID) throws -> Bool {
         guard try tree.remove(id.stored) else { return false }
-        isChanged = true
+        (metadata.maxDeletedID, isChanged) = (max(metadata.maxDeletedID, id), true)
         return true
     }
 
     func removeOldest(_ number: Int) throws {
         guard number > 0 else { return }
-        try tree.remove(ranks: 0..<number)
+        isChanged = true
+        // `Tree` rebuilds only a collection that has no other tree.
+        guard collection.roots.count > 1, collection.prefersRebuild(removing: number), groupTree.tree.count < number
+        else { return try tree.remove(ranks: 0..<number) }
+        let entries: [TreeItem] = try tree.items(in: number..<max(number, count))
+        let groups: [TreeItem] = try groupTree.tree.items(in: groupTree.tree.ranks)
+        collection.removeAll()
+        try tree.append(contentsOf: entries)
+        try groupTree.tree.append(contentsOf: groups)
+    }
+
+    /// Leaves a counter as it is for `nil`.
+    func setLastID(_ id: StreamID, entriesAdded: Int64?, maxDeletedID: StreamID?) {
+        (metadata.lastID, isChanged) = (id, true)
+        if let entriesAdded { metadata.entriesAdded = entriesAdded }
+        if let maxDeletedID { metadata.maxDeletedID = maxDeletedID }
+    }
+
+    /// For a new group or consumer.
+    func newNumber() -> Int {
+        (metadata.lastNumber, isChanged) = (metadata.lastNumber + 1, true)
+        return metadata.lastNumber
+    }
+
+    /// Each save removes some of them, starting with the next.
+    func discardItems(ofGroup number: Int) {
+        metadata.destroyedGroups.append(number)
         isChanged = true
     }
 
+    func noteChange() { isChanged = true }
+
     /// Writes nothing if nothing changed, so that transactions that watch the key are not aborted.
     func save() throws {
-        if isChanged { try collection.save() }
+        guard isChanged else { return }
+        let records: RecordSet = keyspace.records
+        if let group = metadata.destroyedGroups.last,
+            records.limits.writtenRecords - records.remainingWrites < Self.sweepingWrites,
+            try groupTree.sweep(group: group)
+        {
+            metadata.destroyedGroups.removeLast()
+        }
+        collection.metadata = metadata.stored
+        try collection.save()
     }
 }

@@ -1,0 +1,252 @@
+/// A consumer group of an open stream. Changes go to the stream's `GroupTree`, and last once the stream is saved.
+final class ConsumerGroup {
+    /// Times are in milliseconds since 1970.
+    struct Consumer {
+        let name: Bytes
+        let number: Int
+        var seenAt: UInt64
+        /// When it last received an entry; 0 for never.
+        var activeAt: UInt64 = 0
+    }
+
+    /// An entry that was delivered and is not acknowledged yet.
+    struct Pending {
+        let id: StreamID
+        /// The consumer's number.
+        var owner: Int
+        var deliveredAt: UInt64
+        var deliveries: UInt64
+
+        func idleTime(now: UInt64) -> Int64 { Int64(clamping: now - min(deliveredAt, now)) }
+    }
+
+    /// An attempt that finds nothing is recorded only this often, so that polling is not a stream of durable writes.
+    private static let seenInterval: UInt64 = 1_000
+
+    let stream: EntryStream
+    let name: Bytes
+    let number: Int
+    private(set) var lastID: StreamID = .min
+    private(set) var entriesRead: Int64?
+    private var names: [Int: Bytes] = [:]
+
+    private var items: GroupTree { stream.groupTree }
+    private var tree: Tree { items.tree }
+
+    /// `nil` if the stream has no such group.
+    convenience init?(_ name: Bytes, of stream: EntryStream) throws {
+        guard let stored = try stream.groupTree.tree.get(GroupTree.groupPrefix + name) else { return nil }
+        try self.init(name, stored: stored, of: stream)
+    }
+
+    /// The group exists once `move` was called.
+    init(creating name: Bytes, of stream: EntryStream) throws {
+        try stream.groupTree.tree.store.keyspace.checkLength(name.count)
+        (self.stream, self.name, number) = (stream, name, stream.newNumber())
+    }
+
+    private init(_ name: Bytes, stored: Bytes, of stream: EntryStream) throws {
+        let fields: (number: Int, lastID: StreamID, read: UInt64) = try stream.groupTree.tree.store.decode(stored) {
+            (try $0.count(), try StreamID(&$0), try $0.varint())
+        }
+        (self.stream, self.name, number, lastID) = (stream, name, fields.number, fields.lastID)
+        entriesRead = fields.read == 0 ? nil : Int64(bitPattern: fields.read - 1)
+    }
+
+    /// In the order of their names.
+    static func all(of stream: EntryStream) throws -> [ConsumerGroup] {
+        try stream.groupTree.tree.items(in: stream.groupTree.ranks(under: GroupTree.groupPrefix)).map {
+            try ConsumerGroup(Array($0.key.dropFirst()), stored: $0.value, of: stream)
+        }
+    }
+
+    /// The ranks of the stream's entries that the group has not delivered.
+    func backlog() throws -> Range<Int> { try lastID.next.map { try stream.ranks(from: $0, through: .max) } ?? 0..<0 }
+
+    func move(to id: StreamID, entriesRead: Int64?) throws {
+        (lastID, self.entriesRead) = (id, entriesRead)
+        var value: Bytes = []
+        value.appendCount(number)
+        value += id.stored
+        value.appendVarint(entriesRead.map { UInt64(bitPattern: $0) &+ 1 } ?? 0)
+        try put(GroupTree.groupPrefix + name, value)
+    }
+
+    /// O(log n): the group's other items are unreachable without its number, and are removed in steps.
+    func destroy() throws {
+        try tree.remove(GroupTree.groupPrefix + name)
+        stream.discardItems(ofGroup: number)
+    }
+
+    // MARK: Consumers
+
+    func consumerCount() throws -> Int { try items.ranks(under: prefix(.consumer)).count }
+
+    func consumer(named name: Bytes) throws -> Consumer? {
+        try tree.get(prefix(.consumer) + name).map { try consumer(name, stored: $0) }
+    }
+
+    /// In the order of their names.
+    func consumers() throws -> [Consumer] {
+        let prefix: Bytes = prefix(.consumer)
+        return try tree.items(in: items.ranks(under: prefix)).map {
+            try consumer(Array($0.key.dropFirst(prefix.count)), stored: $0.value)
+        }
+    }
+
+    func name(ofConsumer number: Int) throws -> Bytes {
+        if let name = names[number] { return name }
+        guard let name = try tree.get(prefix(.name, number)) else { throw tree.store.corrupt }
+        try tree.store.budget.hold(element: name)
+        names[number] = name
+        return name
+    }
+
+    /// Creates the consumer unless it exists.
+    func join(_ name: Bytes, now: UInt64) throws -> Consumer {
+        if let consumer = try consumer(named: name) { return consumer }
+        try tree.store.keyspace.checkLength(name.count)
+        let consumer: Consumer = Consumer(name: name, number: stream.newNumber(), seenAt: now)
+        try put(prefix(.name, consumer.number), name)
+        try store(consumer)
+        return consumer
+    }
+
+    /// Records that the consumer has tried to read or claim.
+    /// - Parameter isActive: whether an entry became pending for it.
+    func noteAttempt(of consumer: Consumer, isActive: Bool, now: UInt64) throws {
+        // A full disk would reject the command for this write alone.
+        let isDue: Bool =
+            now - min(consumer.seenAt, now) >= Self.seenInterval && !tree.store.keyspace.reclaimsImmediately
+        guard isActive || isDue || stream.isChanged else { return }
+        var consumer: Consumer = consumer
+        consumer.seenAt = now
+        if isActive { consumer.activeAt = now }
+        try store(consumer)
+    }
+
+    /// Also removes its pending entries, and returns their number.
+    func remove(_ consumer: Consumer) throws -> Int {
+        let owned: [TreeItem] = try tree.items(in: pendingRanks(of: consumer), .keys)
+        for item in owned { try tree.remove(prefix(.pending) + id(in: item.key).stored) }
+        try tree.removeInPlace(pendingRanks(of: consumer))
+        try tree.remove(prefix(.name, consumer.number))
+        try tree.remove(prefix(.consumer) + consumer.name)
+        stream.noteChange()
+        return owned.count
+    }
+
+    private func consumer(_ name: Bytes, stored: Bytes) throws -> Consumer {
+        try tree.store.decode(stored) {
+            Consumer(name: name, number: try $0.count(), seenAt: try $0.varint(), activeAt: try $0.varint())
+        }
+    }
+
+    private func store(_ consumer: Consumer) throws {
+        var value: Bytes = []
+        value.appendCount(consumer.number)
+        value.appendVarint(consumer.seenAt)
+        value.appendVarint(consumer.activeAt)
+        try put(prefix(.consumer) + consumer.name, value)
+    }
+
+    // MARK: Pending entries
+
+    /// The positions of the pending entries of the group, or of one consumer. They are valid until the next change.
+    func pendingRanks(of consumer: Consumer? = nil, from lower: StreamID = .min, through upper: StreamID = .max) throws
+        -> Range<Int>
+    {
+        try items.ranks(
+            under: consumer.map { prefix(.owned, $0.number) } ?? prefix(.pending), from: lower, through: upper)
+    }
+
+    /// Visits pending entries until `body` returns false. `body` must not change the stream.
+    /// - Parameter ranks: a part of `pendingRanks`.
+    func forEachPending(in ranks: Range<Int>, _ body: (Pending) throws -> Bool) throws {
+        try tree.forEach(in: ranks) { item in
+            let id: StreamID = try id(in: item.key)
+            // A consumer's items have no value, and refer to the group's.
+            guard let entry = try item.value.isEmpty ? pending(id) : pending(id, stored: item.value) else {
+                throw tree.store.corrupt
+            }
+            return try body(entry)
+        }
+    }
+
+    func pending(in ranks: Range<Int>) throws -> [Pending] {
+        try tree.store.budget.hold(ranks.count * 2 * MemoryLayout<Pending>.stride)
+        var found: [Pending] = []
+        try forEachPending(in: ranks) {
+            found.append($0)
+            return true
+        }
+        return found
+    }
+
+    func pending(_ id: StreamID) throws -> Pending? {
+        try tree.get(prefix(.pending) + id.stored).map { try pending(id, stored: $0) }
+    }
+
+    /// - Parameter old: the current state of the same entry, if it is pending.
+    func store(_ entry: Pending, replacing old: Pending?) throws {
+        let id: Bytes = entry.id.stored
+        if old?.owner != entry.owner {
+            if let old { try tree.remove(prefix(.owned, old.owner) + id) }
+            try tree.add(prefix(.owned, entry.owner) + id)
+        }
+        var value: Bytes = []
+        value.appendCount(entry.owner)
+        value.appendVarint(entry.deliveredAt)
+        value.appendVarint(entry.deliveries)
+        try put(prefix(.pending) + id, value)
+    }
+
+    func remove(_ entry: Pending) throws {
+        try tree.remove(prefix(.pending) + entry.id.stored)
+        try tree.remove(prefix(.owned, entry.owner) + entry.id.stored)
+        stream.noteChange()
+    }
+
+    private func pending(_ id: StreamID, stored: Bytes) throws -> Pending {
+        try tree.store.decode(stored) {
+            Pending(id: id, owner: try $0.count(), deliveredAt: try $0.varint(), deliveries: try $0.varint())
+        }
+    }
+
+    // MARK: Items
+
+    private func prefix(_ kind: GroupTree.Kind, _ consumer: Int? = nil) -> Bytes {
+        GroupTree.prefix(group: number, kind, consumer: consumer)
+    }
+
+    private func id(in key: Bytes) throws -> StreamID {
+        try tree.store.decode(key, after: max(key.count - 16, 0)) { try StreamID(&$0) }
+    }
+
+    private func put(_ key: Bytes, _ value: Bytes) throws {
+        try tree.upsert(key, value)
+        stream.noteChange()
+    }
+}
+
+extension ConsumerGroup {
+    /// - Parameter errorSuffix: completes the error about a missing key or group.
+    static func open(_ name: Bytes, at key: Bytes, _ context: CommandContext, errorSuffix: String = "") throws
+        -> ConsumerGroup
+    {
+        guard let group = try ConsumerGroup(name, of: EntryStream(withGroups: key, context)) else {
+            throw CommandError(
+                code: "NOGROUP", "No such key '\(key.excerpt)' or consumer group '\(name.excerpt)'" + errorSuffix)
+        }
+        return group
+    }
+
+    /// For subcommands, which have already checked that the key exists.
+    static func open(_ name: Bytes, of stream: EntryStream) throws -> ConsumerGroup {
+        guard let group = try ConsumerGroup(name, of: stream) else {
+            throw CommandError(
+                code: "NOGROUP", "No such consumer group '\(name.excerpt)' for key name '\(stream.key.excerpt)'")
+        }
+        return group
+    }
+}

@@ -1,0 +1,64 @@
+/// The second tree of a stream, which holds all its consumer groups. One tree keeps the head as small as a sorted
+/// set's, however many groups there are. This format is permanent.
+///
+/// A group's key is the byte 0 and its name. The keys of its other items start with its number (varint) and a `Kind`.
+struct GroupTree {
+    enum Kind: UInt8 {
+        /// A consumer's name; its number and times.
+        case consumer = 0
+        /// A consumer's number; its name.
+        case name = 1
+        /// An entry's ID; its consumer's number, delivery time and delivery count.
+        case pending = 2
+        /// A consumer's number and the ID of a pending entry; no value.
+        case owned = 3
+    }
+
+    static let groupPrefix: Bytes = [0]
+    /// Each item may have a record of its own, and this many must fit into any command.
+    private static let itemsPerSweep: Int = 1_000
+
+    let tree: Tree
+
+    static func prefix(group: Int, _ kind: Kind? = nil, consumer: Int? = nil) -> Bytes {
+        var prefix: Bytes = []
+        prefix.appendCount(group)
+        if let kind { prefix.append(kind.rawValue) }
+        if let consumer { prefix.appendCount(consumer) }
+        return prefix
+    }
+
+    /// - Parameter prefix: ends in a varint or a kind, so that its last byte is below 0x80.
+    func ranks(under prefix: Bytes) throws -> Range<Int> { try ranks(from: prefix, to: Self.end(of: prefix)) }
+
+    /// The items whose key is the prefix and an ID within the bounds.
+    func ranks(under prefix: Bytes, from lower: StreamID, through upper: StreamID) throws -> Range<Int> {
+        try ranks(from: prefix + lower.stored, to: upper.next.map { prefix + $0.stored } ?? Self.end(of: prefix))
+    }
+
+    /// Removes some items of a destroyed group. Returns whether none is left.
+    func sweep(group: Int) throws -> Bool {
+        let ranks: Range<Int> = try ranks(under: Self.prefix(group: group))
+        try tree.removeInPlace(ranks.prefix(Self.itemsPerSweep))
+        return ranks.count <= Self.itemsPerSweep
+    }
+
+    private func ranks(from lower: Bytes, to upper: Bytes) throws -> Range<Int> {
+        let (start, end): (Int, Int) = (try tree.search(lower).rank, try tree.search(upper).rank)
+        return start < end ? start..<end : 0..<0
+    }
+
+    private static func end(of prefix: Bytes) -> Bytes { prefix.dropLast() + prefix.suffix(1).map { $0 &+ 1 } }
+}
+
+extension TreeStore {
+    /// Parses all of the bytes after `offset`.
+    /// - Throws: `CommandError.corrupt`.
+    func decode<Value>(_ bytes: Bytes, after offset: Int = 0, _ body: (inout ByteReader) throws -> Value) throws
+        -> Value
+    {
+        var reader: ByteReader = ByteReader(bytes, offset: offset)
+        guard let value = try? body(&reader), reader.remaining == 0 else { throw corrupt }
+        return value
+    }
+}

@@ -1,0 +1,118 @@
+/// XINFO.
+struct StreamInfo {
+    static let command: Command = Command("xinfo", -2, keys: .range(first: 2, last: 2), run)
+
+    private typealias Fields = [(name: String, value: Reply)]
+
+    private static let subcommands: Subcommands = Subcommands([
+        ("stream", -3, "<key> [FULL [COUNT <count>]]"), ("groups", 3, "<key>"), ("consumers", 4, "<key> <group>"),
+    ])
+    private static let defaultLimit: Int = 10
+
+    private let stream: EntryStream
+    private let progress: StreamProgress
+    private let context: CommandContext
+
+    private static func run(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
+        let name: String = try subcommands.name(in: arguments)
+        guard name != "help" else { return subcommands.help(arguments) }
+        let stream: EntryStream = try EntryStream(arguments[2], context)
+        guard stream.exists else { throw CommandError.noSuchKey }
+        let info: StreamInfo = StreamInfo(stream: stream, progress: try StreamProgress(stream), context: context)
+        switch (name, arguments.dropFirst(3).map(\.keyword)) {
+        case ("groups", _): return try info.list(ConsumerGroup.all(of: stream), info.summary)
+        case ("consumers", _): return try info.consumers(of: .open(arguments[3], of: stream))
+        case (_, []): return try info.summary()
+        case (_, ["full"]): return try info.details(limit: defaultLimit)
+        case (_, let options) where options.dropLast() == ["full", "count"]:
+            let count: Int64 = try arguments[5].integer()
+            return try info.details(limit: count == 0 ? .max : count < 0 ? defaultLimit : Int(count))
+        default: throw Subcommands.syntaxError(arguments)
+        }
+    }
+
+    /// Pages stand in for the nodes of Redis's radix tree.
+    private var counters: Fields {
+        [
+            ("length", .count(stream.count)), ("radix-tree-keys", .count(stream.pageCount)),
+            ("radix-tree-nodes", .count(stream.pageCount + 1)), ("last-generated-id", .bulk(stream.lastID.text)),
+            ("max-deleted-entry-id", .bulk(stream.metadata.maxDeletedID.text)),
+            ("entries-added", .integer(stream.metadata.entriesAdded)),
+            ("recorded-first-entry-id", .bulk(progress.firstID.text)),
+        ]
+    }
+
+    private func position(of group: ConsumerGroup) -> Fields {
+        let lag: Int64? = progress.lag(after: group.lastID, entriesRead: group.entriesRead)
+        return [
+            ("last-delivered-id", .bulk(group.lastID.text)),
+            ("entries-read", group.entriesRead.map(Reply.integer) ?? .null), ("lag", lag.map(Reply.integer) ?? .null),
+        ]
+    }
+
+    private func summary() throws -> Reply {
+        let entry: (Int) throws -> Reply = { try stream.count == 0 ? .null : stream.entry(stream.id(at: $0)) ?? .null }
+        return Self.map(
+            counters + [
+                ("groups", .count(try stream.groupTree.ranks(under: GroupTree.groupPrefix).count)),
+                ("first-entry", try entry(0)), ("last-entry", try entry(stream.count - 1)),
+            ])
+    }
+
+    private func summary(of group: ConsumerGroup) throws -> Reply {
+        let counts: Fields = [
+            ("name", .bulk(group.name)), ("consumers", .count(try group.consumerCount())),
+            ("pending", .count(try group.pendingRanks().count)),
+        ]
+        return Self.map(counts + position(of: group))
+    }
+
+    private func consumers(of group: ConsumerGroup) throws -> Reply {
+        let since: (UInt64) -> Reply = { .integer(Int64(clamping: context.now - min($0, context.now))) }
+        return try list(group.consumers()) { consumer in
+            Self.map([
+                ("name", .bulk(consumer.name)), ("pending", .count(try group.pendingRanks(of: consumer).count)),
+                ("idle", since(consumer.seenAt)),
+                ("inactive", consumer.activeAt == 0 ? .integer(-1) : since(consumer.activeAt)),
+            ])
+        }
+    }
+
+    /// - Parameter limit: for the entries and for each list of pending entries.
+    private func details(limit: Int) throws -> Reply {
+        let groups: Reply = try list(ConsumerGroup.all(of: stream)) { group in
+            let consumers: Reply = try list(group.consumers()) { consumer in
+                let times: Fields = [
+                    ("name", .bulk(consumer.name)), ("seen-time", .integer(Int64(clamping: consumer.seenAt))),
+                    ("active-time", .integer(consumer.activeAt == 0 ? -1 : Int64(clamping: consumer.activeAt))),
+                ]
+                return Self.map(try times + pending(in: group, of: consumer, limit: limit))
+            }
+            let start: Fields = [("name", .bulk(group.name))] + position(of: group)
+            return Self.map(try start + pending(in: group, of: nil, limit: limit) + [("consumers", consumers)])
+        }
+        return Self.map(counters + [("entries", try stream.reply(in: 0..<limit, context)), ("groups", groups)])
+    }
+
+    private func pending(in group: ConsumerGroup, of consumer: ConsumerGroup.Consumer?, limit: Int) throws -> Fields {
+        let ranks: Range<Int> = try group.pendingRanks(of: consumer)
+        let entries: Reply = try list(group.pending(in: ranks.prefix(limit))) { entry in
+            var row: [Reply] = [.bulk(entry.id.text)]
+            if consumer == nil { row.append(.bulk(try group.name(ofConsumer: entry.owner))) }
+            row += [.integer(Int64(clamping: entry.deliveredAt)), .integer(Int64(bitPattern: entry.deliveries))]
+            return .array(row)
+        }
+        return [("pel-count", .count(ranks.count)), ("pending", entries)]
+    }
+
+    private func list<Item>(_ items: [Item], _ describe: (Item) throws -> Reply) throws -> Reply {
+        var reply: AggregateReply = try AggregateReply(.array, count: items.count, context)
+        for item in items {
+            try context.budget.spend(4 * Work.edit)
+            try reply.append(describe(item))
+        }
+        return reply.reply
+    }
+
+    private static func map(_ fields: Fields) -> Reply { .map(fields.flatMap { [.text($0.name), $0.value] }) }
+}

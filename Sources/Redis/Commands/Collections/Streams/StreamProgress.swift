@@ -1,0 +1,38 @@
+/// Derives a group's `entries-read` and `lag` from the stream's counters. As in Redis, they are unknown (`nil`) while
+/// deleted entries make the counters ambiguous.
+struct StreamProgress {
+    /// 0-0 for an empty stream.
+    let firstID: StreamID
+    private let metadata: StreamMetadata
+    private let length: Int64
+
+    init(_ stream: EntryStream) throws {
+        (metadata, length) = (stream.metadata, Int64(stream.count))
+        firstID = stream.count == 0 ? .min : try stream.id(at: 0)
+    }
+
+    /// The counter of a group that has just read the entry.
+    func entriesRead(after id: StreamID, previous: Int64?) -> Int64? {
+        if let previous, !hasGaps(from: id) { return previous &+ 1 }
+        return metadata.entriesAdded == 0 ? previous : entriesAdded(through: id)
+    }
+
+    func lag(after id: StreamID, entriesRead: Int64?) -> Int64? {
+        guard metadata.entriesAdded != 0 else { return 0 }
+        let read: Int64? = (hasGaps(from: id) ? nil : entriesRead) ?? entriesAdded(through: id)
+        return read.map { metadata.entriesAdded &- $0 }
+    }
+
+    /// Whether XDEL has removed an entry that came after the first one, and not before `id`.
+    private func hasGaps(from id: StreamID) -> Bool {
+        length > 0 && metadata.maxDeletedID != .min && metadata.maxDeletedID >= max(firstID, id)
+    }
+
+    /// It is known only at the two ends of the stream.
+    private func entriesAdded(through id: StreamID) -> Int64? {
+        guard id <= metadata.lastID else { return nil }
+        if length == 0 || id == metadata.lastID { return metadata.entriesAdded }
+        guard id <= firstID, !hasGaps(from: .min) else { return nil }
+        return metadata.entriesAdded &- length &+ (id == firstID ? 1 : 0)
+    }
+}

@@ -1,0 +1,50 @@
+/// The arguments of XREAD and XREADGROUP.
+struct StreamReadOptions {
+    private(set) var limit: Int = .max
+    /// In milliseconds; `nil` without BLOCK.
+    private(set) var timeout: UInt64?
+    /// The positions of the keys among the arguments. As many IDs follow them.
+    private(set) var keys: Range<Int> = 0..<0
+    private(set) var names: (group: Bytes, consumer: Bytes)?
+    private(set) var needsAcknowledgement: Bool = true
+
+    init(_ arguments: [Bytes], allowsGroup: Bool, now: UInt64) throws {
+        var rest: ArraySlice<Bytes> = arguments[1...]
+        while keys.isEmpty {
+            switch rest.popFirst()?.keyword {
+            case "count" where !rest.isEmpty:
+                let count: Int64 = try rest.removeFirst().integer()
+                limit = count > 0 ? Int(count) : .max
+            case "block" where !rest.isEmpty:
+                let milliseconds: Int64 = try rest.removeFirst().integer(
+                    or: CommandError("timeout is not an integer or out of range"))
+                guard milliseconds >= 0 else { throw CommandError("timeout is negative") }
+                guard milliseconds <= .max - Int64(clamping: now) else { throw CommandError("timeout is out of range") }
+                timeout = UInt64(milliseconds)
+            case "streams" where !rest.isEmpty:
+                guard rest.count.isMultiple(of: 2) else {
+                    let (name, id): (String, String) = allowsGroup ? ("'xreadgroup'", ">") : ("XREAD", "$")
+                    throw CommandError(
+                        "Unbalanced \(name) list of streams: for each stream key an ID or '\(id)' must be specified.")
+                }
+                keys = rest.startIndex..<rest.startIndex + rest.count / 2
+            case "group" where rest.count >= 2:
+                guard allowsGroup else { throw Self.groupOption("GROUP") }
+                names = (rest.removeFirst(), rest.removeFirst())
+            case "noack":
+                guard allowsGroup else { throw Self.groupOption("NOACK") }
+                needsAcknowledgement = false
+            default: throw CommandError.syntax
+            }
+        }
+    }
+
+    /// - Parameter found: a key and its entries for each stream.
+    static func reply(_ found: [[Reply]], _ context: CommandContext) -> Reply {
+        context.version == .resp3 ? .map(found.flatMap { $0 }) : .array(found.map(Reply.array))
+    }
+
+    private static func groupOption(_ name: String) -> CommandError {
+        CommandError("The \(name) option is only supported by XREADGROUP. You called XREAD instead.")
+    }
+}
