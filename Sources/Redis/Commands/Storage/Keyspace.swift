@@ -22,7 +22,7 @@ package final class Keyspace {
     package var unrecordedGarbage = UnrecordedGarbage()
     /// When the first of the reclaim tasks that were written is due, in milliseconds since 1970.
     package private(set) var earliestTask: UInt64?
-    /// The collections that were written, for which clients may be waiting.
+    /// The collections that were written and the streams that were removed, for which clients may be waiting.
     package private(set) var storedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
     private var newTreeTasks: [ReclaimTask] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
@@ -65,21 +65,30 @@ package final class Keyspace {
         try moveExpiryTask(of: name, from: old, to: isKept ? entry : nil)
         if let old, old.tree != entry.tree { try reclaim(old, at: name) }
         if !isKept { try reclaim(entry, at: name) }
-        if isKept, entry.type != .string, storedCollections.last.map({ $0 != (database, key, entry.type) }) ?? true {
-            try budget.keep(Footprint.slots + Footprint.of(key))
-            storedCollections.append((database, key, entry.type))
-        }
+        if old?.type == .stream { try noteChange(of: key, in: database, type: .stream) }
+        if isKept, entry.type != .string { try noteChange(of: key, in: database, type: entry.type) }
         try records.put(name, isKept ? entry.stored(cutKey: isCut ? key : nil) : nil)
+    }
+
+    private func noteChange(of key: Bytes, in database: Int, type: ValueType) throws {
+        guard storedCollections.last.map({ $0 != (database, key, type) }) ?? true else { return }
+        try budget.keep(Footprint.slots + Footprint.of(key))
+        storedCollections.append((database, key, type))
     }
 
     /// Returns whether the key existed. O(1): pages are reclaimed in the background.
     @discardableResult
-    package func delete(_ key: Bytes, in database: Int) throws -> Bool { try delete(storedKey(key, in: database)) }
+    package func delete(_ key: Bytes, in database: Int) throws -> Bool {
+        let name: Key = try storedKey(key, in: database)
+        if try head(at: name)?.type == .stream { try noteChange(of: key, in: database, type: .stream) }
+        return try delete(name)
+    }
 
     /// Removes the key but not its pages. The caller must `put` the entry under another key.
     package func take(_ key: Bytes, in database: Int) throws -> Entry? {
         guard let entry = try get(key, in: database) else { return nil }
         let name = try storedKey(key, in: database)
+        if entry.type == .stream { try noteChange(of: key, in: database, type: .stream) }
         try moveExpiryTask(of: name, from: entry, to: nil)
         try records.put(name, nil)
         return entry

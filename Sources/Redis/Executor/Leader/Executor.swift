@@ -113,6 +113,7 @@ final class Executor {
         nextTick = host.now + Self.tickInterval
         let senders = environment.listeners.expire(now: host.now)
         cancel(environment.waitList.abandoned(by: senders, now: host.now))
+        wake(environment.waitList.expired(wall: host.wall).map { ($0, .max) })
         guard incompleteSince != nil, !isBarrierPending else { return }
         isBarrierPending = true
         let since = incompleteSince

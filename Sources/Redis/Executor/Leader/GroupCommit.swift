@@ -121,8 +121,8 @@ final class GroupCommit {
     private func findReadiness() throws {
         let waitList = runner.environment.waitList
         guard !waitList.isEmpty else { return }
-        let written = keyspace.storedCollections.map {
-            WaitList.Target(database: $0.database, key: $0.key, type: $0.type)
+        let written = keyspace.storedCollections.flatMap {
+            waitList.affected(by: WaitList.Target(database: $0.database, key: $0.key, type: $0.type))
         }
         let isSwapped = keyspace.records.isWritten(keyspace.layout.root)
         var seen: Set<WaitList.Target> = []
@@ -130,7 +130,8 @@ final class GroupCommit {
         where waitList.hasWaiters(for: target) && seen.insert(target).inserted {
             // After SWAPDB, all try again: there may be too many keys to read.
             guard !isSwapped, target.type != .stream else {
-                readiness.append((target, .max))
+                readiness.append(
+                    (target, isSwapped ? .max : try runner.environment.readiness(ofStream: target, in: keyspace)))
                 continue
             }
             keyspace.records.beginUnit()

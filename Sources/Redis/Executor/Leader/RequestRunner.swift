@@ -112,16 +112,18 @@ struct RequestRunner {
         _ call: Request.Call, _ waiter: Request.Waiter, from sender: UInt64, _ context: CommandContext
     ) throws -> Response {
         let id = WaitList.ID(sender: sender, number: waiter.id)
-        targets += environment.waitList.remove(id)
+        // A stream that has entries is not ready for an XREAD that has seen them.
+        targets += environment.waitList.remove(id).filter(\.isContested)
         context.ticket = waiter.ticket
         environment.yieldsToWaiters = !waiter.isLast
         let reply = try context.call(call.command, call.arguments)
         guard let wait = context.pendingWait, !waiter.isLast else { return .reply(try context.encode(reply)) }
         let ticket = waiter.ticket ?? environment.waitList.newTicket(wall: context.now)
-        let awaited = wait.keys.map { WaitList.Target(database: context.database, key: $0, type: wait.type) }
+        let awaited = wait.keys.map {
+            WaitList.Target(database: context.database, key: $0, type: wait.type, group: wait.group)
+        }
         environment.waitList.add(id, ticket: ticket, targets: awaited)
-        // A stream that has entries is not ready for a client that has seen them.
-        if wait.type != .stream { targets += awaited }
+        targets += awaited.filter(\.isContested)
         let session = environment.listeners.touch(sender, now: now)
         return .blocked(session: session, ticket: ticket, timeout: wait.timeout, retry: wait.retry)
     }
