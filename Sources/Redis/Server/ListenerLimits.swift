@@ -10,8 +10,8 @@ package enum ListenerLimits {
     package static let unauthenticatedArgumentBytes = 16 << 10
 
     // Exceeding one of these aborts the transaction.
-    package static let queuedCommands = 100_000
-    package static let queuedBytes = 32 << 20
+    package static let queuedCommands = 300_000
+    package static let queuedBytes = 64 << 20
     package static let watchedKeys = 10_000
     package static let watchedBytes = 4 << 20
 

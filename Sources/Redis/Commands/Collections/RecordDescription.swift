@@ -71,6 +71,7 @@ package struct RecordDescription: Hashable, Sendable {
         case .root: "Redis internal record: database directory"
         case .deduplication: "Redis internal record: replies kept for deduplication"
         case .reclaim: "Redis internal record: space to reclaim"
+        case .writeSet: "Redis internal record: writes of a large command"
         case nil: "Redis record in an unknown format"
         }
     }

@@ -17,7 +17,7 @@ package enum StoredLinks {
 
     /// The key prefixes of the numbered databases; `nil` if the root is invalid.
     package static func spaces(root: Bytes?, in layout: KeyLayout) -> [Bytes]? {
-        (try? Root(stored: root))?.spaces.map(layout.space)
+        (try? Root(stored: root.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? root))?.spaces.map(layout.space)
     }
 
     /// The share of a head in its tree's balance. The shares of the head and all pages add up to 0 if every page is the

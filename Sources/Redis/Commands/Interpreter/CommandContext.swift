@@ -118,9 +118,8 @@ package final class CommandContext {
 
     func publish(_ message: Bytes, to channel: Bytes) throws {
         publishedBytes += channel.count + message.count + 64
-        guard publishedBytes <= limits.writtenBytes else {
-            throw CommandAbort.overLimit("publishes more than \(limits.writtenBytes) bytes")
-        }
+        let limit: Int = min(limits.writtenBytes, CommandLimits.transactionBytes)
+        guard publishedBytes <= limit else { throw CommandAbort.overLimit("publishes more than \(limit) bytes") }
         publications.append((channel, message))
     }
 

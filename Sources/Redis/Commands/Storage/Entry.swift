@@ -19,6 +19,7 @@ package enum Envelope {
         case root = 17
         case deduplication = 18
         case reclaim = 19
+        case writeSet = 20
     }
 
     /// No UTF-8 text starts with 0xFF.

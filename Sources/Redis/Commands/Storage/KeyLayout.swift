@@ -36,6 +36,11 @@ package struct KeyLayout: Hashable, Sendable {
     /// The deduplication record of a sender, and its continuations from part 1 on.
     package func deduplication(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
 
+    package var deduplicationRecords: Bytes { prefix + "!d/".utf8 }
+
+    /// The prefix of the parts of a `WriteSet`.
+    package func writeSet(_ id: UInt64) -> Bytes { prefix + "!w/\(String(id, radix: 16))/".utf8 }
+
     /// The prefix of the reclaim tasks, which sort by their due time.
     package var reclaimQueue: Bytes { prefix + "!r/".utf8 }
 

@@ -24,6 +24,8 @@ package final class Keyspace {
     package private(set) var earliestTask: UInt64?
     /// The collections that were written and the streams that were removed, for which clients may be waiting.
     package private(set) var storedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
+    /// The root's record before this group commit, once `loadRoot` has read it.
+    package private(set) var initialRoot: Bytes?
     private var newTreeTasks: [ReclaimTask] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
 
@@ -103,7 +105,7 @@ package final class Keyspace {
         guard length > records.limits.valueBytes else { return }
         let text =
             "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_value_bytes"
-            + (records.limits.valueBytes < records.limits.writtenBytes / 2 ? ")" : ", up to this size for Redis)")
+            + (records.limits.valueBytes < CommandLimits.maximumValueBytes ? ")" : ", up to this size for Redis)")
         // Redis rejects such a length too, and continues the transaction.
         if length > CommandLimits.redisStringBytes { throw CommandError(text) }
         throw CommandAbort.tooLarge(text)
@@ -202,6 +204,12 @@ package final class Keyspace {
     }
 
     // MARK: The root
+
+    /// Call before any write. Returns the version of the root if it is a `WriteSetMarker`.
+    package func loadRoot() throws -> Version? {
+        initialRoot = try records.get(layout.root)?.bytes
+        return initialRoot.flatMap(WriteSetMarker.init(stored:)) == nil ? nil : try records.version(of: layout.root)
+    }
 
     /// Empties a database in O(1).
     package func flush(_ database: Int) throws {

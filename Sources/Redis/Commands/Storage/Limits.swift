@@ -10,13 +10,21 @@ package struct CommandLimits: Hashable, Sendable {
     /// The default of Redis's `proto-max-bulk-len`.
     static let redisStringBytes = 512 << 20
 
-    /// The longest string or collection element: the node's `max_value_bytes`, but at most half of `writtenBytes`.
+    /// The limits of a transaction record.
+    static let transactionRecords: Int = 5_000
+    static let transactionBytes: Int = 16 << 20
+    /// A transaction must hold a value and the reply that returns it.
+    package static let maximumValueBytes: Int = transactionBytes / 2
+
+    /// The longest string or collection element: the node's `max_value_bytes`, but at most `maximumValueBytes`.
     package var valueBytes = 1 << 20
     /// The size at which a collection's head or page is split. Not part of the stored format.
     package var pageBytes = 2 << 10
-    /// These two are the limits of a transaction record.
-    package var writtenRecords = 5_000
-    package var writtenBytes = 16 << 20
+    /// The defaults fit one transaction. The executor raises them when it can use a `WriteSet`.
+    package var writtenRecords = transactionRecords
+    package var writtenBytes = transactionBytes
+    /// The reply to a request that writes is stored in a deduplication record. A pop of the longest element must fit.
+    package var storedReplyBytes: Int = 9 << 20
     /// Keys that are read. The pages of a collection count only towards `readBytes`.
     package var readRecords = 25_000
     package var readBytes = 128 << 20

@@ -8,6 +8,7 @@ struct ReclaimTask: Hashable {
         case tree = 0
         case space = 1
         case scripts = 2
+        case writeSet = 3
     }
 
     var kind: Kind
@@ -51,6 +52,7 @@ struct ReclaimTask: Hashable {
         case .tree: layout.pages(of: id)
         case .space: layout.space(id)
         case .scripts: layout.scripts(generation: id)
+        case .writeSet: layout.writeSet(id)
         }
     }
 }

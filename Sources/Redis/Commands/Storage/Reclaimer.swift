@@ -89,7 +89,8 @@ package struct Reclaimer {
         case .garbage:
             guard try deleteRecords(of: task, at: key, in: keyspace) else { return false }
         }
-        try records.put(key, nil)
+        // Pending writes may add to the garbage later.
+        if records.isFrozen == nil { try records.put(key, nil) }
         return true
     }
 
@@ -100,7 +101,10 @@ package struct Reclaimer {
         let page = try records.scan(prefix: task.prefix(in: keyspace.layout), after: after, limit: Self.stepRecords)
         try records.prefetch(page.keys, upTo: Self.stepBytes)
         for name in page.keys {
-            try keyspace.delete(name)
+            records.beginCommand()
+            do { try keyspace.delete(name) } catch let abort as CommandAbort where abort == .frozen {
+                records.rollBackCommand()
+            }
             progress = (key, name)
             if records.readBytes >= 2 * Self.stepBytes { return false }
         }
@@ -120,6 +124,8 @@ package struct Reclaimer {
         switch task.kind {
         case .space: return try keyspace.root().spaces.contains(task.id) ? .obsolete : .garbage
         case .scripts: return try keyspace.root().scriptGeneration == task.id ? .obsolete : .garbage
+        // The reclaimer runs only while no committed write set needs its parts, or while they are frozen.
+        case .writeSet: return .garbage
         case .tree:
             // Such a tree was given up before any head referred to it.
             if task.owner.isEmpty { return .garbage }

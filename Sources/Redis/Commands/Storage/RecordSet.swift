@@ -27,10 +27,21 @@ package final class RecordSet {
         package init(_ bytes: Bytes, expiresAt: UInt64 = 0) { (self.bytes, self.expiresAt) = (bytes, expiresAt) }
     }
 
+    /// A record on which the replies and writes depend, as it was read.
+    package struct Comparison: Hashable, Sendable {
+        package let key: Key
+        /// `nil` for an absent record.
+        package let version: Version?
+        let expiresAt: UInt64
+
+        package func isLive(at wall: UInt64) -> Bool { version != nil && (expiresAt == 0 || expiresAt > wall) }
+    }
+
     private struct Slot {
         var value: Value?
         /// The version of the live record that was read.
         var version: Version?
+        var expiresAt: UInt64 = 0
         var isCompared = false
         var isWritten = false
     }
@@ -46,6 +57,8 @@ package final class RecordSet {
     package let now: UInt64
     package var limits: CommandLimits
     package let budget: RequestBudget
+    /// Names records that cannot be written, and that the source vouches for, so that they are not compared.
+    package var isFrozen: ((Key) -> Bool)?
     private let source: any RecordSource
     private var indices: [Key: Int] = [:]
     /// In order of first use, so that seeded runs repeat.
@@ -148,7 +161,7 @@ package final class RecordSet {
         }
         try budget.spend(Work.copying(bytes.count))
         try budget.keep(bytes.count)
-        return Slot(value: Value(bytes, expiresAt: record.expiresAt), version: record.version)
+        return Slot(value: Value(bytes, expiresAt: record.expiresAt), version: record.version, expiresAt: record.expiresAt)
     }
 
     @discardableResult
@@ -161,7 +174,7 @@ package final class RecordSet {
     }
 
     private func compare(_ index: Int) throws {
-        guard !slots[index].isCompared, !slots[index].isWritten else { return }
+        guard !slots[index].isCompared, !slots[index].isWritten, isFrozen?(keys[index]) != true else { return }
         guard usage.compared - baseline.compared < limits.readRecords else {
             throw CommandAbort.overLimit("reads more than \(limits.readRecords) keys")
         }
@@ -179,6 +192,7 @@ package final class RecordSet {
                 "the value needs \(length) bytes with its header; the limit is \(limits.valueBytes) (limits.max_value_bytes)"
             )
         }
+        if isFrozen?(key) == true { throw CommandAbort.frozen }
         try budget.spend(Work.edit + Work.copying(value?.bytes.count ?? 0))
         let index: Int
         if let known = indices[key] {
@@ -198,7 +212,7 @@ package final class RecordSet {
         }
         try budget.keep(usage.writtenBytes - bytesBefore)
         replacedBytes += Footprint.array + (undo[undo.count - 1].value?.bytes.count ?? 0)
-        if replacedBytes > min(limits.readBytes, limits.writtenBytes) { try compactUndo() }
+        if replacedBytes > min(limits.readBytes, limits.writtenBytes, CommandLimits.transactionBytes) { try compactUndo() }
     }
 
     private func set(_ index: Int, _ value: Value?, isWritten: Bool) {
@@ -267,16 +281,26 @@ package final class RecordSet {
 
     /// The number of records that the transaction names, at most.
     package var namedRecords: Int { usage.compared + usage.written }
+    package var writtenRecords: Int { usage.written }
     package var writtenBytes: Int { usage.writtenBytes }
     package var readBytes: Int { usage.readBytes }
 
-    /// The versions on which the replies and writes depend; `nil` for an absent record.
-    package var comparisons: [(key: Key, version: Version?)] {
-        zip(keys, slots).compactMap { $1.isCompared ? ($0, $1.version) : nil }
+    package var comparisons: [Comparison] {
+        zip(keys, slots).compactMap {
+            $1.isCompared ? Comparison(key: $0, version: $1.version, expiresAt: $1.expiresAt) : nil
+        }
     }
 
     /// The final value of each written record; `nil` for a delete.
     package var writes: [(key: Key, value: Value?)] {
         zip(keys, slots).compactMap { $1.isWritten ? ($0, $1.value) : nil }
     }
+}
+
+extension CommandAbort {
+    static let frozen: CommandAbort = CommandAbort(
+        CommandError(
+            code: "OOM",
+            "the disk is full, and an earlier write to this key is waiting for space; delete other keys or add disk space"
+        ))
 }

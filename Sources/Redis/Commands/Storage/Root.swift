@@ -4,6 +4,8 @@ struct Root: Hashable {
     /// Changed by SCRIPT FLUSH.
     var scriptGeneration: UInt64 = 0
 
+    init() {}
+
     /// - Parameter stored: `nil` until the first change.
     init(stored: Bytes?) throws {
         guard let stored else { return }

@@ -24,6 +24,8 @@ final class Lane {
         /// The leader has answered a ping, but not the batch.
         var isStuck = false
         var hasLostLeader = false
+        /// Until when its size may explain the lack of a response.
+        var transferEnd: UInt64 = 0
     }
 
     private static let batchRequests = 1_000
@@ -45,6 +47,7 @@ final class Lane {
     private static let gatheringMilliseconds: UInt64 = 2
 
     private let courier: Courier
+    private let progress: LeaderProgress
     /// The queue length and the time at which that wait ends.
     private var gathering = (count: 0, until: UInt64(0))
     private let isForWrites: Bool
@@ -66,7 +69,9 @@ final class Lane {
     private(set) var batches: UInt64 = 0
     private(set) var resends: UInt64 = 0
 
-    init(_ courier: Courier, isForWrites: Bool) { (self.courier, self.isForWrites) = (courier, isForWrites) }
+    init(_ courier: Courier, isForWrites: Bool) {
+        (self.courier, progress, self.isForWrites) = (courier, LeaderProgress(courier), isForWrites)
+    }
 
     var isIdle: Bool { flight == nil && queue.isEmpty }
 
@@ -95,13 +100,17 @@ final class Lane {
         checkedAt = now
         // Reads keep waiting for their turn at a leader that works.
         let isPatient = !isForWrites && now < (failingSince ?? now) + courier.settings.timeout
-        let isOverdue: (Submission) -> Bool = { [margin] in now + margin >= (isPatient ? $0.finalDeadline : $0.deadline)
+        if let oldest = flight?.submissions.first ?? queue.first { progress.watch(oldest.deadline, now: now) }
+        let transferEnd: UInt64 = flight?.isOutstanding == true && failingSince == nil ? attempt.transferEnd : 0
+        let isOverdue: (Submission) -> Bool = { [margin, progress] in
+            now + margin >= progress.extending(isPatient ? $0.finalDeadline : $0.deadline, transferEnd: transferEnd)
         }
         let overdue = queue.filter(isOverdue)
         queue.removeAll { isOverdue($0) || !$0.isOpen }
         for submission in overdue { submission.finish(.failed(.unavailable)) }
         guard let current = flight else { return }
-        for submission in current.submissions where now >= submission.finalDeadline {
+        for submission in current.submissions
+        where now >= progress.extending(submission.finalDeadline, transferEnd: transferEnd) {
             submission.finish(.failed(isForWrites ? .uncertain : .unavailable))
         }
         guard !current.submissions.contains(where: \.isOpen) else { return }
@@ -158,7 +167,7 @@ final class Lane {
             requests: requests)
         let transfer = UInt64(requests.reduce(0) { $0 + $1.bytes } / Self.bytesPerMillisecond)
         let (timeout, startedAt) = (Self.attemptTimeout * min(current.timeouts + 1, 6) + transfer, courier.host.now)
-        attempt = Attempt(id: attempt.id + 1, startedAt: startedAt)
+        attempt = Attempt(id: attempt.id + 1, startedAt: startedAt, transferEnd: startedAt + transfer)
         courier.send(.batch(batch), timeout: timeout) { [self, id = attempt.id] in
             guard id == attempt.id else { return }
             if courier.host.now >= startedAt + timeout { flight?.timeouts += 1 }
@@ -209,8 +218,9 @@ final class Lane {
     /// A suspected write stays in its batch as a blank. The resent batch then returns its response if it was applied,
     /// and otherwise ensures that it never will be.
     private func suspect(_ submissions: [Submission]) {
+        let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
-            submission.noteLostLeader(wasStuck: attempt.isStuck)
+            submission.noteLostLeader(wasStuck: attempt.isStuck, wasCommitting: wasCommitting)
             if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspected)) }
         }
     }

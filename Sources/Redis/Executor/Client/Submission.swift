@@ -34,6 +34,7 @@ final class Submission {
     /// It must not run again.
     private(set) var isSuspected = false
     private var lostLeaders = 0
+    private var isExcused: Bool = false
     private var completion: ((Completion) -> Void)?
 
     init(
@@ -73,8 +74,11 @@ final class Submission {
     /// Notes that a leader vanished while it had this submission.
     /// - Parameter wasStuck: whether the leader had been alive for a while without finishing the batch. An ordinary
     ///   failure comes without this warning.
-    func noteLostLeader(wasStuck: Bool) {
+    /// - Parameter wasCommitting: whether it was busy with a write set. That explains the wait, and shows that no
+    ///   command was running, so it excuses the submission once.
+    func noteLostLeader(wasStuck: Bool, wasCommitting: Bool) {
+        if wasCommitting, !exchange(&isExcused, with: true) { return }
         lostLeaders += 1
-        isSuspected = isSuspected || lostLeaders >= (isPlain ? 3 : wasStuck ? 1 : 2)
+        isSuspected = isSuspected || lostLeaders >= (isPlain ? 3 : wasStuck && !wasCommitting ? 1 : 2)
     }
 }

@@ -7,7 +7,7 @@ import KVRedisCommands
 final class Executor {
     private enum State {
         case idle
-        /// The worker thread owns `environment`.
+        /// The worker thread owns `environment` and `writeSets`.
         case offloaded
         case committing
     }
@@ -17,18 +17,26 @@ final class Executor {
     private static let tickInterval: UInt64 = 20
     /// A database that has had no write for this many milliseconds lets read-only tokens run without a time limit.
     private static let writeMemory: UInt64 = 60_000
+    /// How many milliseconds clients wait for a long request on the worker thread. It exceeds every script's limit.
+    private static let workerPatience: UInt64 = 90_000
 
     private let host: any ApplicationHost
     private let longWorkHost: (any LongWorkHost)?
     private let layout: KeyLayout
     private let limits: CommandLimits
+    private let largeLimits: LargeCommitLimits
     private let environment: Environment
+    private let writeSets: WriteSetDriver
     private var random: SplitMix64
     private var state = State.idle
     private var queue = BatchQueue()
     private var running: GroupCommit? {
         didSet { if oldValue?.isRetry == true { longWorkHost?.releaseExpiry(of: layout.prefix) } }
     }
+    /// Whether `writeSets` is committing `running`.
+    private var isDivided: Bool = false
+    /// What a probe is told, and until when.
+    private var activity: (kind: Activity, until: UInt64) = (.ordinary, 0)
     private var cancelOffloaded: (() -> Void)?
     /// Messages that arrived while the worker thread was busy.
     private var deferred: [() -> Void] = []
@@ -46,6 +54,7 @@ final class Executor {
     init(host: any ApplicationHost, layout: KeyLayout, settings: RedisApplication.Settings, seed: UInt64) {
         (self.host, self.layout, limits, random) = (host, layout, settings.limits, SplitMix64(seed: seed))
         environment = Environment(seed: random.next(), makeEngine: settings.makeEngine)
+        (largeLimits, writeSets) = (settings.largeCommits, WriteSetDriver(layout: layout))
         incompleteSince = host.now
         writesExpectedUntil = host.now + Self.writeMemory
         longWorkHost = host as? any LongWorkHost
@@ -67,6 +76,8 @@ final class Executor {
             environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
         case .batch(let batch):
             add(PendingBatch(sender: message.sender, batch: batch, reply: PendingBatch.Reply(reply)))
+        case .probe:
+            reply(.response([(host.now < activity.until ? activity.kind : .ordinary).rawValue]))
         }
     }
 
@@ -85,7 +96,11 @@ final class Executor {
         if host.now >= nextTick { tick() }
         environment.listeners.answerPolls(now: host.now)
         while state == .idle, !isStopped, host.now >= pausedUntil {
-            if restores.isDue(now: host.now) {
+            if writeSets.isDue(now: host.now) {
+                advanceWriteSet()
+            } else if writeSets.isExclusive {
+                break
+            } else if restores.isDue(now: host.now) {
                 checkForRestore()
             } else if incompleteSince == nil, reclaiming.isDue(now: host.now) {
                 reclaim()
@@ -99,10 +114,9 @@ final class Executor {
 
     func stop() {
         isStopped = true
-        if state == .committing { for pending in running?.batches ?? [] { pending.reply(.unknown) } }
-        for pending in (state == .offloaded ? running?.batches ?? [] : []) + queue.removeAll() {
-            pending.reply(.refused(.notLeader(leader: nil)))
-        }
+        let refusal: ApplicationReply = .refused(.notLeader(leader: nil))
+        for pending in running?.batches ?? [] { pending.reply(state == .committing || isDivided ? .unknown : refusal) }
+        for pending in queue.removeAll() { pending.reply(refusal) }
         running = nil
         cancelOffloaded.take()?()
         if state != .offloaded { environment.listeners.stop() }
@@ -140,7 +154,10 @@ final class Executor {
         let scans: LeaderSource.Scans =
             incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed
         let source = WatchedSource(LeaderSource(host.reader, scans: scans))
-        let records = RecordSet(source: source, now: host.wall, limits: limits)
+        let pending: PendingWrites? = writeSets.pending
+        let records = RecordSet(
+            source: pending?.source(over: source, wall: host.wall) ?? source, now: host.wall, limits: limits)
+        records.isFrozen = pending?.freezes
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = incompleteSince == nil
         keyspace.level = host.level
@@ -177,32 +194,49 @@ final class Executor {
         running = group
         if group.isRetry { longWorkHost?.holdExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
-        let work = {
+        let mayDivide: Bool =
+            host.level >= ClusterLevel.largeCommits && !keyspace.reclaimsImmediately && writeSets.pending == nil
+        if mayDivide { keyspace.records.limits = largeLimits.raising(limits) }
+        let work: () throws -> Transaction? = { [writeSets, limits, largeLimits] in
             // A record that cannot be prefetched fails the command that needs it.
             if isSlow { try? group.prefetch() }
+            if let marker = try keyspace.loadRoot(), marker != writeSets.damagedRoot {
+                throw LeaderSource.Interruption.needsWriteSet
+            }
             try group.run()
-            return try Transaction(keyspace) as Transaction?
+            guard mayDivide, largeLimits.divides(keyspace.records, beyond: limits) else {
+                return try Transaction(keyspace, over: writeSets.pending)
+            }
+            group.largeCommit = try LargeCommit(keyspace, limits: largeLimits)
+            return nil
         }
-        guard
-            exchange(&needsWorker, with: false) || isSlow
-                || batches.contains(where: { $0.batch.requests.contains(where: \.isLong) })
-        else { return submit(group, Result(catching: work)) }
+        let isLong: Bool =
+            exchange(&needsWorker, with: false) || batches.contains { $0.batch.requests.contains(where: \.isLong) }
+        guard isLong || isSlow else { return submit(group, Result(catching: work)) }
+        if isLong { activity = (.working, host.now + Self.workerPatience) }
         if !isSlow { try? group.prefetch() }
         offload(source, work) { [self] in submit(group, $0) }
     }
 
     private func submit(_ group: GroupCommit, _ result: Result<Transaction?, any Error>) {
+        activity.until = 0
+        if let commit = group.largeCommit.take() { return divide(group, commit) }
         switch result {
         case .success(let transaction?):
             state = .committing
+            if group.isHeavy { activity = (.working, host.now + WriteSetDriver.patience) }
             host.submit(.transaction(transaction)) { [self] outcome in
                 guard !isStopped else { return }
-                (state, running) = (.idle, nil)
+                (state, running, activity.until) = (.idle, nil, 0)
                 finish(group, outcome, isWrite: !transaction.then.isEmpty)
             }
             return
         case .failure(let interruption as LeaderSource.Interruption):
-            if interruption == .needsWorker { needsWorker = true } else { pausedUntil = host.now + 5 }
+            switch interruption {
+            case .needsWorker: needsWorker = true
+            case .needsBarrier: pausedUntil = host.now + 5
+            case .needsWriteSet: writeSets.noteMarker(now: host.now)
+            }
             queue.restore(group.batches)
         case .success(nil), .failure:
             for pending in group.batches { pending.reply(.refused(.failed)) }
@@ -254,6 +288,54 @@ final class Executor {
         }
     }
 
+    // MARK: Write sets
+
+    private func divide(_ group: GroupCommit, _ commit: LargeCommit) {
+        guard group.keyspace.allowsBlindWrites else {
+            // Its comparisons are made at different times, which is enough only for a replica that was complete.
+            running = nil
+            return finish(group, .refused(.electing), isWrite: false)
+        }
+        if group.isRetry { longWorkHost?.releaseExpiry(of: layout.prefix) }
+        isDivided = true
+        writeSets.begin(commit, now: host.now)
+    }
+
+    private func advanceWriteSet() {
+        let (source, wall) = (WatchedSource(LeaderSource(host.reader, scans: .rejected)), host.wall)
+        if writeSets.isExclusive { activity = (.committing, writeSets.progressedAt + WriteSetDriver.patience) }
+        offload(source) { [writeSets] in
+            try writeSets.prepare(reading: source, wall: wall)
+        } completion: { [self] result in
+            // After a failed read, the driver tries again.
+            guard case .success(let transaction?) = result else { return finishStep(nil) }
+            state = .committing
+            host.submit(.transaction(transaction)) { [self] outcome in
+                guard !isStopped else { return }
+                state = .idle
+                finishStep(outcome)
+            }
+        }
+    }
+
+    private func finishStep(_ outcome: Outcome?) {
+        if case .unknown = outcome { incompleteSince = host.now }
+        writeSets.finish(outcome, now: host.now, wall: host.wall)
+        if let outcome = writeSets.takeOutcome(), let group = running {
+            (running, isDivided) = (nil, false)
+            finish(group, outcome, isWrite: group.keyspace.records.writtenRecords > 0)
+        }
+        guard !writeSets.isExclusive else { return }
+        activity.until = 0
+        // A write set of another leader, or one that was stalled, has unknown effects on waiters and tasks.
+        if writeSets.pending == nil, outcome != nil { restart() }
+    }
+
+    private func restart() {
+        reclaiming = ReclaimSchedule()
+        wake(environment.waitList.targets.map { ($0, .max) })
+    }
+
     // MARK: Restores
 
     private func checkForRestore() {
@@ -264,9 +346,7 @@ final class Executor {
             return nil
         }
         let finish: () -> Void = { [self] in
-            guard restores.hasChanged(root, now: host.now) else { return }
-            reclaiming = ReclaimSchedule()
-            wake(environment.waitList.targets.map { ($0, .max) })
+            if restores.hasChanged(root, now: host.now) { restart() }
         }
         if host.areReadsSlow { return offload(source, read) { _ in finish() } }
         _ = read()
@@ -278,10 +358,12 @@ final class Executor {
     private func reclaim() {
         let (keyspace, source) = makeKeyspace()
         var (reclaimer, hasMore) = (reclaiming.begin(in: keyspace, now: host.now), false)
-        offload(source) {
+        offload(source) { [writeSets] in
+            if try keyspace.loadRoot() != nil { throw LeaderSource.Interruption.needsWriteSet }
             hasMore = try reclaimer.step(in: keyspace)
-            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace)
+            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace, over: writeSets.pending)
         } completion: { [self] result in
+            if case .failure(LeaderSource.Interruption.needsWriteSet) = result { writeSets.noteMarker(now: host.now) }
             // After a failure the step is repeated, from the position before it.
             guard case .success(let transaction) = result else { return }
             guard let transaction else {

@@ -14,6 +14,8 @@ final class GroupCommit {
     let keyspace: Keyspace
     let source: WatchedSource
     var limitsReadOnlyTokens = false
+    /// Set in place of a transaction if one is not enough.
+    var largeCommit: LargeCommit?
     /// The replies to the first batches. The others have not started.
     private(set) var replies: [ApplicationReply] = []
     /// How many requests of each of these batches ran.
@@ -35,6 +37,10 @@ final class GroupCommit {
 
     /// Whether it repeats a batch after a conflict. Such a batch runs alone.
     var isRetry: Bool { batches[0].conflicts.count > 0 }
+    /// Whether its transaction takes much longer than an ordinary one.
+    var isHeavy: Bool {
+        keyspace.records.namedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
+    }
     var publications: [(channel: Bytes, message: Bytes)] { runner.publications }
     var changedTargets: [WaitList.Target] { runner.targets }
 
@@ -62,7 +68,7 @@ final class GroupCommit {
     func run() throws {
         startedAt = source.milliseconds
         for pending in batches where !isFull {
-            keyspace.records.limits.valueBytes = min(pending.batch.valueBytes, keyspace.records.limits.writtenBytes / 2)
+            keyspace.records.limits.valueBytes = min(pending.batch.valueBytes, CommandLimits.maximumValueBytes)
             requestCounts.append(0)
             do {
                 replies.append(try run(pending.batch, from: pending.sender, after: pending.conflicts))
@@ -144,14 +150,25 @@ final class GroupCommit {
 
 extension Transaction {
     /// Even a group commit that read nothing has to confirm that this node is still the leader.
-    init(_ keyspace: Keyspace) throws {
-        keyspace.records.beginUnit()
-        _ = try keyspace.records.get(keyspace.layout.root)
+    init(_ keyspace: Keyspace, over pending: PendingWrites?) throws {
+        let records: RecordSet = keyspace.records
+        records.beginUnit()
+        let root: Bytes? = try records.get(keyspace.layout.root)?.bytes
         self.init(
-            tests: keyspace.records.comparisons.map { key, version in Test(key, version.map { .version($0) } ?? .absent)
-            },
-            then: keyspace.records.writes.map { key, value in
+            tests: records.comparisons.map { Test($0.key, version: $0.version) },
+            writes: pending?.keepingMarker(in: records.writes, root: root) ?? records.writes)
+    }
+
+    init(tests: [Test], writes: [WriteSet.Write]) {
+        self.init(
+            tests: tests,
+            then: writes.map { key, value in
                 value.map { .put(key, value: $0.bytes, expiresAt: $0.expiresAt, .none) } ?? .delete(key, .none)
             }, otherwise: [])
     }
+}
+
+extension Transaction.Test {
+    /// - Parameter version: `nil` for an absent record.
+    init(_ key: Key, version: Version?) { self.init(key, version.map { .version($0) } ?? .absent) }
 }

@@ -10,6 +10,8 @@ final class LeaderSource: RecordSource {
         case needsWorker
         /// A scan has to wait until the replica is known to be complete.
         case needsBarrier
+        /// The root shows that a write set has to be finished first.
+        case needsWriteSet
     }
 
     enum Scans {

@@ -6,6 +6,7 @@ package import KVRedisCommands
 package final class RedisApplication: PartitionApplication {
     package struct Settings: Sendable {
         package var limits = CommandLimits()
+        package var largeCommits: LargeCommitLimits = LargeCommitLimits()
         package var makeEngine: @Sendable () -> (any ScriptEngine)?
 
         package init(makeEngine: @escaping @Sendable () -> (any ScriptEngine)?) { self.makeEngine = makeEngine }

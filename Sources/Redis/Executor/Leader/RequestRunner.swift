@@ -4,10 +4,9 @@ package import KVRedisCommands
 
 /// Runs one request, and applies all of its writes or none.
 struct RequestRunner {
-    /// The reply to a request that writes is stored in a deduplication record. A pop of the longest element must fit.
-    static let storedReplyBytes = 9 << 20
     /// Divides the memory budget of a request under which a leader has failed, perhaps for lack of memory.
     private static let cautionFactor: Int = 8
+    private static let prefetchedSteps: Int = 256
 
     let keyspace: Keyspace
     let environment: Environment
@@ -56,7 +55,7 @@ struct RequestRunner {
     private func check(_ response: Response, hasEffect: Bool, mode: Batch.Mode) throws {
         let fits: (Key, Bytes) -> Bool = { keyspace.storesTasksOnFullDisk && ReclaimNote.matches($0, $1) }
         if mode == .deletes, keyspace.records.hasUnitStoredValues(except: fits) { throw CommandError.diskFull }
-        let limit = hasEffect ? Self.storedReplyBytes : CommandLimits.replyBytes
+        let limit = hasEffect ? keyspace.records.limits.storedReplyBytes : CommandLimits.replyBytes
         guard response.bytes > limit else { return }
         throw CommandAbort.overLimit("\(hasEffect ? "writes and " : "")returns more than \(limit) bytes")
     }
@@ -97,7 +96,10 @@ struct RequestRunner {
         context.isStandalone = false
         var output = Bytes()
         output.appendHeader("*", Int64(steps.count))
-        for step in steps where output.count <= CommandLimits.replyBytes {
+        for (index, step) in steps.enumerated() where output.count <= CommandLimits.replyBytes {
+            if index > 0, index.isMultiple(of: Self.prefetchedSteps) {
+                try prefetch(steps[index...].prefix(Self.prefetchedSteps), in: context.database)
+            }
             switch step {
             case .answered(let reply): output += reply
             case .call(let call):
@@ -106,6 +108,16 @@ struct RequestRunner {
             }
         }
         return context.database == database ? .reply(output) : .selected(output, database: context.database)
+    }
+
+    /// On the worker thread, each read of its own is a round trip to the event loop.
+    private func prefetch(_ steps: ArraySlice<Request.Step>, in database: Int) throws {
+        var keys: [Key] = []
+        for case .call(let call) in steps {
+            guard let key = call.command.keys(in: call.arguments).first, key.count <= 256 else { continue }
+            keys.append(try keyspace.storedKey(key, in: database))
+        }
+        try keyspace.records.prefetch(keys, upTo: 1 << 20)
     }
 
     private mutating func block(

@@ -155,6 +155,8 @@ extension ListenerMessage {
             bytes.appendFixed(poll.session)
             bytes.appendVarint(poll.received)
             bytes.appendSized(Array(poll.address.utf8))
+        case .probe:
+            bytes.append(2)
         }
         return bytes
     }
@@ -175,6 +177,7 @@ extension ListenerMessage {
             }
             body = .batch(batch)
         case 1: body = .poll(try Poll(session: reader.fixed(), received: reader.varint(), address: reader.sized().text))
+        case 2: body = .probe
         default: throw MalformedBytes()
         }
     }

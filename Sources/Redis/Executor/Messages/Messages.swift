@@ -40,6 +40,8 @@ struct ListenerMessage: Sendable {
     enum Body: Sendable {
         case batch(Batch)
         case poll(Poll)
+        /// Asks for the executor's `Activity`. Only from `ClusterLevel.largeCommits` on.
+        case probe
     }
 
     var database: String
@@ -48,6 +50,16 @@ struct ListenerMessage: Sendable {
     /// Blocking commands whose clients have left.
     var cancelledWaiters: [UInt64]
     var body: Body
+}
+
+/// What an executor is doing.
+enum Activity: UInt8 {
+    /// Nothing that justifies a wait beyond the timeout.
+    case ordinary = 0
+    /// Running or committing a long request.
+    case working = 1
+    /// Committing or applying a write set.
+    case committing = 2
 }
 
 enum Event: Hashable, Sendable {

@@ -95,6 +95,7 @@ final class TreeCollection {
         guard removed < count else { return store.pageCount > 16 }
         // An element has at most two records of its own and a share of the pages.
         let freed = min(store.pageCount, 3 * removed)
-        return count - removed < removed && freed > store.keyspace.records.limits.writtenRecords * 3 / 4
+        let limit: Int = min(store.keyspace.records.limits.writtenRecords, CommandLimits.transactionRecords)
+        return count - removed < removed && freed > limit * 3 / 4
     }
 }

@@ -1,0 +1,122 @@
+package import KVProtocols
+
+/// Writes that are too many for one transaction. They are divided into steps, which are stored as parts under `!w/`
+/// until each is applied by a transaction of its own.
+package struct WriteSet {
+    package typealias Write = (key: Key, value: RecordSet.Value?)
+
+    /// A part that cannot be read or decoded.
+    package struct DamagedPart: Error {
+        package let key: Key
+        /// `nil` if it is absent.
+        package let version: Version?
+    }
+
+    private struct Step {
+        var writes: [Write] = []
+        var parts: Int = 0
+    }
+
+    /// Room for a part's header within a node's value limit.
+    private static let headerBytes: Int = 64
+
+    package let id: UInt64
+    private let layout: KeyLayout
+    private var first: Int = 0
+    private var steps: [Step] = []
+
+    /// Deletes come first, because a full disk accepts them and they free space for the rest.
+    /// - Parameters: the limits of a step, which a single write may exceed.
+    package init(id: UInt64, _ writes: [Write], in layout: KeyLayout, records: Int, bytes: Int) {
+        (self.id, self.layout) = (id, layout)
+        for isDelete in [true, false] {
+            var size: Int = .max
+            for write in writes where (write.value == nil) == isDelete {
+                if size >= bytes || steps[steps.count - 1].writes.count >= records {
+                    steps.append(Step())
+                    size = 0
+                }
+                steps[steps.count - 1].writes.append(write)
+                size += write.key.bytes.count + (write.value?.bytes.count ?? 0)
+            }
+        }
+    }
+
+    /// Reads the steps that a marker names. A part never changes, so any copy of it is current.
+    /// - Throws: `DamagedPart`, or the errors of the source.
+    package init(_ marker: WriteSetMarker, in layout: KeyLayout, from source: any RecordSource) throws {
+        (id, self.layout, first) = (marker.id, layout, marker.steps.lowerBound)
+        for number in marker.steps { steps.append(try read(step: number, from: source)) }
+    }
+
+    package var stepNumbers: Range<Int> { first..<first + steps.count }
+
+    package func covers(_ marker: WriteSetMarker) -> Bool {
+        id == marker.id && marker.steps.clamped(to: stepNumbers) == marker.steps
+    }
+
+    package func writes(of step: Int) -> [Write] { steps[step - first].writes }
+
+    /// The keys of a step that was read or staged.
+    package func partKeys(of step: Int) -> [Key] { (0..<steps[step - first].parts).map { key(step, $0) } }
+
+    /// The records that store a step.
+    /// - Parameter partBytes: the length of the longest record; at least 4 KiB.
+    package mutating func stage(step: Int, partBytes: Int) -> [Write] {
+        var bytes: Bytes = []
+        for (key, value) in writes(of: step) {
+            bytes.appendSized(Bytes(key.bytes[layout.prefix.count...]))
+            bytes.append(value == nil ? 0 : 1)
+            guard let value else { continue }
+            bytes.appendVarint(value.expiresAt)
+            bytes.appendSized(value.bytes)
+        }
+        let size: Int = partBytes - Self.headerBytes
+        let count: Int = (bytes.count + size - 1) / size
+        steps[step - first].parts = count
+        return (0..<count).map { index in
+            var part: Bytes = Envelope.header(.writeSet)
+            part.appendCount(count)
+            part += bytes[(index * size)...].prefix(size)
+            return (key(step, index), RecordSet.Value(part))
+        }
+    }
+
+    /// The record that has the parts of an uncommitted write set reclaimed.
+    package static func reclaimTask(id: UInt64, in layout: KeyLayout) -> Write {
+        let task: ReclaimTask = ReclaimTask(.writeSet, id: id)
+        return (task.key(in: layout), task.stored)
+    }
+
+    private func key(_ step: Int, _ part: Int) -> Key {
+        Key(unchecked: layout.writeSet(id) + "\(String(step, radix: 16))/\(String(part, radix: 16))".utf8)
+    }
+
+    private func read(step number: Int, from source: any RecordSource) throws -> Step {
+        var (step, bytes, count): (Step, Bytes, Int) = (Step(), [], 1)
+        while step.parts < count {
+            let name: Key = key(number, step.parts)
+            let record: Record? = try source.read([name]).first ?? nil
+            step.parts += 1
+            do {
+                var reader: ByteReader = try Envelope.open(record?.value ?? [], as: .writeSet)
+                count = try reader.count()
+                bytes += try reader.take(reader.remaining)
+                if step.parts >= count { step.writes = try decode(bytes) }
+            } catch {
+                throw DamagedPart(key: name, version: record?.value == nil ? nil : record?.version)
+            }
+        }
+        return step
+    }
+
+    private func decode(_ bytes: Bytes) throws -> [Write] {
+        var (reader, writes): (ByteReader, [Write]) = (ByteReader(bytes), [])
+        while reader.remaining > 0 {
+            let key: Key = try Key(validating: layout.prefix + reader.sized())
+            let expiresAt: UInt64? = try reader.byte() == 0 ? nil : reader.varint()
+            writes.append((key, try expiresAt.map { RecordSet.Value(try reader.sized(), expiresAt: $0) }))
+        }
+        return writes
+    }
+}

@@ -1,0 +1,42 @@
+import KVOperations
+import KVProtocols
+
+/// Asks the executor whether it is making progress with long work, so that its clients can wait beyond their timeout.
+/// Times are in milliseconds.
+final class LeaderProgress {
+    /// How long a request waits beyond its timeout, at most.
+    private static let longestExtension: UInt64 = 300_000
+
+    /// When the executor last reported that it was committing a write set.
+    private(set) var committingAt: UInt64?
+    private let courier: Courier
+    private var extendedUntil: UInt64 = 0
+    /// `nil` while a probe is outstanding.
+    private var nextProbe: UInt64? = 0
+
+    init(_ courier: Courier) { self.courier = courier }
+
+    /// - Parameter transferEnd: when a large message is expected to have arrived.
+    func extending(_ deadline: UInt64, transferEnd: UInt64 = 0) -> UInt64 {
+        max(deadline, min(max(extendedUntil, transferEnd), deadline + Self.longestExtension))
+    }
+
+    /// Sends a probe if a request with this deadline has waited for a while.
+    func watch(_ deadline: UInt64, now: UInt64) {
+        let timeout: UInt64 = courier.settings.timeout
+        guard now + timeout * 3 / 4 >= deadline, let due = nextProbe, now >= due,
+            courier.host.level >= ClusterLevel.largeCommits
+        else { return }
+        nextProbe = nil
+        courier.send(.probe, timeout: timeout) { [self] reply in
+            let now: UInt64 = courier.host.now
+            nextProbe = now + timeout / 8
+            guard case .response(let bytes) = reply, let activity = bytes.first.flatMap(Activity.init),
+                activity != .ordinary
+            else { return }
+            // Twice the timeout leaves a whole one for the reply, or for a failover.
+            extendedUntil = now + 2 * timeout
+            if activity == .committing { committingAt = now }
+        }
+    }
+}

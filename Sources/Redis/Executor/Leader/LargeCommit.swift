@@ -1,0 +1,161 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// Commits a group commit in several transactions. It marks the root, compares the reads, stages the writes, and then
+/// commits them with the deduplication records. One that only reads needs nothing but the comparisons.
+final class LargeCommit {
+    enum Result {
+        /// With the marker and its version, unless there is nothing to apply.
+        case committed((marker: WriteSetMarker, version: Version)?)
+        case failed(Outcome)
+    }
+
+    private enum Phase {
+        case marking, comparing, staging, committing
+    }
+
+    /// A restore writes the parts over HTTP, whose values may be shorter than those of Redis.
+    private static let longestPart: Int = 256 << 10
+
+    private(set) var writeSet: WriteSet
+    private let layout: KeyLayout
+    private let limits: LargeCommitLimits
+    private let partBytes: Int
+    private let oldRoot: Bytes?
+    private let newRoot: Bytes?
+    private let isWrite: Bool
+    /// The first part of each deduplication record, which names the batch.
+    private var receipts: [WriteSet.Write] = []
+    private var phase: Phase
+    private var rootVersion: Version?
+    private var uncompared: ArraySlice<RecordSet.Comparison>
+    private var unstaged: ArraySlice<WriteSet.Write> = []
+    private var unstagedSteps: Range<Int>
+    /// How many comparisons or records the last transaction had, and when it was made.
+    private var attempt: (count: Int, wall: UInt64) = (0, 0)
+
+    init(_ keyspace: Keyspace, limits: LargeCommitLimits) throws {
+        let (records, root): (RecordSet, Key) = (keyspace.records, keyspace.layout.root)
+        (layout, self.limits) = (keyspace.layout, limits)
+        partBytes = min(max(records.limits.valueBytes, 4 << 10), Self.longestPart)
+        records.beginUnit()
+        newRoot = try records.get(root)?.bytes
+        (oldRoot, rootVersion) = (keyspace.initialRoot, try records.version(of: root))
+        uncompared = records.comparisons.filter { $0.key != root }[...]
+        isWrite = records.writtenRecords > 0
+        phase = isWrite ? .marking : .comparing
+        var writes: [WriteSet.Write] = []
+        let deduplication: Bytes = layout.deduplicationRecords
+        for write in records.writes where write.key != root {
+            if !write.key.hasPrefix(deduplication) {
+                writes.append(write)
+            } else if write.key.bytes.suffix(2).elementsEqual("/0".utf8) {
+                receipts.append(write)
+            } else {
+                // The sender no longer waits for the responses that this replaces.
+                unstaged.append(write)
+            }
+        }
+        writeSet = WriteSet(
+            id: keyspace.newID(), writes, in: layout, records: limits.stepRecords, bytes: limits.stepBytes)
+        unstagedSteps = writeSet.stepNumbers
+    }
+
+    private var committedMarker: WriteSetMarker {
+        WriteSetMarker(id: writeSet.id, steps: writeSet.stepNumbers, root: newRoot)
+    }
+
+    /// The next transaction. It is the same until `finish` has seen it succeed.
+    func next(wall: UInt64) -> Transaction {
+        switch phase {
+        case .marking:
+            return transaction([(layout.root, RecordSet.Value(WriteSetMarker(id: writeSet.id, root: oldRoot).stored))])
+        case .comparing:
+            let comparisons: ArraySlice<RecordSet.Comparison> = uncompared.prefix(limits.stepRecords)
+            attempt = (comparisons.count, wall)
+            // The commands ran when the record was live, and no other client has had a turn since then.
+            return transaction([], tests: comparisons.map { .init($0.key, version: $0.isLive(at: wall) ? $0.version : nil) })
+        case .staging:
+            return transaction(recordsToStage())
+        case .committing:
+            return transaction([committedMarker.write(in: layout)] + receipts)
+        }
+    }
+
+    /// Returns `nil` if there is a next transaction.
+    /// - Parameter mayRetry: whether a transaction that has not succeeded may be repeated.
+    func finish(_ outcome: Outcome, wall: UInt64, mayRetry: Bool) -> Result? {
+        switch outcome {
+        case .transacted(true, _):
+            return advance(rootVersion: outcome.firstVersion)
+        case .transacted where phase == .comparing:
+            let hasExpired: Bool = uncompared.prefix(attempt.count).contains {
+                $0.isLive(at: attempt.wall) && !$0.isLive(at: wall)
+            }
+            return hasExpired ? nil : .failed(outcome)
+        case .refused(.overloaded) where mayRetry:
+            return nil
+        case .transacted, .refused:
+            return .failed(outcome)
+        default:
+            if phase == .committing { return .failed(outcome) }
+            // Only the last transaction gives the commands an effect. Those between are idempotent.
+            return phase != .marking && mayRetry ? nil : .failed(.refused(.timeout))
+        }
+    }
+
+    private func advance(rootVersion written: Version?) -> Result? {
+        switch phase {
+        case .marking:
+            (rootVersion, phase) = (written, .comparing)
+        case .comparing:
+            uncompared = uncompared.dropFirst(attempt.count)
+            guard uncompared.isEmpty else { break }
+            guard isWrite else { return .committed(nil) }
+            phase = .staging
+        case .staging:
+            unstaged = unstaged.dropFirst(attempt.count)
+            if unstaged.isEmpty, unstagedSteps.isEmpty { phase = .committing }
+        case .committing:
+            return .committed(writeSet.stepNumbers.isEmpty ? nil : written.map { (committedMarker, $0) })
+        }
+        return nil
+    }
+
+    private func recordsToStage() -> [WriteSet.Write] {
+        var (records, bytes): ([WriteSet.Write], Int) = ([], 0)
+        while bytes < limits.stepBytes, records.count < limits.stepRecords {
+            if records.count == unstaged.count {
+                guard let step = unstagedSteps.popFirst() else { break }
+                // A copy releases the records that are already stored.
+                unstaged = (Array(unstaged) + writeSet.stage(step: step, partBytes: partBytes))[...]
+            }
+            records.append(unstaged[unstaged.startIndex + records.count])
+            bytes += records[records.count - 1].value?.bytes.count ?? 0
+        }
+        attempt.count = records.count
+        return records
+    }
+
+    private func transaction(_ writes: [WriteSet.Write], tests: [Transaction.Test] = []) -> Transaction {
+        Transaction(tests: [Transaction.Test(layout.root, version: rootVersion)] + tests, writes: writes)
+    }
+}
+
+extension WriteSetMarker {
+    /// Stores the marker of a committed write set, or the root once no step remains.
+    func write(in layout: KeyLayout) -> WriteSet.Write {
+        (layout.root, (steps.isEmpty ? root : stored).map { RecordSet.Value($0) })
+    }
+}
+
+extension Outcome {
+    /// The version that a transaction's first operation has written.
+    var firstVersion: Version? {
+        guard case .transacted(true, let outcomes) = self, case .written(let version, _, _, _) = outcomes.first else {
+            return nil
+        }
+        return version
+    }
+}

@@ -1,0 +1,35 @@
+import KVProtocols
+import KVRedisCommands
+
+extension ClusterLevel {
+    /// The first level at which executors understand write sets and progress probes.
+    static let largeCommits: Int = 9
+}
+
+/// The limits of a group commit that is divided into several transactions.
+package struct LargeCommitLimits: Hashable, Sendable {
+    /// For the reads of one request, and for its writes.
+    package var records: Int = 300_000
+    package var bytes: Int = 160 << 20
+    /// The size of each of the transactions.
+    package var stepRecords: Int = 1_000
+    package var stepBytes: Int = 1 << 20
+    /// A group commit that compares and writes more records is divided, even if its writes would fit a transaction.
+    package var undividedRecords: Int = 26_000
+
+    package init() {}
+
+    func raising(_ limits: CommandLimits) -> CommandLimits {
+        var raised: CommandLimits = limits
+        (raised.writtenRecords, raised.writtenBytes) = (records, bytes)
+        (raised.readRecords, raised.readBytes) = (records, bytes)
+        raised.storedReplyBytes = CommandLimits.replyBytes
+        return raised
+    }
+
+    /// - Parameter limits: those of a single transaction.
+    func divides(_ records: RecordSet, beyond limits: CommandLimits) -> Bool {
+        records.writtenRecords > limits.writtenRecords || records.writtenBytes > limits.writtenBytes
+            || records.namedRecords > undividedRecords
+    }
+}

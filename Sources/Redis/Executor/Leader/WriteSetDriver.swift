@@ -1,0 +1,149 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// Takes the database from a `LargeCommit`, or from a marker that another leader has left, back to a plain root. The
+/// executor calls `prepare` on the worker thread, submits the transaction, and passes its outcome to `finish`. Times
+/// are in milliseconds.
+final class WriteSetDriver {
+    private enum State {
+        case idle
+        case committing(LargeCommit)
+        /// The root has to be read.
+        case unsure
+        /// A transaction has to show whether a part is really damaged, or only this replica's copy.
+        case doubting(root: Version)
+        /// The next transaction applies a step, or aborts a write set that is not committed.
+        case applying(WriteSetMarker, Version)
+        /// A full disk has rejected that transaction.
+        case rejected(WriteSetMarker)
+        /// Commands run on top of `pending` until the next attempt.
+        case stalled
+    }
+
+    /// How long a write set may go without a successful transaction before its clients stop waiting.
+    static let patience: UInt64 = 30_000
+    private static let retryPause: UInt64 = 20
+    private static let stallPause: UInt64 = 1_000
+
+    /// The writes that wait for disk space.
+    private(set) var pending: PendingWrites?
+    /// The version of a marker whose write set cannot be finished. Commands report it as a corrupt root.
+    private(set) var damagedRoot: Version?
+    private(set) var progressedAt: UInt64 = 0
+    private let layout: KeyLayout
+    private var state: State = .idle
+    private var writeSet: WriteSet?
+    private var outcome: Outcome?
+    private var pausedUntil: UInt64 = 0
+
+    init(layout: KeyLayout) { self.layout = layout }
+
+    /// Whether commands and the reclaimer have to wait.
+    var isExclusive: Bool {
+        switch state {
+        case .idle, .stalled: false
+        case .committing, .unsure, .doubting, .applying, .rejected: true
+        }
+    }
+
+    func isDue(now: UInt64) -> Bool { if case .idle = state { false } else { now >= pausedUntil } }
+
+    func begin(_ commit: LargeCommit, now: UInt64) { (state, pausedUntil, progressedAt) = (.committing(commit), 0, now) }
+
+    /// Call if a read of the root has found an unexpected marker, or none in place of the expected one.
+    func noteMarker(now: UInt64) { (state, pausedUntil, progressedAt) = (.unsure, 0, now) }
+
+    /// The outcome of the `LargeCommit`. A success is held back until HTTP clients see the writes too.
+    func takeOutcome() -> Outcome? {
+        if case .transacted(true, _) = outcome, isExclusive { nil } else { outcome.take() }
+    }
+
+    func prepare(reading source: any RecordSource, wall: UInt64) throws -> Transaction? {
+        switch state {
+        case .idle: return nil
+        case .committing(let commit): return commit.next(wall: wall)
+        case .unsure, .doubting, .stalled: return try inspect(source)
+        case .applying(let marker, let version): return step(marker, version)
+        case .rejected(let marker):
+            if pending?.matches(marker) != true { pending = PendingWrites(marker, writeSet, in: layout) }
+            state = .stalled
+            return nil
+        }
+    }
+
+    /// - Parameter result: `nil` if there was no transaction.
+    func finish(_ result: Outcome?, now: UInt64, wall: UInt64) {
+        var isSuccess: Bool = false
+        if case .transacted(true, _) = result { (isSuccess, progressedAt) = (true, now) }
+        pausedUntil = isSuccess ? now : now + Self.retryPause
+        switch (state, result) {
+        case (.stalled, _):
+            pausedUntil = now + Self.stallPause
+        case (.committing(let commit), let result?):
+            end(commit, commit.finish(result, wall: wall, mayRetry: now < progressedAt + Self.patience))
+        case (.doubting(let root), _) where isSuccess:
+            damagedRoot = root
+            reset()
+        case (.applying(var marker, _), let result?) where isSuccess:
+            (marker.steps, pending) = (marker.steps.dropFirst(), nil)
+            if marker.steps.isEmpty { return reset() }
+            state = result.firstVersion.map { .applying(marker, $0) } ?? .unsure
+        case (.applying(let marker, _), .refused(.full)):
+            (state, pausedUntil) = (.rejected(marker), now)
+        case (.applying, .transacted), (.applying, .unknown):
+            state = .unsure
+        default:
+            break
+        }
+    }
+
+    private func end(_ commit: LargeCommit, _ result: LargeCommit.Result?) {
+        switch result {
+        case nil:
+            break
+        case .committed(let marked):
+            (outcome, writeSet) = (.transacted(true, []), marked == nil ? nil : commit.writeSet)
+            state = marked.map { .applying($0.marker, $0.version) } ?? .idle
+        case .failed(let failure):
+            (outcome, state) = (failure, .unsure)
+        }
+    }
+
+    private func reset() { (state, writeSet, pending) = (.idle, nil, nil) }
+
+    /// The root may be stale. Each transaction compares it, including those of the commands after a `reset`.
+    private func inspect(_ source: any RecordSource) throws -> Transaction? {
+        guard let root = try source.read([layout.root]).first ?? nil, root.version != damagedRoot,
+            let marker = root.value.flatMap(WriteSetMarker.init(stored:))
+        else {
+            reset()
+            return nil
+        }
+        if !marker.steps.isEmpty, writeSet?.covers(marker) != true {
+            (state, writeSet, pending) = (.doubting(root: root.version), nil, nil)
+            do {
+                writeSet = try WriteSet(marker, in: layout, from: source)
+            } catch let part as WriteSet.DamagedPart {
+                let tests: [Transaction.Test] = [
+                    .init(layout.root, version: root.version), .init(part.key, version: part.version),
+                ]
+                return Transaction(tests: tests, writes: [])
+            }
+        }
+        state = .applying(marker, root.version)
+        return step(marker, root.version)
+    }
+
+    private func step(_ marker: WriteSetMarker, _ version: Version) -> Transaction {
+        var rest: WriteSetMarker = marker
+        rest.steps = marker.steps.dropFirst()
+        var writes: [WriteSet.Write] = [rest.write(in: layout)]
+        if let step = marker.steps.first, let writeSet {
+            writes += writeSet.writes(of: step) + writeSet.partKeys(of: step).map { ($0, nil) }
+        } else {
+            writes.append(WriteSet.reclaimTask(id: marker.id, in: layout))
+        }
+        return Transaction(tests: [Transaction.Test(layout.root, version: version)], writes: writes)
+    }
+}
