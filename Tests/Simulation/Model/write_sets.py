@@ -148,7 +148,9 @@ class WriteSets(RandomWalk):
         except Interrupted as error:
             if error.args[0] == "full":
                 self.counts["commands over pending writes"] += 1
-                yield from self.run(root, marker, {key: value for part in parts.values() for key, value in part.items()})
+                yield from self.run(
+                    root, marker, {key: value for part in parts.values() for key, value in part.items()}
+                )
 
     def finish(self, root, marker, parts):
         """Takes one step."""

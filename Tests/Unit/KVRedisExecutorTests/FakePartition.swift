@@ -28,6 +28,12 @@ final class FakePartition: LongWorkHost, PartitionReader {
     var comparedKeys: Set<Key> = []
     /// Offloaded work waits until this is cleared.
     var isWorkerStalled = false
+    /// Called before each transaction. An outcome replaces the transaction.
+    var intercept: (Transaction) -> Outcome? = { _ in nil }
+    /// Records that the replica has lost, until a transaction compares them.
+    var hiddenKeys: Set<Key> = []
+    var largeCommits = LargeCommitLimits()
+    var limits = CommandLimits()
     private(set) var heldWall: UInt64?
     private var job: (() -> Void)?
     private var isJobCancelled = false
@@ -45,6 +51,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     @discardableResult
     func elect(_ successor: RedisApplication? = nil) -> RedisApplication? {
         var settings = RedisApplication.Settings { nil }
+        (settings.limits, settings.largeCommits) = (limits, largeCommits)
         settings.limits.pageBytes = 64
         sequence += 1
         return exchange(
@@ -82,14 +89,17 @@ final class FakePartition: LongWorkHost, PartitionReader {
         records[key] = Record(key: key, version: version, value: value, expiresAt: expiresAt)
     }
 
-    private func perform(_ operation: Operation) -> Outcome {
+    @discardableResult
+    func perform(_ operation: Operation) -> Outcome {
         guard case .transaction(let transaction) = operation else {
             return isIncomplete ? .refused(.electing) : .passed
         }
+        if let outcome = intercept(transaction) { return outcome }
         for case .put(let key, let value, _, _) in transaction.then where isFull {
             guard acceptsReclaimNotes, ReclaimNote.matches(key, value) else { return .refused(.full) }
         }
         comparedKeys.formUnion(transaction.tests.map(\.key))
+        hiddenKeys.subtract(transaction.tests.map(\.key))
         for key in transaction.keys where volatileKeys.contains(key) { store([49], at: key) }
         let wall = heldWall ?? wall
         for key in transaction.keys where (1...wall).contains(records[key]?.expiresAt ?? 0) { records[key] = nil }
@@ -99,7 +109,11 @@ final class FakePartition: LongWorkHost, PartitionReader {
         }
         for case .delete(let key, _) in transaction.then { records[key] = nil }
         let isLost = transaction.isWrite && exchange(&losesNextOutcome, with: false)
-        return isLost ? .unknown(acked: 1, required: 2) : .transacted(true, [])
+        let outcomes: [Outcome] = transaction.then.map { operation in
+            operation.key.flatMap { records[$0] }.map { .written($0.version, acks: 2, required: 2, value: nil) }
+                ?? .absent
+        }
+        return isLost ? .unknown(acked: 1, required: 2) : .transacted(true, outcomes)
     }
 
     // MARK: ApplicationHost
@@ -140,7 +154,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
 
     func read(_ keys: [Key]) throws -> [Record?] {
         if isJobCancelled { throw CancellationError() }
-        return keys.map { records[$0] }
+        return keys.map { hiddenKeys.contains($0) ? nil : records[$0] }
     }
 
     func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {

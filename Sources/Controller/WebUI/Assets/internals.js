@@ -6,8 +6,14 @@ import { call, withQuery } from "./api.js";
 const tag = "\\{[a-z0-9_-]{1,32}\\}";
 const hex = "[0-9a-f]";
 const tagged = new RegExp(`^${tag}`);
-const section = new RegExp(`^${tag}!(?:[dprs]/|root$)`);
-const numbers = `d/${hex}{9,16}/\\d+|p/${hex}{16}/${hex}+|r/${hex}{16}-\\d-${hex}+|s/${hex}+/${hex}{40}`;
+const section = new RegExp(`^${tag}!(?:[dprsw]/|root$)`);
+const numbers = [
+  `d/${hex}{9,16}/\\d+`,
+  `p/${hex}{16}/${hex}+`,
+  `r/${hex}{16}-\\d-${hex}+`,
+  `s/${hex}+/${hex}{40}`,
+  `w/${hex}{16}/${hex}+/${hex}+`,
+].join("|");
 const generated = new RegExp(`^${tag}!(?:${numbers})$`);
 const space = new RegExp(`^${tag}(?:\\d|1[0-5]|${hex}{16})/`);
 const startOfSpace = new RegExp(`^${tag}${hex}{1,16}$`);
@@ -22,7 +28,7 @@ export const mayCoverDatabases = (prefix) => /^(?:\{[a-z0-9_-]*\}?)?$/.test(pref
 export const selectsValues = (prefix) => space.test(prefix) || startOfSpace.test(prefix);
 
 export const selectsInternalRecords = (prefix) =>
-  section.test(prefix) || /^!(?:[dprs]|roo?)?$/.test(prefix.replace(tagged, "")) && tagged.test(prefix);
+  section.test(prefix) || /^!(?:[dprsw]|roo?)?$/.test(prefix.replace(tagged, "")) && tagged.test(prefix);
 
 /** The cursor of a listing or prefix delete that continues after `key`. */
 export const cursorAfter = (key) =>
@@ -108,7 +114,8 @@ export async function* findDatabases(prefix, signal) {
 /** The key prefixes of the numbered databases. There are none while the database is being restored. */
 export async function spacesOf(database, signal) {
   const root = await rootOf(database, signal);
-  if (!root) return Array.from({ length: 16 }, (_, number) => `${database}${number}/`);
+  const initial = Array.from({ length: 16 }, (_, number) => `${database}${number}/`);
+  if (!root) return initial;
   // The envelope is followed by the format, the kind, the count and a varint for each space.
   let offset = envelope.length + 2;
   const varint = () => {
@@ -119,6 +126,14 @@ export async function spacesOf(database, signal) {
     }
     return number;
   };
-  if (varint() !== 16n) return [];
+  let count = varint();
+  if (count === 1n) {
+    // The marker of a large command has three numbers, and then the root, if there is one.
+    for (let field = 0; field < 3; field++) varint();
+    if (offset === root.length) return initial;
+    offset += envelope.length + 2;
+    count = varint();
+  }
+  if (count !== 16n) return [];
   return Array.from({ length: 16 }, varint).map((id) => `${database}${id.toString(id < 16n ? 10 : 16)}/`);
 }

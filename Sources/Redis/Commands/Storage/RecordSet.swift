@@ -161,7 +161,8 @@ package final class RecordSet {
         }
         try budget.spend(Work.copying(bytes.count))
         try budget.keep(bytes.count)
-        return Slot(value: Value(bytes, expiresAt: record.expiresAt), version: record.version, expiresAt: record.expiresAt)
+        return Slot(
+            value: Value(bytes, expiresAt: record.expiresAt), version: record.version, expiresAt: record.expiresAt)
     }
 
     @discardableResult
@@ -212,7 +213,9 @@ package final class RecordSet {
         }
         try budget.keep(usage.writtenBytes - bytesBefore)
         replacedBytes += Footprint.array + (undo[undo.count - 1].value?.bytes.count ?? 0)
-        if replacedBytes > min(limits.readBytes, limits.writtenBytes, CommandLimits.transactionBytes) { try compactUndo() }
+        if replacedBytes > min(limits.readBytes, limits.writtenBytes, CommandLimits.transactionBytes) {
+            try compactUndo()
+        }
     }
 
     private func set(_ index: Int, _ value: Value?, isWritten: Bool) {

@@ -20,7 +20,8 @@ package struct WriteSetMarker: Hashable, Sendable {
         guard let id = try? reader.varint(), let first = try? reader.count(), let count = try? reader.count() else {
             return nil
         }
-        self.init(id: id, steps: first..<first + count, root: reader.remaining > 0 ? Bytes(stored[reader.offset...]) : nil)
+        self.init(
+            id: id, steps: first..<first + count, root: reader.remaining > 0 ? Bytes(stored[reader.offset...]) : nil)
     }
 
     package var stored: Bytes {

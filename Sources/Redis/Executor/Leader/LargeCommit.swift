@@ -75,7 +75,8 @@ final class LargeCommit {
             let comparisons: ArraySlice<RecordSet.Comparison> = uncompared.prefix(limits.stepRecords)
             attempt = (comparisons.count, wall)
             // The commands ran when the record was live, and no other client has had a turn since then.
-            return transaction([], tests: comparisons.map { .init($0.key, version: $0.isLive(at: wall) ? $0.version : nil) })
+            return transaction(
+                [], tests: comparisons.map { .init($0.key, version: $0.isLive(at: wall) ? $0.version : nil) })
         case .staging:
             return transaction(recordsToStage())
         case .committing:

@@ -26,7 +26,9 @@ final class PendingWrites {
     func keepingMarker(in writes: [WriteSet.Write], root: Bytes?) -> [WriteSet.Write] {
         let others: [WriteSet.Write] = writes.filter { $0.key != layout.root }
         guard others.count < writes.count || marker.steps.isEmpty && !writes.isEmpty else { return writes }
-        return others + [(layout.root, RecordSet.Value(WriteSetMarker(id: marker.id, steps: marker.steps, root: root).stored))]
+        return others + [
+            (layout.root, RecordSet.Value(WriteSetMarker(id: marker.id, steps: marker.steps, root: root).stored))
+        ]
     }
 
     /// The records of `base` as they will be once the writes are applied.

@@ -49,7 +49,9 @@ final class WriteSetDriver {
 
     func isDue(now: UInt64) -> Bool { if case .idle = state { false } else { now >= pausedUntil } }
 
-    func begin(_ commit: LargeCommit, now: UInt64) { (state, pausedUntil, progressedAt) = (.committing(commit), 0, now) }
+    func begin(_ commit: LargeCommit, now: UInt64) {
+        (state, pausedUntil, progressedAt) = (.committing(commit), 0, now)
+    }
 
     /// Call if a read of the root has found an unexpected marker, or none in place of the expected one.
     func noteMarker(now: UInt64) { (state, pausedUntil, progressedAt) = (.unsure, 0, now) }

@@ -9,7 +9,8 @@ struct RedisRecord {
     enum Role {
         case root
         case deduplication
-        /// A page, a reclaim task or a head with pages. It fits only the other records of the same moment.
+        /// A page, a reclaim task, a part of a write set or a head with pages. It fits only the other records of the same
+        /// moment.
         case structure
         /// A script, or a key that is one record.
         case value
@@ -34,7 +35,7 @@ struct RedisRecord {
         switch name.section {
         case .root: role = .root
         case .deduplication where hasEnvelope: role = .deduplication
-        case .pages where hasEnvelope, .tasks where hasEnvelope: role = .structure
+        case .pages where hasEnvelope, .tasks where hasEnvelope, .writeSets where hasEnvelope: role = .structure
         case .scripts: role = .value
         default:
             guard name.space != nil else { return nil }
@@ -48,8 +49,10 @@ struct RedisRecord {
     static func marker(job: UInt64, run: UInt64) -> [UInt8] { RestoreMarker(job: job, run: run).stored }
     /// `nil` unless the root is the marker of a restore.
     static func job(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(stored: value)?.job }
+    static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(stored: value) != nil }
     #else
     static func marker(job: UInt64, run: UInt64) -> [UInt8] { [] }
     static func job(inRoot value: [UInt8]) -> UInt64? { nil }
+    static func hasWriteSet(root value: [UInt8]) -> Bool { false }
     #endif
 }

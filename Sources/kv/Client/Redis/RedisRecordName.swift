@@ -7,6 +7,7 @@ struct RedisRecordName: Hashable, Sendable {
         case tasks = "!r/"
         case root = "!root"
         case scripts = "!s/"
+        case writeSets = "!w/"
     }
 
     private static let maximumNameLength: Int = 32
@@ -50,6 +51,7 @@ struct RedisRecordName: Hashable, Sendable {
             case .pages: [16...16, 1...16]
             case .tasks: [16...16, 1...1, 1...16]
             case .scripts: [1...16, 40...40]
+            case .writeSets: [16...16, 1...8, 1...8]
             case .root, nil: []
             }
         guard !lengths.isEmpty else { return false }

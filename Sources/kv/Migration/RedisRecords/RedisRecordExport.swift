@@ -46,7 +46,11 @@ struct RedisRecordExport {
             client: reader.client, target: reader.target, prefix: name.database,
             temporaryDirectory: temporaryDirectory, retry: Retry(for: .seconds(30)))
         let partition: PartitionID = Key(unchecked: Array(name.database.utf8)).partition(of: support.partitions)
-        let pages: PageSpool = try await download.fetch(Int(partition.rawValue)) { _ in }.pages
+        let pages: PageSpool = try await Retry(for: .seconds(120)).run(explanation: { $0 }) {
+            let pages: PageSpool = try await download.fetch(Int(partition.rawValue)) { _ in }.pages
+            try Self.requireNoWriteSet(in: pages, of: name.database)
+            return pages
+        }
         // Concurrent writes change the order of a scan, and an import must see the internal records first.
         let internalPrefix: [UInt8] = Array((name.database + "!").utf8)
         for isInternal in [true, false] {
@@ -58,10 +62,24 @@ struct RedisRecordExport {
         }
     }
 
+    /// An import checks that each collection is complete, which it is not while a large command is applied.
+    private static func requireNoWriteSet(in pages: PageSpool, of database: String) throws {
+        let root: Key = RedisRecord.root(of: database)
+        try pages.replay { page in
+            for stored in try BackupPage(page).records()
+            where stored.key == root && RedisRecord.hasWriteSet(root: stored.record.value ?? []) {
+                throw CommandFailure(
+                    .error,
+                    "cannot export the Redis database \(database): large commands keep running in it, or one is "
+                        + "waiting for disk space. Try again later, or use `kv snapshot save`", isTransient: true)
+            }
+        }
+    }
+
     /// `nil` for a record that was already exported, or that a copy does not need.
     private func entry(of stored: SnapshotRecord) throws -> ImportEntry? {
         guard let value = stored.record.value, let name = RedisRecordName(stored.key.bytes) else { return nil }
-        if name.section == .deduplication, name.isGenerated { return nil }
+        if name.section == .deduplication || name.section == .writeSets, name.isGenerated { return nil }
         if let lastListed, stored.key <= lastListed, !name.isGenerated { return nil }
         if name.section == .root, RedisRecordValue.isUnusableRoot(value, of: name) {
             throw CommandFailure(

@@ -74,7 +74,7 @@ final class RedisClients {
     /// The first page or reclaim task that is still stored.
     var garbage: String? {
         guard !isAnyDriveCorrupted else { return nil }
-        let prefixes = [RedisScenario.layout.prefix + "!p/".utf8, RedisScenario.layout.reclaimQueue]
+        let prefixes = ["!p/", "!r/", "!w/"].map { RedisScenario.layout.prefix + $0.utf8 }
         let stored = cluster.hosts.filter { !$0.isLost }.flatMap(\.drive.keys)
         return stored.first { prefixes.contains(where: $0.hasPrefix) }.map { "\($0) was not reclaimed" }
     }

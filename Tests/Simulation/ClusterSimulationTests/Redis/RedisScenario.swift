@@ -19,6 +19,8 @@ struct RedisScenario {
     let hasWorker: Bool
     /// Whether group commits often use up their time, and so run only a part of a batch.
     let isHurried: Bool
+    /// Tiny limits make ordinary group commits use write sets.
+    private(set) var largeCommits = LargeCommitLimits()
 
     init(random: inout KVSimulator.Random) {
         timeout = random.pick([100, 400, 1_500])
@@ -26,6 +28,7 @@ struct RedisScenario {
         mishapRate = random.pick([0, 0.05, 0.2, 0.2])
         hasWorker = random.chance(0.7)
         isHurried = random.chance(0.5)
+        if random.chance(0.5) { (largeCommits.undividedRecords, largeCommits.stepRecords) = (random.pick([6, 12]), 3) }
     }
 
     func isMishap(_ time: Timeline) -> Bool { time.isInjectingFaults && time.random.chance(mishapRate) }
@@ -34,7 +37,7 @@ struct RedisScenario {
         _ host: any ApplicationHost, process: NodeProcess, time: Timeline
     ) -> any PartitionApplication {
         var settings = RedisApplication.Settings { nil }
-        settings.limits.pageBytes = pageBytes
+        (settings.limits.pageBytes, settings.largeCommits) = (pageBytes, largeCommits)
         return RedisApplication(
             host: UnreliableHost(host, scenario: self, process: process, time: time), settings: settings,
             seed: time.random.next())
@@ -65,6 +68,9 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
         base.submit(operation) { [self] outcome in
             if case .transacted(false, _) = outcome { time.count(.redisConflicts) }
+            if operation.keys.contains(where: { $0.hasPrefix(Array("{sim}!w/".utf8)) }) {
+                time.count(.redisWriteSetSteps)
+            }
             let hasTimedOut = operation.isWrite && scenario.isMishap(time) && time.random.chance(0.3)
             completion(hasTimedOut ? .unknown(acked: 1, required: 2) : outcome)
         }

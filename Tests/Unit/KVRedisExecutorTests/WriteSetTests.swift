@@ -1,0 +1,304 @@
+import KVOperations
+import KVProtocols
+import Testing
+
+@testable import KVRedisCommands
+@testable import KVRedisExecutor
+
+/// One transaction holds 8 records here, and a step 4, so a command with 12 keys needs a write set.
+@Suite struct WriteSetTests {
+    /// Marking, four with comparisons, staging, the commit, and three steps.
+    private static let transactions = 1...10
+    private static let firstStep = 8
+    private static let keys = (10..<22).map { "k\($0)" }
+    private static let layout = FakePartition.layout
+
+    private let partition = FakePartition()
+    private let listener: FakeListener
+    private let other: FakeListener
+    /// It fails if it runs a second time, or after a part of it was applied.
+    private let command = "MSETNX " + keys.map { "\($0) 1" }.joined(separator: " ")
+    private let existing = "EXISTS " + keys.joined(separator: " ")
+
+    init() {
+        (partition.limits.writtenRecords, partition.largeCommits.stepRecords) = (8, 4)
+        partition.acceptsReclaimNotes = true
+        partition.failOver()
+        (listener, other) = (partition.addListener(), partition.addListener())
+        listener.run("SET small 1")
+    }
+
+    private var leftovers: [Key] { partition.stored("!w/") + partition.stored("!r") }
+
+    /// Runs `action` before the transaction with this number, counted from now.
+    private func before(transaction number: Int, _ action: @escaping (Transaction) -> Outcome?) {
+        var count = 0
+        partition.intercept = { transaction in
+            count += 1
+            return count == number ? action(transaction) : nil
+        }
+    }
+
+    /// Starts the command, and stops once this many transactions have been performed.
+    private func start(_ command: String, runFor number: Int) -> FakeListener.Result {
+        var isReached = false
+        before(transaction: number) { _ in
+            isReached = true
+            return nil
+        }
+        let result = listener.start(command)
+        partition.run(for: 1_000) { isReached }
+        #expect(isReached)
+        return result
+    }
+
+    private func fillDisk(at number: Int) {
+        before(transaction: number) { [partition] _ in
+            partition.isFull = true
+            return nil
+        }
+    }
+
+    @Test func aLargeCommandIsAppliedInSmallTransactionsBeforeItsReply() {
+        var sizes: [Int] = []
+        partition.intercept = {
+            sizes.append($0.keys.count)
+            return nil
+        }
+        #expect(listener.run(command) == ":1")
+        #expect(sizes.count == Self.transactions.count && sizes.max() == 6)
+        #expect(partition.stored("0/k").count == 12 && leftovers == [])
+    }
+
+    @Test func belowLevel9TheLimitsOfOneTransactionApply() {
+        partition.level = 8
+        #expect(listener.run(command)?.hasPrefix("-ERR the command writes more than 8 records") == true)
+        #expect(listener.run(existing) == ":0")
+    }
+
+    @Test func aCommandBeyondTheLargeLimitChangesNothing() {
+        partition.largeCommits.records = 11
+        partition.failOver()
+        #expect(
+            listener.run(command.replacing("NX", with: ""))?.hasPrefix("-ERR the command writes more than 11 ") == true)
+        #expect(partition.stored("0/k") == [])
+    }
+
+    @Test(arguments: transactions) func otherClientsSeeAllOrNothing(step: Int) {
+        let result = start(command, runFor: step)
+        #expect(other.run(existing) == ":12" && result.text == ":1")
+    }
+
+    @Test(arguments: transactions) func itRunsOnceAcrossAFailover(step: Int) {
+        let result = start(command, runFor: step)
+        partition.failOver()
+        #expect([":0", ":12"].contains(other.run(existing)))
+        partition.run(for: 3_000)
+        #expect(result.text == ":1" && other.run(existing) == ":12" && leftovers == [])
+    }
+
+    @Test(arguments: transactions, [0, 1, 2, 3, 100]) func aLateTransactionDoesNoHarm(step: Int, delay: Int) {
+        var (count, late): (Int, Transaction?) = (0, nil)
+        partition.intercept = { [partition] transaction in
+            count += 1
+            if count > step + delay, let held = late.take() { partition.perform(.transaction(held)) }
+            guard count == step else { return nil }
+            late = transaction
+            return .unknown(acked: 1, required: 2)
+        }
+        #expect(listener.run(command) == ":1")
+        #expect(listener.run("INCR k10", "INCR k21") == ":2 :2")
+        if let held = late.take() { partition.perform(.transaction(held)) }
+        #expect(other.run("MGET k10 k15 k21") == "*3 $1 2 $1 1 $1 2")
+        partition.run(for: 3_000)
+        #expect(leftovers == [])
+    }
+
+    @Test(arguments: transactions) func aSnapshotOfAnyStepHasAllOrNothing(step: Int) {
+        _ = start(command, runFor: step)
+        let restored = FakePartition()
+        for (key, record) in partition.records { restored.store(record.value!, at: key) }
+        #expect(restored.addListener().run(existing) == (step < Self.firstStep - 1 ? ":0" : ":12"))
+        restored.run(for: 3_000)
+        #expect(restored.stored("!w/") + restored.stored("!r") == [])
+    }
+
+    @Test(arguments: transactions) func aRestoreEndsTheWriteSet(step: Int) {
+        _ = start(command, runFor: step)
+        partition.store(RestoreMarker(job: 1, run: 1).stored, at: Self.layout.root)
+        let stored = partition.stored("0/")
+        partition.run(for: 3_000)
+        #expect(partition.stored("0/") == stored)
+        #expect(RestoreMarker(stored: partition.records[Self.layout.root]?.value ?? []) != nil)
+    }
+
+    @Test func aWrongReadIsFoundBeforeTheCommit() {
+        listener.run("SET k21 old")
+        partition.hiddenKeys = [FakePartition.key("k21")]
+        #expect(listener.run(command) == ":0" && listener.run(existing) == ":1")
+    }
+
+    @Test func aLargeReadWritesNothing() {
+        partition.largeCommits.undividedRecords = 8
+        partition.failOver()
+        listener.run("SET k21 old")
+        partition.hiddenKeys = [FakePartition.key("k21")]
+        partition.intercept = {
+            #expect(!$0.isWrite && $0.keys.count <= 5)
+            return nil
+        }
+        #expect(listener.run(existing) == ":1")
+    }
+
+    @Test func keysThatExpireMeanwhileCauseNoConflict() {
+        for (index, key) in Self.keys.enumerated() {
+            partition.store([49], at: FakePartition.key(key), expiresAt: partition.wall + 15 + 3 * UInt64(index))
+        }
+        #expect(listener.run("DEL " + Self.keys.joined(separator: " ")) == ":12")
+    }
+
+    @Test func theRootOfTheCommandReplacesTheMarker() {
+        let request = Request(
+            .transaction(["FLUSHDB", command].map { .call(Request.Call(words: $0)) }, watches: []))
+        _ = listener.client.submit([request]) { _ in }
+        partition.run(for: 3_000)
+        #expect(other.run("DBSIZE") == ":12" && partition.stored("0/") == [])
+    }
+
+    @Test func aLongReplyIsStoredForAResentBatch() {
+        let value = String(repeating: "v", count: 3_000)
+        let small = partition.addListener(valueBytes: 4_096)
+        for key in Self.keys { small.run("SET \(key) \(value)") }
+        let steps: [Request.Step] = Self.keys.map { .call(Request.Call(words: "GETDEL \($0)")) }
+        var completion: Completion?
+        small.nextFates = [.responseLost]
+        _ = small.client.submit([Request(.transaction(steps, watches: []))]) { completion = $0 }
+        partition.run(for: 400)
+        let reply = "*12\r\n" + String(repeating: "$3000\r\n\(value)\r\n", count: 12)
+        #expect(completion == .responses([.reply(Array(reply.utf8))]))
+    }
+
+    // MARK: Damaged parts
+
+    @Test func aPartThatOnlyTheReplicaLacksIsRepaired() {
+        _ = start(command, runFor: Self.firstStep - 1)
+        partition.hiddenKeys = Set(partition.stored("!w/"))
+        partition.failOver()
+        #expect(other.run(existing) == ":12")
+    }
+
+    @Test func aDeletedPartIsReportedInsteadOfAPartialResult() {
+        _ = start(command, runFor: Self.firstStep - 1)
+        partition.records[partition.stored("!w/")[2]] = nil
+        partition.failOver()
+        #expect(other.run(existing) == "-ERR the record {test}!root is corrupt; restore it from a backup")
+    }
+
+    // MARK: Full disks
+
+    @Test(arguments: 1..<firstStep) func aFullDiskBeforeTheCommitRejectsTheCommand(step: Int) {
+        fillDisk(at: step)
+        #expect(listener.run(command)?.hasPrefix("-") == true)
+        partition.run(for: 3_000)
+        #expect(other.run(existing) == ":0" && leftovers == [])
+    }
+
+    @Test(arguments: firstStep...transactions.upperBound, [false, true])
+    func afterTheCommitItLeavesReadsAndDeletesWorking(step: Int, failsOver: Bool) {
+        fillDisk(at: step)
+        #expect(listener.run(command) == ":1")
+        if failsOver { partition.failOver() }
+        #expect(other.run(existing) == ":12" && other.run("DBSIZE") == ":13" && other.run("GET k21") == "$1 1")
+        #expect(other.run("DEL k21")?.hasPrefix("-OOM the disk is full, and an earlier write") == true)
+        #expect(other.run("DEL small") == ":1")
+        partition.isFull = false
+        partition.run(for: 3_000)
+        #expect(partition.stored("0/").count == 12 && leftovers == [])
+        #expect(other.run("DEL k21") == ":1")
+    }
+
+    @Test func aFlushOverPendingWritesFreesTheRestAndLeavesNoGarbage() {
+        fillDisk(at: Self.firstStep + 1)
+        #expect(listener.run(command) == ":1" && other.run("FLUSHDB") == "+OK" && other.run("DBSIZE") == ":0")
+        partition.run(for: 5_000)
+        #expect(partition.stored("0/") == [] && !partition.stored("!w/").isEmpty)
+        partition.isFull = false
+        partition.run(for: 5_000)
+        #expect(partition.stored("0/") + partition.stored("!w/") + partition.stored("!r/") == [])
+    }
+
+    @Test(arguments: [1, 2, 5, 100]) func aScanMergesThePendingWrites(limit: Int) throws {
+        for name in ["a", "c", "d", "g"] { partition.store([49], at: FakePartition.key("p" + name)) }
+        let values: [(String, RecordSet.Value?)] = [
+            ("pb", .init([1])), ("pc", nil), ("pd", .init([1])), ("pe", .init([1], expiresAt: 1)), ("ph", .init([1])),
+            ("o", .init([1])), ("q", .init([1])),
+        ]
+        let set = WriteSet(id: 1, values.map { (FakePartition.key($0), $1) }, in: Self.layout, records: 2, bytes: 99)
+        let pending = PendingWrites(WriteSetMarker(id: 1, steps: set.stepNumbers, root: nil), set, in: Self.layout)
+        let base = LeaderSource(partition, scans: .allowed)
+        base.continueOnWorker(with: partition)
+        var (found, after): ([Key], Key?) = ([], nil)
+        repeat {
+            let page = try pending.source(over: base, wall: 2)
+                .scan(prefix: FakePartition.key("p").bytes, after: after, limit: limit)
+            #expect(page.keys.count <= limit)
+            (found, after) = (found + page.keys, page.reach)
+        } while after != nil
+        #expect(found == ["pa", "pb", "pd", "pg", "ph"].map(FakePartition.key))
+    }
+
+    // MARK: Waiting
+
+    @Test func clientsWaitBeyondTheirTimeoutWhileItMakesProgress() {
+        var next = partition.now
+        partition.intercept = { [partition] _ in
+            guard partition.now >= next else { return .refused(.overloaded) }
+            next = partition.now + FakeListener.timeout
+            return nil
+        }
+        let result = start(afterwards: { [listener.start("INCR small"), other.start("INCR k10")] })
+        #expect(result == [":1", ":2", ":2"])
+    }
+
+    @Test func clientsStopWaitingWhenItMakesNone() {
+        var count = 0
+        partition.intercept = { _ in
+            count += 1
+            return count < Self.firstStep ? nil : .refused(.overloaded)
+        }
+        #expect(start(afterwards: { [listener.start("INCR small")] }) == ["uncertain", "unavailable"])
+    }
+
+    /// The results of the command, and of those that start while it runs.
+    private func start(afterwards: () -> [FakeListener.Result]) -> [String?] {
+        var results = [listener.start(command)]
+        partition.run(for: 20)
+        results += afterwards()
+        partition.run(for: 2 * WriteSetDriver.patience) { results.allSatisfy { $0.text != nil } }
+        return results.map(\.text)
+    }
+
+    @Test(arguments: [8, 9]) func clientsWaitForALongRequestOnTheWorker(level: Int) {
+        (listener.level, partition.isWorkerStalled) = (level, true)
+        let result = listener.start("DEL small" + String(repeating: " absent", count: 1_100))
+        partition.run(for: 4_000)
+        partition.isWorkerStalled = false
+        partition.run()
+        #expect(result.text == (level == 9 ? ":1" : "uncertain"))
+    }
+
+    @Test func aLeaderThatFailsWhileCommittingDoesNotMakeTheCommandSuspect() {
+        var count = 0
+        partition.intercept = { _ in
+            count += 1
+            return count == 1 ? nil : .refused(.overloaded)
+        }
+        let result = listener.start(command)
+        partition.run(for: 700)
+        partition.intercept = { _ in nil }
+        listener.client.noteLostLeader()
+        partition.failOver()
+        partition.run(for: 1_000)
+        #expect(result.text == ":1")
+    }
+}
