@@ -20,6 +20,8 @@ SIZES = {
     "arguments": (MIB - 8, 20_000),
     "read_keys": (24_990, 2_000),
     "written_keys": (4_990, 500),
+    "staged_keys": (299_990, 6_000),
+    "staged_values": (159, 17),
     "read_values": (63, 4),
     "written_values": (15, 2),
     "fat_reads": (7, 1),
@@ -33,9 +35,9 @@ SIZES = {
     "clients": (6, 3),
     "crowd": (48, 12),
     "watches": (400, 400),
-    "too_many_reads": (25_001, 25_001),
-    "too_many_writes": (5_001, 5_001),
-    "too_many_queued": (100_001, 100_001),
+    "too_many_reads": (300_001, 300_001),
+    "too_many_writes": (300_001, 300_001),
+    "too_many_queued": (300_001, 300_001),
 }
 
 

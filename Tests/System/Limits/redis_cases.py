@@ -24,6 +24,7 @@ SCRIPTS = {
     "count": "return #ARGV",
     "read_all": "return redis.call('lrange', KEYS[1], 0, -1)",
     "endless": "while true do end",
+    "filling": "for i = 1, ARGV[1] do redis.call('set', 'out' .. (999999 + i), ARGV[2]) end",
     "doubling": "local s = 'x' while true do s = s .. s end",
     "nesting": "local t = {} for i = 1, 100000 do t = {t} end return #cjson.encode({pcall(cjson.encode, t)})",
     "expiring": "for i = 1, ARGV[1] do redis.call('set', 'expiring:' .. (999999 + i), 1, 'px', i) end",
@@ -102,18 +103,18 @@ def reads(command):
 def stores(command):
     """Writes a whole collection to the key `out`."""
     fat = command.replace("@", "@fat:").replace(" out ", " out# ")
-    return command.replace("@", "@small:"), f"? {command}", "! " + multi(3, fat)
+    return command.replace("@", "@small:"), f"? {command}", "! " + multi(21, fat)
 
 
 def adds(command, item):
-    """Adds many small elements, then large ones beyond the limit on writes."""
+    """Adds many small elements, then large ones beyond the limit on a request."""
     large = item.replace("ITEM", "$element#")
-    return f"{command} {{{item.replace('ITEM', '#')}}}*copied_elements", f"! {command} {{{large}}}*17"
+    return f"{command} {{{item.replace('ITEM', '#')}}}*copied_elements", f"! {command} {{{large}}}*33"
 
 
 def pops(command):
-    """Removes and returns a whole collection. A request that writes may return only 9 MiB."""
-    return command, f"! MULTI; 2* GET @string; {command.replace('~', '@fat:')}; EXEC"
+    """Removes and returns a whole collection, and then one that makes the reply too long."""
+    return command, f"! MULTI; 57* GET @string; {command.replace('~', '@fat:')}; EXEC"
 
 
 def samples(command, options=""):
@@ -189,7 +190,7 @@ STRINGS = {
         "! MGET {@string}*65",
     ),
     "mset": ("MSET {out# $value}*written_values", "MSET {out# #}*written_keys", "! MSET {out# #}*too_many_writes"),
-    "msetnx": ("MSETNX {new# #}*written_keys", "! MSETNX {newer# $value}*17"),
+    "msetnx": ("MSETNX {new# #}*written_keys", "! MSETNX {newer# $value}*33"),
     "psetex": sets_value("PSETEX out 1 $value"),
     "set": (*sets_value("SET string $value GET"), "SET $key 1", "! SET $long_key 1"),
     "setex": sets_value("SETEX out 1000 $value"),
@@ -206,7 +207,7 @@ STRINGS = {
 
 KEYS = {
     "copy": stores("COPY @zset out REPLACE"),
-    "del": deletes("DEL"),
+    "del": (*deletes("DEL"), "MSET {doomed:# 1}*staged_keys; DEL {doomed:#}*staged_keys"),
     "exists": (*names_keys("EXISTS"), "? EXISTS {@string}*arguments"),
     "expire": "EXPIRE ~zset 1000",
     "expireat": "EXPIREAT ~hash 1",
@@ -359,7 +360,14 @@ STREAMS = {
 }
 
 SCRIPTING = {
-    "eval": (*evaluates("EVAL"), "? EVAL $nesting 0", "? EVAL $count 0 {#}*arguments", "! EVAL $endless 0"),
+    "eval": (
+        *evaluates("EVAL"),
+        "? EVAL $nesting 0",
+        "? EVAL $count 0 {#}*arguments",
+        "! EVAL $endless 0",
+        "EVAL $filling 0 $staged_values $value",
+        "! EVAL $filling 0 161 $value",
+    ),
     "eval_ro": evaluates("EVAL_RO"),
     "evalsha": evaluates("EVALSHA", "_sha"),
     "evalsha_ro": evaluates("EVALSHA_RO", "_sha"),
@@ -368,14 +376,18 @@ SCRIPTING = {
 
 PATTERNS = "PSUBSCRIBE {*vvvvvvvx#}*patterns"
 SESSIONS = {
-    "multi": (multi("queued", "INCR counter"), "! " + multi("too_many_queued", "PING")),
-    "exec": (multi("written_values", "SET out# $value"), "! " + multi(17, "SET out# $value")),
-    "discard": ("MULTI; read_values* ECHO $half; DISCARD", "! MULTI; 33* ECHO $value; DISCARD"),
+    "multi": (multi("queued", "INCR counter"), multi("staged_keys", "SET out #"), "! " + multi("too_many_queued", "PING")),
+    "exec": (
+        multi("written_values", "SET out# $value"),
+        multi("read_values", "SET out# $value"),
+        "! " + multi(65, "SET out# $value"),
+    ),
+    "discard": ("MULTI; read_values* ECHO $half; DISCARD", "! MULTI; 65* ECHO $value; DISCARD"),
     "watch": ("+keys WATCH {key:#}*watched; MULTI; INCR counter; EXEC", "! WATCH {key:#}*too_many_reads"),
     "unwatch": "WATCH {key:#}*watched; UNWATCH",
-    "subscribe": ("SUBSCRIBE {$channel#}*read_keys", "! SUBSCRIBE {#}*too_many_queued", "! SUBSCRIBE $channel##"),
+    "subscribe": ("SUBSCRIBE {$channel#}*read_keys", "! SUBSCRIBE {#}*100001", "! SUBSCRIBE $channel##"),
     "unsubscribe": ("SUBSCRIBE {#}*read_keys; UNSUBSCRIBE", "? UNSUBSCRIBE {#}*arguments"),
-    "psubscribe": (f"{PATTERNS}; PUNSUBSCRIBE", "! PSUBSCRIBE {#}*too_many_writes", "! PSUBSCRIBE $channel"),
+    "psubscribe": (f"{PATTERNS}; PUNSUBSCRIBE", "! PSUBSCRIBE {#}*5001", "! PSUBSCRIBE $channel"),
     "punsubscribe": (f"{PATTERNS}; PUNSUBSCRIBE", "? PUNSUBSCRIBE {#}*arguments"),
     "publish": (
         "HELLO 3; SUBSCRIBE news; PUBLISH news $value",

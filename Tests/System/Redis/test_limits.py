@@ -35,8 +35,8 @@ class SizeTests(SharedCase):
         self.assertTrue(self.redis.pipeline([["DBSIZE"], ["MGET", key, longest]]) == [2, [LARGEST, b"1"]])
 
     def test_a_command_transaction_or_script_that_writes_too_much(self):
-        pairs = [number for number in range(5_001) for _ in range(2)]
-        script = "for i = 1, 17 do redis.pcall('setrange', i, ARGV[1], 'v') end"
+        pairs = [number for number in range(300_001) for _ in range(2)]
+        script = "for i = 1, 161 do redis.pcall('setrange', i, ARGV[1], 'v') end"
         for commands in (
             [["MSET", *pairs]],
             [["MULTI"], ["MSET", *pairs[:5_000]], ["MSET", *pairs[5_000:]], ["EXEC"]],
@@ -50,7 +50,7 @@ class SizeTests(SharedCase):
         self.assert_error(self.redis.call("MGET", *["k"] * 65), "ERR", "returns more than")
 
     def test_a_transaction_that_is_too_long(self):
-        replies = self.redis.pipeline([["MULTI"], *[["SET", "k", LARGEST]] * 32, ["EXEC"], ["EXISTS", "k"]])
+        replies = self.redis.pipeline([["MULTI"], *[["SET", "k", LARGEST]] * 64, ["EXEC"], ["EXISTS", "k"]])
         self.assert_error(replies[-3], "ERR", "a transaction is limited")
         self.assert_error(replies[-2], "EXECABORT")
         self.assertEqual(replies[-1], 0)
