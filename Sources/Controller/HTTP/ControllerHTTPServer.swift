@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVDocuments
+internal import KVProtocols
 internal import KVSecurity
 package import KVHTTP
 package import Logging
@@ -18,7 +19,7 @@ public struct ControllerHTTPServer: Service {
     private let limits: HTTPServerLimits
     private let hosts: AcceptedHosts
     private let security: ServerSecurity
-    private let maximumBodyLength: Int
+    private let bodyLimits: ValueLimits
     private let maximumStreams: Int
     private let eventLoopGroup: any EventLoopGroup
     private let logger: Logger
@@ -30,12 +31,13 @@ public struct ControllerHTTPServer: Service {
     ///   - security: clients' access rights, and the credentials for requests to nodes.
     ///   - maximumBodyLength: the limit for a forwarded request's body, in bytes. The body is held in memory so that it
     ///     can be sent to another node when the first can't be reached. Nodes have their own, exact limits.
+    ///   - maximumRedisValueLength: replaces that limit, if it is higher, for a put of a Redis record.
     ///   - maximumStreams: how many streams of events may be open at once, including forwarded ones.
     ///   - onBound: called once with the port, when the server listens and before it answers.
     package init(
         service: any ControllerService, host: String, port: Int, limits: HTTPServerLimits = HTTPServerLimits(),
         hosts: AcceptedHosts = AcceptedHosts(), security: ServerSecurity = .none, maximumBodyLength: Int = 8 << 20,
-        maximumStreams: Int = 128, eventLoopGroup: any EventLoopGroup,
+        maximumRedisValueLength: Int = 0, maximumStreams: Int = 128, eventLoopGroup: any EventLoopGroup,
         logger: Logger, onBound: @escaping @Sendable (Int) async -> Void = { _ in }
     ) {
         self.service = service
@@ -44,7 +46,7 @@ public struct ControllerHTTPServer: Service {
         self.limits = limits
         self.hosts = hosts
         self.security = security
-        self.maximumBodyLength = maximumBodyLength
+        bodyLimits = ValueLimits(ordinary: maximumBodyLength, redis: maximumRedisValueLength)
         self.maximumStreams = maximumStreams
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
@@ -57,7 +59,7 @@ public struct ControllerHTTPServer: Service {
     public func run() async throws {
         let streams = EventStreams(limit: maximumStreams)
         let caller = NodeCaller(eventLoopGroup, security, streams: streams)
-        let passThrough = PassThrough(service: service, caller: caller, maximumBodyLength: maximumBodyLength)
+        let passThrough = PassThrough(service: service, caller: caller, bodyLimits: bodyLimits)
         let server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security,
             routes: Routes(service, passThrough, StateStreams(service: service, streams: streams)),

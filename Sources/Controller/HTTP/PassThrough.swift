@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import KVController
 internal import KVHTTP
 internal import KVLimits
+internal import KVProtocols
 internal import NIOCore
 internal import Synchronization
 
@@ -20,16 +21,16 @@ final class PassThrough: Sendable {
 
     private let service: any ControllerService
     private let caller: NodeCaller
-    private let maximumBodyLength: Int
+    private let bodyLimits: ValueLimits
     private let doubts = NodeDoubts()
     /// Streams last long, so they are spread evenly over the nodes.
     private let turn = Turns()
     private let streamTurn = Turns()
 
-    init(service: any ControllerService, caller: NodeCaller, maximumBodyLength: Int) {
+    init(service: any ControllerService, caller: NodeCaller, bodyLimits: ValueLimits) {
         self.service = service
         self.caller = caller
-        self.maximumBodyLength = maximumBodyLength
+        self.bodyLimits = bodyLimits
     }
 
     func respond(_ request: RequestContext, _ policy: ForwardingPolicy) async throws -> Response {
@@ -39,7 +40,7 @@ final class PassThrough: Sendable {
         }
         let target = try ForwardedTarget(request)
         let nodes = try await candidates(target.node, isStream: policy.isStream)
-        let body = try await request.body.collect(upTo: maximumBodyLength)
+        let body = try await request.body.collect(upTo: bodyLimit(of: request))
         let call = NodeCall(request, target, body, policy)
         // A write can only be rejected before it is forwarded.
         if !call.isRead, call.hasGets, !request.lease.hasRoom() { throw Problem.responsesFull }
@@ -51,6 +52,13 @@ final class PassThrough: Sendable {
 
     func ask(_ call: NodeCall, anyOf nodes: [NodeEndpoint]) async throws -> Response {
         try await ask(call, doubts.sorted(nodes))
+    }
+
+    private func bodyLimit(of request: RequestContext) -> Int {
+        guard request.method == .put, request.path.utf8.starts(with: "/kv/".utf8),
+            let key = percentDecoded(request.path.utf8.dropFirst("/kv/".utf8.count))
+        else { return bodyLimits.ordinary }
+        return bodyLimits.limit(for: key)
     }
 
     /// The nodes to try, in order.

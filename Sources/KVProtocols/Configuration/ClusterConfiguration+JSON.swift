@@ -111,6 +111,7 @@ extension LimitsConfiguration {
     fileprivate var value: JSONNode.Value {
         var members: [(String, JSONNode.Value)] = [
             ("max_value_bytes", .whole(maxValueBytes)),
+            ("max_redis_value_bytes", .whole(maxRedisValueBytes)),
             ("max_body_bytes", .whole(maxBodyBytes)),
             ("overlay_bytes", .whole(overlayBytes)),
             ("journal_segment_bytes", .whole(journalSegmentBytes)),

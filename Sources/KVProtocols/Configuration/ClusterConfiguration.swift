@@ -175,6 +175,9 @@ public struct LimitsConfiguration: Hashable, Sendable {
     /// The memory for requests, responses, Redis, backups and the write buffer, in bytes. `nil` unless configured: the
     /// node then derives it from its machine.
     public let memoryBytes: Int?
+    /// The longest value that a Redis client may write, in bytes, at most 8 MiB. Unless configured, it equals a
+    /// configured `maxValueBytes`, or else 8 MiB.
+    public let maxRedisValueBytes: Int
     /// How long the Redis scripts of one command or transaction may run where this node leads. 5 s unless configured.
     public let redisScriptTimeout: Duration
 }

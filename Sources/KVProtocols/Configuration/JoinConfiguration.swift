@@ -26,9 +26,16 @@ package struct JoinConfiguration {
         var template = JoinConfiguration(cluster: cluster.cluster(allowingBootstrap: true))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
         let limits = cluster.nodes.map(\.limits)
-        template.set(node: "limits", "max_value_bytes", to: limits.map(\.maxValueBytes).max())
+        // Older releases reject keys that they do not know, so the newer ones are omitted where they are implied.
+        let standard: ValueLimits = .standard
+        let value: Int = limits.map(\.maxValueBytes).max() ?? standard.ordinary
+        let redisValue: Int = limits.map(\.maxRedisValueBytes).max() ?? standard.redis
+        if (value, redisValue) != (standard.ordinary, standard.redis) {
+            template.set(node: "limits", "max_value_bytes", to: value)
+            let isImplied: Bool = redisValue == min(value, standard.redis)
+            template.set(node: "limits", "max_redis_value_bytes", to: isImplied ? nil : redisValue)
+        }
         template.set(node: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
-        // Older releases reject keys that they do not know, so a default is omitted.
         if let timeout = limits.map(\.redisScriptTimeout).max(),
             timeout != .milliseconds(RedisDraft.scriptMilliseconds)
         {

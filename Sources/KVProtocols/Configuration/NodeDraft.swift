@@ -65,7 +65,7 @@ extension NodeDraft {
     static let limitKeys = [
         "max_value_bytes", "max_body_bytes", "overlay_bytes", "journal_segment_bytes", "max_inflight",
         "scrub_bytes_per_second", "scrub_interval_ms", "disk_reserve_bytes", "max_streams", "keep_alive_ms",
-        "memory_bytes", "redis_script_timeout_ms",
+        "memory_bytes", "max_redis_value_bytes", "redis_script_timeout_ms",
     ]
 
     private static let mebibyte = 1 << 20
@@ -95,8 +95,13 @@ extension NodeDraft {
         let memory = fields.integer("memory_bytes", in: mebibyte...1 << 50, default: 0, &problems)
         let script = fields.integer(
             "redis_script_timeout_ms", in: 10...60_000, default: RedisDraft.scriptMilliseconds, &problems)
+        // A configured `max_value_bytes` also applies to Redis, and a small write buffer must stay valid.
+        let inherited: Int = fields.node("max_value_bytes") == nil ? .max : longest
+        let redisValue = fields.integer(
+            "max_redis_value_bytes", in: 1...ValueLimits.standard.redis,
+            default: min(ValueLimits.standard.redis, inherited, (overlay?.value ?? .max) / 2), &problems)
         guard let value, let body, let overlay, let segment, let inflight, let scrub, let scrubInterval, let reserve,
-            let streams, let keepAlive, let memory, let script
+            let streams, let keepAlive, let memory, let script, let redisValue
         else { return nil }
         let demand = MemoryPlan.Demand(
             overlayBytes: overlay.value, hasControlPort: hasControlPort, redis: redis.compactMap(\.value))
@@ -104,9 +109,14 @@ extension NodeDraft {
         let isBigEnough = [
             // Base64 makes four bytes of three; the rest of the JSON takes some more.
             atLeast(longest + longest / 3 + 1024, body, "a value of max_value_bytes \(longest) in base64", &problems),
-            atLeast(2 * longest, overlay, "two values of max_value_bytes \(longest)", &problems),
+            atLeast(2 * longest, overlay, "two values of max_value_bytes \(longest)", &problems)
+                && atLeast(
+                    2 * redisValue.value, overlay, "two values of max_redis_value_bytes \(redisValue.value)", &problems),
             atLeast(longest + 65536, segment, "one value of max_value_bytes \(longest) and its frame", &problems),
-            redis.isEmpty || atLeast(RedisDraft.minimumValueBytes, value, "a Redis listener", &problems),
+            redis.isEmpty
+                || [value, redisValue].allSatisfy {
+                    atLeast(RedisDraft.minimumValueBytes, $0, "a Redis listener", &problems)
+                },
             memory.value == 0 || atLeast(demand.minimumBytes, memory, content(of: demand), &problems),
         ]
         guard isBigEnough.allSatisfy({ $0 }) else { return nil }
@@ -115,7 +125,8 @@ extension NodeDraft {
             journalSegmentBytes: segment.value, maxInflight: inflight.value,
             scrubBytesPerSecond: scrub.value, scrubInterval: .milliseconds(scrubInterval.value),
             diskReserveBytes: reserve.value, maxStreams: streams.value, keepAlive: .milliseconds(keepAlive.value),
-            memoryBytes: memory.value == 0 ? nil : memory.value, redisScriptTimeout: .milliseconds(script.value))
+            memoryBytes: memory.value == 0 ? nil : memory.value, maxRedisValueBytes: redisValue.value,
+            redisScriptTimeout: .milliseconds(script.value))
     }
 
     private static func content(of demand: MemoryPlan.Demand) -> String {

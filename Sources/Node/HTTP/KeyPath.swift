@@ -27,10 +27,13 @@ struct BodyBounds {
     /// The limit for any body. JSON escapes make a value longer; a value of mostly escapes that does not fit must be
     /// sent raw.
     let json: Int
+    /// For a raw value. The records of Redis databases must be restorable, so `json` does not limit them.
+    let raw: ValueLimits
 
     /// By default there is room for a value as base64 in JSON, and as much again for small ones in a batch.
-    init(maximumValueLength: Int, maximumBodyLength: Int?) {
-        json = maximumBodyLength ?? 2 * maximumValueLength + 1 << 20
-        value = min(maximumValueLength, json)
+    init(_ limits: ValueLimits, maximumBodyLength: Int?) {
+        json = maximumBodyLength ?? 2 * limits.ordinary + 1 << 20
+        value = min(limits.ordinary, json)
+        raw = ValueLimits(ordinary: value, redis: limits.redis > limits.ordinary ? limits.redis : value)
     }
 }

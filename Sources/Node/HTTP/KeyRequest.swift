@@ -93,7 +93,7 @@ struct KeyRequest {
     func bodyLimit(_ bounds: BodyBounds) -> Int? {
         switch verb {
         case .get, .delete: nil
-        case .put: ValueBody.isJSON(mediaType) ? bounds.json : bounds.value
+        case .put: ValueBody.isJSON(mediaType) ? bounds.json : bounds.raw.limit(for: key.bytes)
         case .increment: 1_024
         }
     }

@@ -9,7 +9,7 @@ extension Routes {
     /// - Parameter usesFastPath: `false` sends every request the general way, with the same answers for more processor
     ///   time.
     init(_ service: KeyService, controllerURL: String?, maximumBodyLength: Int?, usesFastPath: Bool) {
-        let bounds = BodyBounds(maximumValueLength: service.maximumValueLength, maximumBodyLength: maximumBodyLength)
+        let bounds = BodyBounds(service.valueLimits, maximumBodyLength: maximumBodyLength)
         let key = KeyEndpoint(service: service, bounds: bounds)
         let keys = KeysEndpoint(service: service)
         let batch = BatchEndpoint(service: service, bounds: bounds)

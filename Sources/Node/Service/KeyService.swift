@@ -39,11 +39,12 @@ public final class KeyService: Sendable {
     /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
         node: any NodeService, maximumWatches: Int, maximumResponseBytes: Int = MemoryBudget.defaultLimit,
+        maximumRedisValueLength: Int = 0,
         frontEndMetrics: @escaping FrontEndMetrics = { ([], []) }, now: @escaping @Sendable () -> UInt64
     ) {
         self.frontEndMetrics = frontEndMetrics
         (self.node, self.now, name) = (node, now, node.name)
-        rules = RequestRules(node: node, now: now)
+        rules = RequestRules(node: node, maximumRedisValueLength: maximumRedisValueLength, now: now)
         backups = BackupService(node: node, rules: rules)
         responses = MemoryBudget(limit: maximumResponseBytes)
         watches = StreamLimit(maximumWatches)
@@ -51,8 +52,7 @@ public final class KeyService: Sendable {
 
     /// The cluster level, as far as this node knows.
     package var level: Int { node.level }
-    /// In bytes.
-    package var maximumValueLength: Int { rules.maximumValueLength }
+    package var valueLimits: ValueLimits { rules.valueLimits }
 
     /// Needs no grant, because readiness probes have none.
     package func status() async -> NodeStatus {
@@ -163,8 +163,12 @@ public final class KeyService: Sendable {
         // The results of writes cannot be rejected afterwards.
         guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else { throw .responsesFull }
         // Where values can be very large, fewer are in flight. An unordered batch stands for separate requests.
-        let window: Int = min(isOrdered ? max(1, (64 << 20) / max(1, maximumValueLength)) : .max, BatchRun.window)
-        readerBatches.admit(operations.count, as: grant) { [node] admission in
+        var window: Int = BatchRun.window
+        if isOrdered {
+            let longest: Int = valueLimits.limit(forAnyOf: operations.lazy.compactMap(\.key))
+            window = min(max(1, (64 << 20) / max(1, longest)), window)
+        }
+        readerBatches.admit(operations.count, as: grant) { [node, window] admission in
             started(
                 admission.map { release in
                     BatchRun(
@@ -187,7 +191,8 @@ public final class KeyService: Sendable {
         // Only `TransactionRun` knows whether the other nodes can parse a limit.
         transaction.readLimit = nil
         TransactionRun(
-            service: node, transaction: transaction, lease: lease, expansion: max(1, expansion), completion: completion
+            service: node, transaction: transaction, valueLimits: valueLimits, lease: lease,
+            expansion: max(1, expansion), completion: completion
         ).start(timeout: timeout)
     }
 

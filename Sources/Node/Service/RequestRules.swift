@@ -8,12 +8,13 @@ final class RequestRules: Sendable {
     /// The time that the clock may step back between computing an expiry and checking it, in milliseconds.
     private static let clockTolerance: UInt64 = 3_600_000
 
-    let maximumValueLength: Int
+    let valueLimits: ValueLimits
     private let node: any NodeService
     private let now: @Sendable () -> UInt64
 
-    init(node: any NodeService, now: @escaping @Sendable () -> UInt64) {
-        (self.node, self.now, maximumValueLength) = (node, now, node.maximumValueLength)
+    init(node: any NodeService, maximumRedisValueLength: Int, now: @escaping @Sendable () -> UInt64) {
+        (self.node, self.now) = (node, now)
+        valueLimits = ValueLimits(ordinary: node.maximumValueLength, redis: maximumRedisValueLength)
     }
 
     /// - Parameter bytes: a key, or a prefix of keys.
@@ -97,11 +98,12 @@ final class RequestRules: Sendable {
 
     private func checkLimits(_ operation: Operation) throws(ServiceError) {
         switch operation {
-        case .put(_, let value, let expiresAt, _):
-            guard value.count <= maximumValueLength else {
+        case .put(let key, let value, let expiresAt, _):
+            let limit: Int = valueLimits.limit(for: key.bytes)
+            guard value.count <= limit else {
                 throw ServiceError(
                     .valueTooLarge,
-                    "the value is too large: it has \(value.count) bytes, and the limit is \(maximumValueLength)")
+                    "the value is too large: it has \(value.count) bytes, and the limit is \(limit)")
             }
             if expiresAt != 0 { try checkExpiry(expiresAt) }
         case .increment(_, _, let expiresAt) where expiresAt != 0:

@@ -13,6 +13,7 @@ struct TransactionRun: Sendable {
 
     let service: any NodeService
     let transaction: Transaction
+    let valueLimits: ValueLimits
     let lease: MemoryLease
     /// The worst ratio of a value's encoded length to its own.
     let expansion: Int
@@ -35,7 +36,9 @@ struct TransactionRun: Sendable {
     }
 
     private func attempt(_ limits: ArraySlice<UInt32>, timeout: Int) {
-        let bytes = limits.first.map { Int($0) } ?? max(Transaction.maximumReadBytes, service.maximumValueLength)
+        let bytes =
+            limits.first.map { Int($0) }
+            ?? max(Transaction.maximumReadBytes, valueLimits.limit(forAnyOf: transaction.keys))
         lease.settle(at: 0)
         guard lease.add(bytes * expansion) else { return completion(.refused(.overloaded)) }
         var limited = transaction

@@ -33,6 +33,7 @@ extension ClusterConfiguration {
             limits: memory.httpLimits(keepAlive: nodes.map(\.limits.keepAlive).max() ?? .seconds(120), logger: logger),
             hosts: AcceptedHosts(acceptedHosts), security: security,
             maximumBodyLength: nodes.map(\.limits.maxBodyBytes).max() ?? 0,
+            maximumRedisValueLength: nodes.map(\.limits.maxRedisValueBytes).max() ?? 0,
             maximumStreams: nodes.map(\.limits.maxStreams).reduce(0, +), eventLoopGroup: loops, logger: logger,
             onBound: { _ in onBound() })
     }

@@ -116,11 +116,13 @@ package struct NodeProcess {
                     """,
                     metadata: ["folder": "\(folder.path)"])
             }
+            let redisValueBytes: Int = redisValueBytes(on: backend)
             let redis = try RedisAssembly(
-                configuration, memory: memory, node: node, security: security, loops: redisLoops, logger: logger)
+                configuration, valueBytes: redisValueBytes, memory: memory, node: node, security: security,
+                loops: redisLoops, logger: logger)
             let service = KeyService(
                 node: node, maximumWatches: configuration.limits.maxStreams, maximumResponseBytes: memory.responseBytes,
-                frontEndMetrics: metrics(adding: redis.metrics),
+                maximumRedisValueLength: redisValueBytes, frontEndMetrics: metrics(adding: redis.metrics),
                 now: wallMilliseconds)
             let http = makeServer(service, security, httpLoops)
             // The control port stops first, because it forwards key operations to the other port.
@@ -137,6 +139,20 @@ package struct NodeProcess {
                 listeners: listeners, security: security, logger: logger, stopOnEndOfInput: stopOnEndOfInput,
                 leave: leave)
         }
+    }
+
+    /// A plugin may store as little as 1 MiB, and a longer value would block its flushes.
+    private func redisValueBytes(on backend: MonitoredBackend) -> Int {
+        let (configured, stored): (Int, Int) = (
+            configuration.limits.maxRedisValueBytes, backend.capabilities.maximumValueLength
+        )
+        guard stored < configured else { return configured }
+        logger.warning(
+            """
+            the backend cannot store the longest Redis values, so this node accepts only shorter ones; if the cluster \
+            has Redis listeners, set limits.max_redis_value_bytes to the backend's limit on all nodes
+            """, metadata: ["backend_bytes": "\(stored)", "max_redis_value_bytes": "\(configured)"])
+        return stored
     }
 
     private func metrics(adding others: @escaping KeyService.FrontEndMetrics) -> KeyService.FrontEndMetrics {

@@ -36,18 +36,21 @@ struct RedisAssembly {
     }
 
     init(
-        _ configuration: NodeConfiguration, memory: MemoryPlan, node: Node, security: ServerSecurity,
+        _ configuration: NodeConfiguration, valueBytes: Int, memory: MemoryPlan, node: Node, security: ServerSecurity,
         loops: any EventLoopGroup,
         logger: Logger
     ) throws {
         guard !configuration.redis.isEmpty else { return }
         let shared = ListenerMetrics(maximumConnections: ProcessLimits.redisConnections)
         metrics = { (shared.counters, shared.gauges) }
+        // Until the upgrade is finished, a restore may meet nodes that accept only `max_value_bytes`.
+        let olderBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
+        let limit: @Sendable () -> Int = { node.level >= ClusterLevel.largeRedisValues ? valueBytes : olderBytes }
         listeners = configuration.redis.map { redis in
             let settings = ListenerSettings(
                 host: redis.listen.host, port: redis.listen.port, address: redis.advertise.description,
                 database: redis.database, timeoutMilliseconds: UInt64(redis.timeout.milliseconds),
-                valueBytes: configuration.limits.maxValueBytes, maximumConnections: ProcessLimits.redisConnections,
+                valueBytes: limit(), maximumConnections: ProcessLimits.redisConnections,
                 bufferBytes: memory.redisBufferBytes)
             return RedisServer(
                 settings, node: node, certificates: security.certificates, access: security.access, metrics: shared,
@@ -59,7 +62,7 @@ struct RedisAssembly {
     static func applicationFactory(_ limits: LimitsConfiguration) -> ApplicationFactory? { nil }
 
     init(
-        _ configuration: NodeConfiguration, memory: MemoryPlan, node: Node, security: ServerSecurity,
+        _ configuration: NodeConfiguration, valueBytes: Int, memory: MemoryPlan, node: Node, security: ServerSecurity,
         loops: any EventLoopGroup,
         logger: Logger
     ) throws {

@@ -9,7 +9,6 @@ struct Importer {
 
     private static let maximumRequests = 32
     private static let maximumBytesInFlight = 2 << 20
-    private static let defaultValueLimit = 1 << 20
 
     private let writer: ImportWriter
     private let report: ImportReport
@@ -42,10 +41,14 @@ struct Importer {
         case .failure(let message): report.fail(message)
         case .entry(let entry, let warning):
             if let warning { report.warn(ImportReport.quoted(entry.key.bytes), warning) }
-            if writer.isDryRun, entry.value.count > Self.defaultValueLimit {
+            if writer.isDryRun, case let limit = ValueLimits.standard.limit(for: entry.key.bytes),
+                entry.value.count > limit
+            {
+                let setting: String =
+                    limit > ValueLimits.standard.ordinary ? "max_redis_value_bytes" : "max_value_bytes"
                 report.warn(
                     ImportReport.quoted(entry.key.bytes),
-                    "its \(entry.value.count) bytes exceed the default max_value_bytes of 1 MiB")
+                    "its \(entry.value.count) bytes exceed the default \(setting) of \(limit >> 20) MiB")
             }
             let slot = Int(Slot(of: entry.key).rawValue)
             let isLarge = entry.size > SlotBuffer.maximumEntrySize

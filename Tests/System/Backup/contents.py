@@ -11,6 +11,9 @@ from harness.waiting import eventually
 
 DATABASES = ("redis", "other")
 MAGIC = b"\xffkvredis\x01"
+REDIS_VALUE_BYTES = 8 << 20
+LARGEST_ELEMENT = REDIS_VALUE_BYTES - (128 << 10)
+"""Leaves room for a header with the longest key."""
 CENTURY = 3_153_600_000
 HTTP_KEYS = [
     *(f"app/{number}" for number in range(12)),
@@ -113,11 +116,11 @@ class Writer:
         """A collection has pages from 2 KiB on, and long elements have their own."""
         pick = self.random
         items = [b"%d" % number + pick.randbytes(20) for number in range(pick.choice([1, 3, 150]))]
-        items.append(self.value(500_000))
+        items.append(self.value(LARGEST_ELEMENT))
         scores = ["-inf", "inf", 0, 1e-300, -1.5, 2**53]
         return pick.choice(
             [
-                [["SET", key, self.value(900_000)]],
+                [["SET", key, self.value(LARGEST_ELEMENT)]],
                 [["INCRBY", key, pick.choice([1, 2**63 - 1])]],
                 [["RPUSH", key, *items]],
                 [["SADD", key, *items]],

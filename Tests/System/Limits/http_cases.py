@@ -15,6 +15,8 @@ EVENTS = {"Accept": "text/event-stream"}
 BODY_BYTES = 2 * VALUE_BYTES + MIB
 LONGEST_KEY = "k" * 480
 LARGE = "%7Blarge%7D"
+REDIS_VALUE_BYTES = 8 * MIB
+REDIS_RECORD = "%7Brestored%7D0/"
 
 
 @dataclass(frozen=True)
@@ -58,6 +60,7 @@ def data(sizes):
     large = b"\x01" * sizes["value_bytes"]
     return {
         "large": [("PUT", Request(f"/kv/{LARGE}{number}", large, RAW)) for number in range(5)],
+        "record": [("PUT", Request(f"/kv/{REDIS_RECORD}0", b"\x01" * REDIS_VALUE_BYTES, RAW))],
         "page": list(batches("page/", 1_000, "v" * (sizes["value_bytes"] // 256), step=500)),
         "keys": list(batches("keys/", sizes["http_keys"], "v")),
         "doomed": list(batches("doomed/", sizes["http_keys"], "v")),
@@ -74,6 +77,7 @@ def key_cases(sizes):
         "GET /kv/{key}": [
             Request(large, needs="large"),
             Request(f"{large}?consistency=local", needs="large"),
+            Request(f"/kv/{REDIS_RECORD}0", needs="record"),
             long_key,
         ],
         "HEAD /kv/{key}": [Request(large, needs="large"), long_key],
@@ -82,6 +86,8 @@ def key_cases(sizes):
             Request(f"/kv/{LONGEST_KEY}", padded({"value": value.decode()}, BODY_BYTES), JSON),
             beyond(413, "value_too_large", "/kv/written", {"value": "v" * (VALUE_BYTES + 1)}),
             beyond(413, "too_large", "/kv/written", b"v" * (BODY_BYTES + 1), RAW),
+            Request(f"/kv/{REDIS_RECORD}written", b"v" * REDIS_VALUE_BYTES, RAW),
+            beyond(413, "too_large", f"/kv/{REDIS_RECORD}written", b"v" * (REDIS_VALUE_BYTES + 1), RAW),
         ],
         "DELETE /kv/{key}": [Request("/kv/written/#"), Request(f"/kv/{LONGEST_KEY}"), long_key],
         "POST /kv/{key}/increment": [

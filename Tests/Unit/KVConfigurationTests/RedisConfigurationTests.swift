@@ -81,6 +81,34 @@ import Testing
         #expect(Fixture.problems(text).map(\.path) == ["$.nodes[0].limits.redis_script_timeout_ms"])
     }
 
+    @Test(arguments: [
+        ("{}", 1 << 20, 8 << 20),
+        (#"{"max_value_bytes": 1048576}"#, 1 << 20, 1 << 20),
+        (#"{"max_value_bytes": 4096}"#, 4_096, 4_096),
+        (#"{"max_value_bytes": 67108864}"#, 64 << 20, 8 << 20),
+        (#"{"max_value_bytes": 65536, "max_redis_value_bytes": 8388608}"#, 65_536, 8 << 20),
+        (#"{"max_redis_value_bytes": 65536}"#, 1 << 20, 65_536),
+        (#"{"overlay_bytes": 4194304}"#, 1 << 20, 2 << 20),
+    ])
+    func `the Redis value limit follows only a configured max_value_bytes`(limits: String, http: Int, redis: Int) throws
+    {
+        let cluster = try Fixture.load(Fixture.changed([("nodes.0.limits", limits), ("nodes.1.limits", limits)]))
+        for found in [cluster.nodes[0].limits, try Self.joined(cluster)] {
+            #expect([found.maxValueBytes, found.maxRedisValueBytes] == [http, redis])
+        }
+        #expect(try Fixture.load(cluster.json) == cluster)
+    }
+
+    @Test(arguments: [
+        (#"{"max_redis_value_bytes": 8388609}"#, "max_redis_value_bytes"),
+        (#"{"max_redis_value_bytes": 65535}"#, "max_redis_value_bytes"),
+        (#"{"max_redis_value_bytes": 8388608, "overlay_bytes": 16777215}"#, "overlay_bytes"),
+    ])
+    func `an unusable Redis value limit is reported`(limits: String, field: String) throws {
+        let text = try Fixture.changed([("nodes.0.redis", Self.listener), ("nodes.0.limits", limits)])
+        #expect(Fixture.problems(text).map(\.path) == ["$.nodes[0].limits." + field])
+    }
+
     private static func joined(_ cluster: ClusterConfiguration) throws -> LimitsConfiguration {
         var joining = try JoinConfiguration(text: JoinConfiguration.template(of: cluster), source: "template")
         joining.set(node: "name", to: "joined")

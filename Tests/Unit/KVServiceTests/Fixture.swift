@@ -104,9 +104,11 @@ struct Fixture {
     let node: RecordingNode
     let service: KeyService
 
-    init(_ state: RecordingNode.State = .init(), responseBytes: Int = 1 << 30) {
+    init(_ state: RecordingNode.State = .init(), responseBytes: Int = 1 << 30, redisValueBytes: Int = 0) {
         node = RecordingNode(state)
-        service = KeyService(node: node, maximumWatches: 1, maximumResponseBytes: responseBytes) { Fixture.now }
+        service = KeyService(
+            node: node, maximumWatches: 1, maximumResponseBytes: responseBytes, maximumRedisValueLength: redisValueBytes
+        ) { Fixture.now }
     }
 
     var lease: MemoryLease { MemoryLease(service.responses) }

@@ -89,7 +89,8 @@ struct RedisValueReader {
 
     private var tooLong: RedisConnection.Rejection {
         let part = type == .string ? "its value" : "one of its elements"
-        return RedisConnection.Rejection(message: "\(part) exceeds the limit of \(valueLimit) bytes (max_value_bytes)")
+        return RedisConnection.Rejection(
+            message: "\(part) exceeds the limit of \(valueLimit) bytes (max_redis_value_bytes)")
     }
 
     private func command(at cursor: Bytes) -> RedisCommand {

@@ -1,0 +1,40 @@
+/// The longest values that clients may write over HTTP, in bytes.
+///
+/// Redis listeners can have a higher limit than HTTP. A restore or import writes their records over HTTP, possibly at a
+/// node without a listener, so the higher limit belongs to the names of those records.
+package struct ValueLimits: Hashable, Sendable {
+    package static let standard: ValueLimits = ValueLimits(ordinary: 1 << 20, redis: 8 << 20)
+
+    package let ordinary: Int
+    /// At least `ordinary`.
+    package let redis: Int
+
+    package init(ordinary: Int, redis: Int) { (self.ordinary, self.redis) = (ordinary, max(ordinary, redis)) }
+
+    package func limit(for key: [UInt8]) -> Int {
+        key.first == UInt8(ascii: "{") && Self.isRedisRecord(key) ? redis : ordinary
+    }
+
+    /// The highest limit of any of the keys.
+    package func limit(forAnyOf keys: some Sequence<Key>) -> Int {
+        keys.contains { limit(for: $0.bytes) > ordinary } ? redis : ordinary
+    }
+
+    /// `{NAME}SPACE/` or `{NAME}!`, as in docs/redis-internals.md.
+    private static func isRedisRecord(_ key: [UInt8]) -> Bool {
+        let name: ArraySlice<UInt8> = key.dropFirst().prefix {
+            $0 &- 0x30 < 10 || $0 &- 0x61 < 26 || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-")
+        }
+        guard 1...32 ~= name.count, key[name.endIndex...].first == UInt8(ascii: "}") else { return false }
+        let rest: ArraySlice<UInt8> = key[(name.endIndex + 1)...]
+        let space: ArraySlice<UInt8> = rest.prefix { $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }
+        guard !space.isEmpty else { return rest.first == UInt8(ascii: "!") }
+        guard rest[space.endIndex...].first == UInt8(ascii: "/") else { return false }
+        return space.count == 16 || UInt8(String(decoding: space, as: UTF8.self)).map { $0 < 16 } == true
+    }
+}
+
+extension ClusterLevel {
+    /// The first level at which every node applies `ValueLimits.redis`, and can therefore restore such values.
+    package static let largeRedisValues: Int = 9
+}
