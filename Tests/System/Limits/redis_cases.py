@@ -82,6 +82,7 @@ DATA = {
     **collections("fat:", 8, 2, "$element#"),
     "jobs": (JOBS, "elements", 5_000),
     "small:jobs": (JOBS, "copied_elements", 5_000),
+    "visitors": ("PFADD KEY {#}*$step", "elements", 25_000),
     "tiny:list": ("RPUSH KEY {1}*$step", "tiny_elements", 500_000),
     "string": ("SET KEY $value", 1, 1),
     "binaries": ("MSET {binary:# $binary}*$step", "read_values", 8),
@@ -359,6 +360,12 @@ STREAMS = {
     ),
 }
 
+HYPERLOGLOGS = {
+    "pfadd": ("PFADD ~visitors {#}*read_keys", "? PFADD ~visitors {#}*arguments", "PFADD ~visitors $value"),
+    "pfcount": ("PFCOUNT {@visitors}*100", "? PFCOUNT {@visitors}*arguments"),
+    "pfmerge": ("PFMERGE ~visitors {@visitors}*100", "? PFMERGE ~visitors {@visitors}*arguments"),
+}
+
 SCRIPTING = {
     "eval": (
         *evaluates("EVAL"),
@@ -447,5 +454,5 @@ def complete(name, row):
     return requests
 
 
-FAMILIES = (TRIVIAL, STRINGS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, STREAMS, SCRIPTING, SESSIONS, DATABASES)
+FAMILIES = (TRIVIAL, STRINGS | HYPERLOGLOGS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, STREAMS, SCRIPTING, SESSIONS, DATABASES)
 CASES = {name: complete(name, row) for family in FAMILIES for name, row in family.items()}

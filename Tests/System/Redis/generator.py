@@ -20,6 +20,8 @@ KEYS = {
     "numbers": (b"n",),
 }
 ALL_KEYS = [key for keys in KEYS.values() for key in keys]
+COUNTERS = (b"PF1", b"PF2", b"PF3")
+"""Only HyperLogLog commands change these keys, because Redis overlooks some corruption that we report."""
 MEMBERS = [b"", b"n\0ul", b"\xff\xfe", b"a b\r\n", b"M" * 300, b"M" * 2_500, *(b"%d" % n for n in range(-2, 12))]
 MEMBERS += [b"m%d" % number for number in range(60)]
 EXTREMES = (2**63 - 1, -(2**63), 2**63, 2**31, -(2**31) - 1, 2**32)
@@ -88,6 +90,9 @@ def is_comparable(command):
         return not any(0 < (number(time) or 0) < 10**7 for time in idle + (words[4:5] if "claim" in name else []))
     if name == "xsetid" and len(words) > 2:
         return words[2].endswith(b"-99")  # Only Redis 7.2 rejects an ID below the largest deleted one.
+    if name.startswith("pf") and len(words) > 1:
+        # Redis writes the count of a single key into its value.
+        return len(words) > 2 if name == "pfcount" else words[1] in COUNTERS
     if name == "lpos":
         return b"%d" % -(2**63) not in words  # Redis 7.2 rejects this rank.
     if name in RANDOM:
@@ -210,6 +215,8 @@ class Generator:
                 return pick((between(0, 20), between(0, 3_000)))
             case "database":
                 return pick((0, *DATABASES))
+            case "counter":
+                return pick(COUNTERS)
             case "group":
                 return pick((b"g", b"g", b"g", b"", LONG))
             case "consumer":

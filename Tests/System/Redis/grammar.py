@@ -40,6 +40,9 @@ STRINGS = {
     "bitpos": "string (0 | 1) [index [index [BYTE | BIT]]]",
     "getbit": "string offset",
     "setbit": "string offset (0 | 1)",
+    "pfadd": "counter [{member} | {value}]",
+    "pfcount": "counter (counter | counter | key) [counter]",
+    "pfmerge": "counter [counter | key] [counter]",
 }
 
 KEYS = {

@@ -32,6 +32,7 @@ enum BudgetCases {
         xreadgroup group h c streams stream >; xreadgroup group g c streams stream 0; xack stream g MANY(#-1)
         xpending stream g - + 1000; xpending stream g idle 9 - + 1 c; xclaim stream g d 0 MANY(#-1)
         xautoclaim stream g d 9 -; xinfo stream stream full count 0; xgroup delconsumer stream g c
+        pfadd new MANY(e#); pfcount MANY(k#); pfmerge new MANY(k#)
         script exists MANY(k# l#); pubsub numsub MANY(k#)
         """)
 

@@ -4,6 +4,7 @@ package enum CommandTable {
     package static let groups: [(name: String, commands: [Command])] = [
         ("string", StringCommands.all),
         ("bitmap", BitCommands.all),
+        ("hyperloglog", HyperLogLogCommands.all),
         ("generic", KeyCommands.all + ExpiryCommands.all + ScanCommands.all + SortCommands.all),
         ("hash", HashCommands.all),
         ("list", ListCommands.all),

@@ -1,0 +1,44 @@
+/// The improved estimator of Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017). Redis
+/// uses it too, so both report the same count.
+enum CardinalityEstimate {
+    /// 1 / (2 ln 2).
+    private static let alpha: Double = 0.721_347_520_444_481_7
+
+    /// - Parameter histogram: the number of registers with each value, from 0 to the largest that a hash can give.
+    static func count(histogram: ArraySlice<Int>, registers: Int) -> Int64 {
+        let size: Double = Double(registers)
+        let saturated: Double = size * tau(1 - Double(histogram.last ?? 0) / size)
+        let middle: Double = histogram.dropFirst().dropLast().reversed().reduce(saturated) { ($0 + Double($1)) / 2 }
+        let sum: Double = middle + size * sigma(Double(histogram.first ?? 0) / size)
+        // Crafted registers can make the estimate infinite.
+        return Int64(exactly: (alpha * size * size / sum).rounded()) ?? .max
+    }
+
+    /// Corrects for the share of registers that are zero.
+    private static func sigma(_ share: Double) -> Double {
+        guard share < 1 else { return .infinity }
+        var (power, weight): (Double, Double) = (share, 0.5)
+        return series(from: share) {
+            (power, weight) = (power * power, weight * 2)
+            return power * weight
+        }
+    }
+
+    /// Corrects for the registers that are saturated, given the share of the others.
+    private static func tau(_ share: Double) -> Double {
+        guard share > 0, share < 1 else { return 0 }
+        var (root, weight): (Double, Double) = (share, 1)
+        let sum: Double = series(from: 1 - share) {
+            (root, weight) = (root.squareRoot(), weight / 2)
+            return -(1 - root) * (1 - root) * weight
+        }
+        return sum / 3
+    }
+
+    /// Adds terms until they are too small to change the sum.
+    private static func series(from start: Double, nextTerm: () -> Double) -> Double {
+        var sum: Double = start
+        while case let next = sum + nextTerm(), next != sum { sum = next }
+        return sum
+    }
+}

@@ -1,0 +1,73 @@
+/// The registers of a sparse HyperLogLog that are not zero.
+///
+/// They are stored as runs that cover every register. With lengths and values reduced by one, `00LLLLLL` and
+/// `01LLLLLL LLLLLLLL` are runs of zeros, and `1VVVVVLL` is a run of another value.
+struct SparseRegisters {
+    typealias Register = (index: UInt16, value: UInt8)
+
+    static let largestValue: UInt8 = 32
+
+    /// In the order of their indices.
+    private(set) var registers: [Register] = []
+
+    init() {}
+
+    /// - Throws: `HyperLogLog.corrupt`.
+    init(_ stored: ArraySlice<UInt8>) throws {
+        var (rest, index): (ArraySlice<UInt8>, Int) = (stored, 0)
+        while let code = rest.popFirst() {
+            var length: Int = Int(code & (code < 0x80 ? 0x3F : 0x03))
+            if code >> 6 == 1 {
+                guard let low = rest.popFirst() else { throw HyperLogLog.corrupt }
+                length = length << 8 | Int(low)
+            }
+            guard index + length < HyperLogLog.registerCount else { throw HyperLogLog.corrupt }
+            if code >= 0x80 {
+                for offset in 0...length { registers.append((UInt16(index + offset), (code >> 2 & 0x1F) + 1)) }
+            }
+            index += length + 1
+        }
+        guard index == HyperLogLog.registerCount else { throw HyperLogLog.corrupt }
+    }
+
+    /// The price of decoding or encoding.
+    static func work(bytes: Int) -> Int { 8 * bytes }
+
+    var encoded: Bytes {
+        var (output, next, previous): (Bytes, Int, UInt8) = ([], 0, 0)
+        for register in registers {
+            let gap: Int = Int(register.index) - next
+            Self.append(zeros: gap, to: &output)
+            if gap == 0, register.value == previous, output[output.count - 1] & 0x03 < 3 {
+                output[output.count - 1] += 1
+            } else {
+                output.append(0x80 | (register.value - 1) << 2)
+            }
+            (next, previous) = (Int(register.index) + 1, register.value)
+        }
+        Self.append(zeros: HyperLogLog.registerCount - next, to: &output)
+        return output
+    }
+
+    /// Returns whether the register changed.
+    /// - Parameter value: from 1 to `largestValue`.
+    mutating func raise(_ index: Int, to value: UInt8) -> Bool {
+        var (low, high): (Int, Int) = (0, registers.count)
+        while low < high {
+            let middle: Int = (low + high) / 2
+            if Int(registers[middle].index) < index { low = middle + 1 } else { high = middle }
+        }
+        if low == registers.count || Int(registers[low].index) != index {
+            registers.insert((UInt16(index), 0), at: low)
+        }
+        guard value > registers[low].value else { return false }
+        registers[low].value = value
+        return true
+    }
+
+    private static func append(zeros: Int, to output: inout Bytes) {
+        guard zeros > 0 else { return }
+        if zeros > 64 { output.append(0x40 | UInt8((zeros - 1) >> 8)) }
+        output.append(UInt8(truncatingIfNeeded: zeros - 1))
+    }
+}
