@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 MIB = 1 << 20
 VALUE_BYTES = MIB
+REDIS_VALUE_BYTES = 8 * MIB
 KEY_BYTES = 64 << 10
 PATIENCE = 90
 """The seconds after which a request counts as hung."""

@@ -18,7 +18,7 @@ one with an oversized key, or else with too many arguments. The notation is:
 import hashlib
 import re
 
-from cases import KEY_BYTES, MIB, VALUE_BYTES
+from cases import KEY_BYTES, MIB, REDIS_VALUE_BYTES
 
 SCRIPTS = {
     "count": "return #ARGV",
@@ -38,7 +38,9 @@ def constants(sizes):
     return (SCRIPTS | digests) | {
         "value": "v" * sizes["value_bytes"],
         "binary": b"\xff" * sizes["value_bytes"],
-        "long_value": "v" * (VALUE_BYTES + 1),
+        "long_value": "v" * (REDIS_VALUE_BYTES + 1),
+        "largest": "v" * REDIS_VALUE_BYTES,
+        "largest_element": "v" * (REDIS_VALUE_BYTES - 64),
         "element": "v" * element,
         "half": "v" * (element // 2),
         "message": "v" * (2 * sizes["written_values"] * sizes["value_bytes"]),
@@ -48,8 +50,8 @@ def constants(sizes):
         "channel": "v" * (1_024 - 7),
         "slow_pattern": "*" + "v" * sizes["pattern_bytes"] + "x",
         "lcs": "v" * sizes["lcs_bytes"],
-        "last_byte": VALUE_BYTES - 1,
-        "last_bit": 8 * VALUE_BYTES - 1,
+        "last_byte": REDIS_VALUE_BYTES - 1,
+        "last_bit": 8 * REDIS_VALUE_BYTES - 1,
         "too_many_arguments": MIB,
         "itself": "#",
     }
@@ -171,14 +173,14 @@ def sorts(command):
 
 
 STRINGS = {
-    "append": ("MULTI; DEL out; APPEND out $value; EXEC", "! APPEND ~string $value"),
+    "append": ("MULTI; DEL out; APPEND out $value; EXEC", "! APPEND ~string $largest"),
     "decr": "DECR $key#",
     "decrby": "DECRBY $key# 1",
     "get": ("GET @string", multi("read_values", "GET @string"), "! " + multi(65, "GET @string")),
     "getdel": "GETDEL ~string",
     "getex": "GETEX ~string EX 1000",
     "getrange": "GETRANGE @string 0 -1",
-    "getset": sets_value("GETSET ~string $value"),
+    "getset": (*sets_value("GETSET ~string $value"), "2* GETSET out $largest; DEL out"),
     "incr": ("INCR $key#", "queued* INCR counter"),
     "incrby": "INCRBY $key# 1",
     "incrbyfloat": "MULTI; SET out 1e300; INCRBYFLOAT out 1e300; EXEC",
@@ -246,7 +248,7 @@ HASHES = {
     "hrandfield": samples("HRANDFIELD @hash", "WITHVALUES"),
     "hscan": scans("HSCAN @hash"),
     "hset": (*adds("HSET ~hash", "ITEM 1"), "HSET ~hash {# $element}*written_values"),
-    "hsetnx": sets_value("HSETNX ~hash field $element"),
+    "hsetnx": (*sets_value("HSETNX ~hash field $element"), "HSETNX ~hash largest $largest_element"),
     "hstrlen": "HSTRLEN @fat:hash $half#",
     "hvals": reads("HVALS @hash"),
 }
@@ -268,7 +270,7 @@ LISTS = {
     "lpushx": adds("LPUSHX ~list", "ITEM"),
     "lrange": (*reads("LRANGE @list 0 -1"), "? LRANGE @tiny:list 0 -1"),
     "lrem": ("LREM @list 0 absent", "? LREM @tiny:list 0 absent", "? " + multi(100, "LREM ~list 0 #")),
-    "lset": sets_value("LSET ~list -2 $element"),
+    "lset": (*sets_value("LSET ~list -2 $element"), "LSET ~list 0 $largest_element; LPOP ~list"),
     "ltrim": "LTRIM ~list 1 1",
     "rpop": pops("RPOP ~list $elements"),
     "rpoplpush": "RPOPLPUSH @fat:list @fat:list",
