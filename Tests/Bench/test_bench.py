@@ -239,6 +239,7 @@ COMMANDS = {
     "redis-protocol memory": {"keys": 5_000_000, "folder": f"{ROOT}/.build"},
     "redis-protocol delete --types zset": {"types": ["zset"], "elements": 1_000_000},
     "redis-protocol jobs": {"backends": ["lmdb", "sqlite", "file"], "backlog": 10_000},
+    "redis-protocol large --backends lmdb": {"backends": ["lmdb"], "keys": 100_000},
     "speed": {"rounds": 5, "keys": 100_000, "backend": "lmdb", "baseline": None, "systems": None},
     "speed --baseline /bin/sh --loads put --systems baseline --seconds 0.5": {"loads": ["put"], "seconds": 0.5},
     "../System/Nemesis/availability r.json --etcd-kills 0 --backend mixed": {"json": "r.json", "kills": 100},

@@ -12,6 +12,7 @@ import json
 
 import machine
 import options
+import redis_large
 import redis_ratios
 import redis_scale
 
@@ -35,6 +36,8 @@ def add_options(parser):
     options.some_of(delete, "--types", redis_scale.COLLECTIONS)
     jobs = add_mode("jobs", "many jobs through one queue", redis_scale.measure_jobs, jobs=1_000_000, backlog=10_000)
     options.some_of(jobs, "--backends", options.BACKENDS)
+    large = add_mode("large", "one MULTI and one DEL of many keys", redis_large.measure, keys=100_000)
+    options.some_of(large, "--backends", options.BACKENDS)
 
 
 def measure(given, folder):

@@ -1,6 +1,7 @@
 """Databases and collections that are too large for one transaction."""
 
 import differential
+import test_large
 from harness.waiting import eventually
 from support import TINY_PAGES, Case, count_records, reference
 
@@ -35,11 +36,11 @@ class SizeTests(Case):
         removals = ("LTRIM list 10 20", "ZREMRANGEBYRANK zset 5 -5", "SPOP set 6000", "XTRIM stream MAXLEN 3")
         self.check(self.start(environment=TINY_PAGES), [*collections(), *map(str.split, removals)])
 
-    def test_a_result_with_too_many_pages_changes_nothing(self):
-        cluster = self.start(environment=TINY_PAGES)
-        redis = self.connect(cluster.redis())
-        redis.pipeline([*collections(), ["SET", "result", "old"]])
-        pages = count_records(cluster, "!p/")
-        for command in ("SUNIONSTORE result set", "ZUNIONSTORE result 1 zset", "COPY list result REPLACE"):
-            self.assert_error(redis.call(*command.split()), "ERR", "nothing was changed")
-        self.assertEqual([redis.call("GET", "result"), count_records(cluster, "!p/")], [b"old", pages])
+    def test_results_with_more_pages_than_a_transaction_may_write(self):
+        stores = ("SUNIONSTORE a set", "ZUNIONSTORE b 1 zset", "COPY list c REPLACE")
+        self.check(self.start(environment=TINY_PAGES), [*collections(), *map(str.split, stores)])
+
+
+class FailoverTests(test_large.FailoverTests):
+    keys = 250_000
+    jobs = 50_000
