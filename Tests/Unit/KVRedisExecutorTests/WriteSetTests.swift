@@ -5,7 +5,7 @@ import Testing
 @testable import KVRedisCommands
 @testable import KVRedisExecutor
 
-/// One transaction holds 8 records here, and a step 4, so a command with 12 keys needs a write set.
+/// One transaction holds 10 records here, and a step 4, so a command with 12 keys needs a write set.
 @Suite struct WriteSetTests {
     /// Marking, four with comparisons, staging, the commit, and three steps.
     private static let transactions = 1...10
@@ -21,7 +21,7 @@ import Testing
     private let existing = "EXISTS " + keys.joined(separator: " ")
 
     init() {
-        (partition.limits.writtenRecords, partition.largeCommits.stepRecords) = (8, 4)
+        (partition.limits.writtenRecords, partition.largeCommits.stepRecords) = (10, 4)
         partition.acceptsReclaimNotes = true
         partition.failOver()
         (listener, other) = (partition.addListener(), partition.addListener())
@@ -72,13 +72,14 @@ import Testing
 
     @Test func belowLevel9TheLimitsOfOneTransactionApply() {
         partition.level = 8
-        #expect(listener.run(command)?.hasPrefix("-ERR the command writes more than 8 records") == true)
+        #expect(listener.run(command)?.hasPrefix("-ERR the command writes more than 10 records") == true)
         #expect(listener.run(existing) == ":0")
     }
 
     @Test func aCommandBeyondTheLargeLimitChangesNothing() {
         partition.largeCommits.records = 11
         partition.failOver()
+        partition.run()
         #expect(
             listener.run(command.replacing("NX", with: ""))?.hasPrefix("-ERR the command writes more than 11 ") == true)
         #expect(partition.stored("0/k") == [])
@@ -250,10 +251,10 @@ import Testing
     // MARK: Waiting
 
     @Test func clientsWaitBeyondTheirTimeoutWhileItMakesProgress() {
-        var next = partition.now
+        var (next, count) = (partition.now, 0)
         partition.intercept = { [partition] _ in
-            guard partition.now >= next else { return .refused(.overloaded) }
-            next = partition.now + FakeListener.timeout
+            guard partition.now >= next || count >= Self.transactions.count else { return .refused(.overloaded) }
+            (next, count) = (partition.now + FakeListener.timeout, count + 1)
             return nil
         }
         let result = start(afterwards: { [listener.start("INCR small"), other.start("INCR k10")] })
