@@ -30,7 +30,10 @@ def rows(given, folder):
 
 def run(cluster, commands, expected):
     """Only the last command is timed."""
-    with resp.Connection(cluster.redis(cluster.leader()), 600) as redis, concurrent.futures.ThreadPoolExecutor() as pool:
+    with (
+        resp.Connection(cluster.redis(cluster.leader()), 600) as redis,
+        concurrent.futures.ThreadPoolExecutor() as pool,
+    ):
         redis.pipeline(commands[:-1])
         request, peak = resp.encode(commands[-1]), 0
         began = time.perf_counter()

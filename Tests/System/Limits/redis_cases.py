@@ -385,7 +385,11 @@ SCRIPTING = {
 
 PATTERNS = "PSUBSCRIBE {*vvvvvvvx#}*patterns"
 SESSIONS = {
-    "multi": (multi("queued", "INCR counter"), multi("staged_keys", "SET out #"), "! " + multi("too_many_queued", "PING")),
+    "multi": (
+        multi("queued", "INCR counter"),
+        multi("staged_keys", "SET out #"),
+        "! " + multi("too_many_queued", "PING"),
+    ),
     "exec": (
         multi("written_values", "SET out# $value"),
         multi("read_values", "SET out# $value"),
@@ -456,5 +460,17 @@ def complete(name, row):
     return requests
 
 
-FAMILIES = (TRIVIAL, STRINGS | HYPERLOGLOGS, KEYS, HASHES, LISTS, SETS, SORTED_SETS, STREAMS, SCRIPTING, SESSIONS, DATABASES)
+FAMILIES = (
+    TRIVIAL,
+    STRINGS | HYPERLOGLOGS,
+    KEYS,
+    HASHES,
+    LISTS,
+    SETS,
+    SORTED_SETS,
+    STREAMS,
+    SCRIPTING,
+    SESSIONS,
+    DATABASES,
+)
 CASES = {name: complete(name, row) for family in FAMILIES for name, row in family.items()}

@@ -40,6 +40,7 @@ final class FakeListener: ClientHost {
     var level = ClusterLevel.newest
     private(set) var client: DatabaseClient!
     private(set) var batches: [Batch] = []
+    private(set) var polls = 0
     private(set) var timeouts: [UInt64] = []
     private unowned let partition: FakePartition
     private var replies: [() -> Void] = []
@@ -110,6 +111,7 @@ final class FakeListener: ClientHost {
             timeouts.append(timeout)
             fate = nextFates.isEmpty ? self.fate : nextFates.removeFirst()
         }
+        if case .poll = try? ListenerMessage(decoding: message).body { polls += 1 }
         let finish: (ApplicationReply) -> Void = { [weak self] reply in self?.replies.append { completion(reply) } }
         switch fate {
         case .delivered: partition.application.receive(message, isLocal: false, reply: finish)

@@ -288,6 +288,15 @@ import Testing
         #expect(result.text == (level == 9 ? ":1" : "uncertain"))
     }
 
+    @Test func listenersKeepTheirLeaderDuringALongRequest() {
+        partition.run(for: 1_000)
+        partition.isWorkerStalled = true
+        listener.start("KEYS *")
+        let polls = other.polls
+        partition.run(for: 4_000) { other.client.listeners.isEmpty }
+        #expect(other.client.listeners.count == 2 && other.polls > polls + 4)
+    }
+
     @Test func aLeaderThatFailsWhileCommittingDoesNotMakeTheCommandSuspect() {
         var count = 0
         partition.intercept = { _ in

@@ -165,7 +165,9 @@ package final class DatabaseClient {
                 onPoll()
             }
             guard case .response(let bytes) = reply, let news = try? PollReply(decoding: bytes) else {
-                (nextPoll, listeners) = (courier.host.now + Self.pollPause, [])
+                nextPoll = courier.host.now + Self.pollPause
+                // This rejection comes from a leader that is busy with a long request.
+                if reply != .refused(.overloaded) { listeners = [] }
                 return
             }
             (nextPoll, listeners) = (0, news.listeners)

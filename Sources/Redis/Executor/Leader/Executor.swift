@@ -38,8 +38,7 @@ final class Executor {
     /// What a probe is told, and until when.
     private var activity: (kind: Activity, until: UInt64) = (.ordinary, 0)
     private var cancelOffloaded: (() -> Void)?
-    /// Messages that arrived while the worker thread was busy.
-    private var deferred: [() -> Void] = []
+    private var deferred: DeferredMessages = DeferredMessages()
     private var reclaiming = ReclaimSchedule()
     private var restores = RestoreWatch()
     /// Since when the replica may lack committed keys; `nil` once a barrier has shown that it has all.
@@ -64,14 +63,16 @@ final class Executor {
         if isStopped { return reply(.refused(.notLeader(leader: nil))) }
         if !message.cancelledWaiters.isEmpty {
             let waiters = message.cancelledWaiters.map { WaitList.ID(sender: message.sender, number: $0) }
-            if state == .offloaded { deferred.append { [self] in cancel(waiters) } } else { cancel(waiters) }
+            if state == .offloaded { deferred.add { [self] in cancel(waiters) } } else { cancel(waiters) }
         }
         switch message.body {
         case .poll(let poll):
             guard state != .offloaded else {
                 var bare = message
                 bare.cancelledWaiters = []
-                return deferred.append { [self] in receive(bare, isLocal: isLocal, reply: reply) }
+                return deferred.addPoll(now: host.now, reply: reply) { [self] in
+                    receive(bare, isLocal: isLocal, reply: $0)
+                }
             }
             environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
         case .batch(let batch):
@@ -92,6 +93,7 @@ final class Executor {
     }
 
     func advance() {
+        deferred.rejectOverduePolls(now: host.now)
         guard state != .offloaded, !isStopped else { return }
         if host.now >= nextTick { tick() }
         environment.listeners.answerPolls(now: host.now)
@@ -142,11 +144,7 @@ final class Executor {
         environment.listeners.wake(environment.waitList.cancel(waiters, now: host.now))
     }
 
-    private func resumeDeferred() {
-        let messages = deferred
-        deferred = []
-        for receive in messages { receive() }
-    }
+    private func resumeDeferred() { for deliver in deferred.removeAll() { deliver() } }
 
     // MARK: Group commits
 
