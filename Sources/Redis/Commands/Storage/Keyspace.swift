@@ -104,8 +104,8 @@ package final class Keyspace {
     package func checkLength(_ length: Int) throws {
         guard length > records.limits.valueBytes else { return }
         let text =
-            "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_value_bytes"
-            + (records.limits.valueBytes < CommandLimits.maximumValueBytes ? ")" : ", up to this size for Redis)")
+            "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_redis_value_bytes"
+            + (records.limits.valueBytes < CommandLimits.maximumValueBytes ? " or max_value_bytes)" : ")")
         // Redis rejects such a length too, and continues the transaction.
         if length > CommandLimits.redisStringBytes { throw CommandError(text) }
         throw CommandAbort.tooLarge(text)

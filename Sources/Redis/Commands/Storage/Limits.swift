@@ -16,7 +16,7 @@ package struct CommandLimits: Hashable, Sendable {
     /// A transaction must hold a value and the reply that returns it.
     package static let maximumValueBytes: Int = transactionBytes / 2
 
-    /// The longest string or collection element: the node's `max_value_bytes`, but at most `maximumValueBytes`.
+    /// The longest string or collection element: `max_redis_value_bytes`, but at most `maximumValueBytes`.
     package var valueBytes = 1 << 20
     /// The size at which a collection's head or page is split. Not part of the stored format.
     package var pageBytes = 2 << 10

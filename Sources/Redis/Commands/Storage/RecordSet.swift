@@ -190,7 +190,7 @@ package final class RecordSet {
         // A restore writes records over HTTP, so each must be within that limit with its header.
         if let length = value?.bytes.count, length > max(limits.valueBytes, 64 << 10) {
             throw CommandAbort.tooLarge(
-                "the value needs \(length) bytes with its header; the limit is \(limits.valueBytes) (limits.max_value_bytes)"
+                "the value needs \(length) bytes with its header; the limit is \(limits.valueBytes) (limits.max_redis_value_bytes)"
             )
         }
         if isFrozen?(key) == true { throw CommandAbort.frozen }
