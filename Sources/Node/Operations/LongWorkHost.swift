@@ -5,6 +5,10 @@ package protocol LongWorkHost: ApplicationHost {
     func holdExpiry(of prefix: [UInt8])
     func releaseExpiry(of prefix: [UInt8])
 
+    /// The keys with this leading hash tag, including its braces, that have expired under this node's leadership since
+    /// the last call. They are kept for a few seconds.
+    func takeExpirations(tagged tag: [UInt8]) -> [Expiration]
+
     /// Whether a full disk accepts a transaction that stores only `ReclaimNote`s.
     var acceptsReclaimNotes: Bool { get }
 

@@ -116,8 +116,7 @@ extension Leadership {
         } else {
             waiters.park(waiting, on: key)
             guard !isLocked(key), !proposals.isInFlight(key) else { return true }
-            // The tombstone keeps the expiry, which tells watchers why the value is gone.
-            propose(key, value: nil, expiresAt: current.expiresAt, of: &replica, in: &turn)
+            proposeExpiry(of: key, at: current.expiresAt, of: &replica, in: &turn)
         }
         return true
     }

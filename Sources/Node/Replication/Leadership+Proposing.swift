@@ -18,6 +18,15 @@ extension Leadership {
         sendOut(key, record, origin, of: &replica, in: &turn)
     }
 
+    /// Replaces an expired record. The tombstone keeps the expiry, which tells watchers why the value is gone.
+    mutating func proposeExpiry(
+        of key: Key, at expiresAt: UInt64, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+    ) {
+        expirations[proposals.next] = Expiration(
+            key: key, expiresAt: expiresAt, value: turn.store.record(of: key).value?.value)
+        propose(key, value: nil, expiresAt: expiresAt, of: &replica, in: &turn)
+    }
+
     /// Lets all members store a record that is among the proposals.
     mutating func sendOut(
         _ key: Key, _ record: Record, _ origin: RecentRecords.Origin, of replica: inout Replica,
@@ -49,6 +58,9 @@ extension Leadership {
         let flight = proposals[sequence]
         let version = Version(ballot: ballot, sequence: sequence)
         proposals.choose(sequence)
+        if !expirations.isEmpty, let expiration = expirations.removeValue(forKey: sequence) {
+            turn.output.expirations.append(expiration)
+        }
         if log == nil {
             proposals.dropRecord(sequence)
         } else if tellOfChosen() {

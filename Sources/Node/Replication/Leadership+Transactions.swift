@@ -73,7 +73,7 @@ extension Leadership {
         let room = max((replica.settings.maximumWaiting / 2 - waiters.count - proposals.unchosen) / 2, 1)
         let idle = expired.filter { !isLocked($0.key) && !proposals.isInFlight($0.key) }.prefix(room)
         waiters.park(waiting, on: (idle.last ?? expired[expired.count - 1]).key)
-        for (key, record) in idle { propose(key, value: nil, expiresAt: record.expiresAt, of: &replica, in: &turn) }
+        for (key, record) in idle { proposeExpiry(of: key, at: record.expiresAt, of: &replica, in: &turn) }
     }
 
     private mutating func decide(

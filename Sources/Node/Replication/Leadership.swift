@@ -16,6 +16,8 @@ struct Leadership: Sendable {
     var succession: (round: UInt64, at: UInt64)?
 
     var proposals = Proposals()
+    /// The expired records whose tombstones are not committed yet, by sequence number. They affect no decision.
+    var expirations: [UInt64: Expiration] = [:]
     var waiters = WaitingOperations()
     var reservation = KeyReservation()
     var confirmation: Confirmation

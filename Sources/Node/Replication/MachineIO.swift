@@ -87,6 +87,8 @@ public struct Output: Sendable {
     public var afterPersist: [Outgoing] = []
     /// Answers to clients, to be given at once.
     public var replies: [Reply] = []
+    /// The expired records whose tombstones were committed in this step.
+    package var expirations: [Expiration] = []
     /// The length of the large values in `replies`.
     var readBytes = 0
     static let maximumReadBytes = 128 << 20
@@ -114,6 +116,7 @@ public struct Output: Sendable {
         if !now.isEmpty { now.removeAll(keepingCapacity: true) }
         if !afterPersist.isEmpty { afterPersist.removeAll(keepingCapacity: true) }
         if !replies.isEmpty { replies.removeAll(keepingCapacity: true) }
+        if !expirations.isEmpty { expirations = [] }
         readBytes = 0
         statusChanged = false
         hasNews = false

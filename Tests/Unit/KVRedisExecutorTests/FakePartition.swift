@@ -41,6 +41,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     private(set) var application: RedisApplication!
     private(set) var listeners: [FakeListener] = []
     private var operations: [(operation: Operation, completion: (Outcome) -> Void)] = []
+    private var expirations: [Expiration] = []
     private var sequence: UInt64 = 0
 
     init() { elect() }
@@ -89,6 +90,15 @@ final class FakePartition: LongWorkHost, PartitionReader {
         records[key] = Record(key: key, version: version, value: value, expiresAt: expiresAt)
     }
 
+    /// Deletes those of the records that have expired, as the leader does when it reads them.
+    func expire(_ keys: some Sequence<Key>, at wall: UInt64) {
+        for key in keys {
+            guard let record = records[key], (1...wall).contains(record.expiresAt) else { continue }
+            expirations.append(Expiration(key: key, expiresAt: record.expiresAt, value: record.value))
+            records[key] = nil
+        }
+    }
+
     @discardableResult
     func perform(_ operation: Operation) -> Outcome {
         guard case .transaction(let transaction) = operation else {
@@ -102,7 +112,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
         hiddenKeys.subtract(transaction.tests.map(\.key))
         for key in transaction.keys where volatileKeys.contains(key) { store([49], at: key) }
         let wall = heldWall ?? wall
-        for key in transaction.keys where (1...wall).contains(records[key]?.expiresAt ?? 0) { records[key] = nil }
+        expire(transaction.tests.map(\.key), at: wall)
         guard transaction.tests.allSatisfy({ $0.holds(for: records[$0.key]) }) else { return .transacted(false, []) }
         for case .put(let key, let value, let expiry, _) in transaction.then {
             store(value, at: key, expiresAt: expiry)
@@ -135,6 +145,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
 
     func holdExpiry(of prefix: [UInt8]) { heldWall = wall }
     func releaseExpiry(of prefix: [UInt8]) { heldWall = nil }
+    func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { exchange(&expirations, with: []) }
 
     func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
         -> () -> Void

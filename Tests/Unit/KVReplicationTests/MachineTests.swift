@@ -185,6 +185,25 @@ import Testing
         #expect(script.ask(.get(x)) == .absent)
     }
 
+    @Test func anExpiryIsReportedOnceItsTombstoneIsCommitted() {
+        let (script, long) = (Script(), Key(unchecked: Array(repeating: 107, count: 400)))
+        script.elect()
+        let (expiresAt, value) = (script.wall + 10, [UInt8](repeating: 1, count: 5_000))
+        for key in [x, long] { script.ask(.put(key, value: value, expiresAt: expiresAt, .none)) }
+        script.wall += 20
+        script.loses = { if case .accepted = $0.outgoing.message { $0.from != NodeID(1) } else { false } }
+        _ = script.ask(.get(x), at: NodeID(1))
+        script.settle()
+        #expect(script.expirations == [])
+        script.loses = { _ in false }
+        script.run(milliseconds: 600)
+        script.ask(
+            .transaction(Transaction(tests: [.init(x, .absent), .init(long, .absent)], then: [], otherwise: [])))
+        #expect(script.expirations.map(\.key) == [x, long])
+        #expect(script.expirations.map(\.expiresAt) == [expiresAt, expiresAt])
+        #expect(script.expirations.map(\.value) == [[], value])
+    }
+
     @Test func aFailedConditionOnAnExpiredValueDeletesItToo() {
         let script = Script()
         script.elect()

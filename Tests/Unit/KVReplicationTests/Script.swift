@@ -13,6 +13,7 @@ final class Script {
     var stores: [NodeID: SimulatedStore] = [:]
     var bag: [Parcel] = []
     var answers: [UInt64: Outcome] = [:]
+    private(set) var expirations: [Expiration] = []
     var now: UInt64 = 1_000
     var wall: UInt64 = 1_000_000
     /// Parcels that are lost.
@@ -71,6 +72,7 @@ final class Script {
         } else {
             for outgoing in output.afterPersist { bag.append(Parcel(from: node, outgoing: outgoing)) }
         }
+        expirations += output.expirations
         for reply in output.replies { answers[reply.id] = reply.outcome }
     }
 

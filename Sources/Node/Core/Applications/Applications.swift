@@ -43,6 +43,7 @@ final class Applications {
     }
 
     func advance() {
+        replicas.expirations.sweep(now: context.now)
         guard !running.isEmpty else { return }
         stop { !$0.isCurrent }
         for entry in running {

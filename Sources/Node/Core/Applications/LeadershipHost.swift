@@ -81,6 +81,8 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
     func holdExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wall) }
     func releaseExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }
 
+    func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { replicas.expirations.take(tag) }
+
     func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
         -> () -> Void
     {

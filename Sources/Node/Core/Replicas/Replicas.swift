@@ -24,6 +24,7 @@ final class Replicas {
 
     let traces = WriteTraces()
     let expiries = ExpiryQueue()
+    let expirations: ExpirationLog = ExpirationLog()
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
@@ -216,6 +217,10 @@ final class Replicas {
             }
         }
         if output.hasNews { observers.changes(partition) }
+        // Before the replies, so that an application knows of the keys that its transaction has expired.
+        if !output.expirations.isEmpty, context.settings.makeApplication != nil {
+            for expiration in output.expirations { expirations.add(expiration, now: context.now) }
+        }
         for reply in output.replies { observers.reply(reply.id, reply.outcome) }
         if output.statusChanged { observers.status(replica) }
     }

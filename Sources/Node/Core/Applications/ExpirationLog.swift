@@ -1,0 +1,34 @@
+import KVProtocols
+import KVReplication
+
+/// Keeps the expirations of keys with a leading hash tag until an application takes them. It may start a moment after
+/// its leadership. Times are monotonic milliseconds.
+final class ExpirationLog {
+    static let retention: UInt64 = 5_000
+
+    private var tags: [[UInt8]: (since: UInt64, expirations: [Expiration])] = [:]
+    private var bytes: Int = 0
+    private var nextSweep: UInt64 = 0
+
+    func add(_ expiration: Expiration, now: UInt64) {
+        let key: [UInt8] = expiration.key.bytes
+        guard bytes < Expiration.maximumBytes, key.first == UInt8(ascii: "{"),
+            let end = key.firstIndex(of: UInt8(ascii: "}"))
+        else { return }
+        tags[Array(key[...end]), default: (now, [])].expirations.append(expiration)
+        bytes += expiration.bytes
+    }
+
+    func take(_ tag: [UInt8]) -> [Expiration] {
+        guard !tags.isEmpty, let expirations = tags.removeValue(forKey: tag)?.expirations else { return [] }
+        for expiration in expirations { bytes -= expiration.bytes }
+        return expirations
+    }
+
+    /// Drops the tags that no application has asked for.
+    func sweep(now: UInt64) {
+        guard !tags.isEmpty, now >= nextSweep else { return }
+        nextSweep = now + Self.retention / 5
+        for tag in tags.compactMap({ now >= $1.since + Self.retention ? $0 : nil }) { _ = take(tag) }
+    }
+}
