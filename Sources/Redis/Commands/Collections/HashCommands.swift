@@ -31,7 +31,7 @@ enum HashCommands {
         for index in stride(from: 2, to: arguments.count, by: 2) {
             try set(arguments[index], to: arguments[index + 1], in: hash, context)
         }
-        try hash.save()
+        try hash.save(event: "hset")
         return hash.count - before
     }
 
@@ -45,14 +45,14 @@ enum HashCommands {
         let hash = try TreeCollection.openOrCreate(arguments[1], as: .hash, context)
         guard try !hash.tree().contains(arguments[2]) else { return .count(0) }
         try set(arguments[2], to: arguments[3], in: hash, context)
-        try hash.save()
+        try hash.save(event: "hset")
         return .count(1)
     }
 
     private static func delete(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         guard let hash = try TreeCollection.open(arguments[1], as: .hash, context) else { return .count(0) }
         let removed = try arguments[2...].count { try hash.tree().remove($0) }
-        if removed > 0 { try hash.save() }
+        if removed > 0 { try hash.save(event: "hdel") }
         return .count(removed)
     }
 
@@ -63,7 +63,7 @@ enum HashCommands {
         let (sum, overflow) = current.addingReportingOverflow(step)
         guard !overflow else { throw CommandError("increment or decrement would overflow") }
         try set(arguments[2], to: Bytes(integer: sum), in: hash, context)
-        try hash.save()
+        try hash.save(event: "hincrby")
         return .integer(sum)
     }
 
@@ -77,7 +77,7 @@ enum HashCommands {
             arguments[3], to: current,
             invalidCurrent: CommandError("hash value is not a float"))
         try set(arguments[2], to: sum, in: hash, context)
-        try hash.save()
+        try hash.save(event: "hincrbyfloat")
         return .bulk(sum)
     }
 

@@ -25,7 +25,7 @@ enum ListCommands {
             try context.keyspace.checkLength(element.count)
             try end.push(element, onto: list.tree())
         }
-        try list.save()
+        try list.save(event: end.pushEvent)
         return .count(list.count)
     }
 
@@ -43,7 +43,7 @@ enum ListCommands {
         }
         try context.keyspace.checkLength(arguments[3].count)
         try list.tree().replaceValue(at: rank, with: arguments[3])
-        try list.save()
+        try list.save(event: "lset")
         return .ok
     }
 
@@ -58,7 +58,7 @@ enum ListCommands {
         guard let list = try TreeCollection.open(arguments[1], as: .list, context) else { return .ok }
         try list.tree().keep(ranks: ranks(start, stop, count: list.count))
         // As in Redis, trimming nothing still aborts transactions that watch the key.
-        try list.save()
+        try list.save(event: "ltrim")
         return .ok
     }
 
@@ -72,7 +72,7 @@ enum ListCommands {
         }
         try context.keyspace.checkLength(arguments[4].count)
         try tree.insert(arguments[4], at: side == "before" ? pivot : pivot + 1)
-        try list.save()
+        try list.save(event: "linsert")
         return .count(list.count)
     }
 
@@ -89,7 +89,7 @@ enum ListCommands {
             while pending.last == first - 1 { first = pending.removeLast() }
             try tree.remove(ranks: first..<last + 1)
         }
-        try list.save()
+        try list.save(event: "lrem")
         return .count(found.count)
     }
 

@@ -10,6 +10,9 @@ enum ListEnd {
         }
     }
 
+    var pushEvent: String { self == .left ? "lpush" : "rpush" }
+    var popEvent: String { self == .left ? "lpop" : "rpop" }
+
     func push(_ element: Bytes, onto list: Tree) throws { try list.insert(element, at: self == .left ? 0 : list.count) }
 
     /// Removes at most `count` elements, the outermost first.
@@ -70,7 +73,7 @@ enum ListPopCommands {
     {
         guard let list = try TreeCollection.open(key, as: .list, context) else { return nil }
         let elements = try end.pop(count, from: list.tree())
-        if count > 0 { try list.save() }
+        if count > 0 { try list.save(event: end.popEvent) }
         return elements.map(Reply.bulk)
     }
 
@@ -119,7 +122,8 @@ enum ListPopCommands {
         guard let element = try from.pop(1, from: source.tree()).first else { throw CommandError.corrupt(arguments[1]) }
         try to.push(element, onto: target.tree())
         if source !== target { try source.save() }
-        try target.save()
+        try target.save(event: to.pushEvent)
+        source.notify(from.popEvent)
         return .bulk(element)
     }
 

@@ -24,14 +24,14 @@ enum SetCommands {
     private static func add(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let set = try MemberSet(arguments[1], context)
         let added = try arguments[2...].count(where: set.insert)
-        try set.save()
+        try set.save(event: "sadd")
         return .count(added)
     }
 
     private static func remove(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let set = try MemberSet(arguments[1], context)
         let removed = try arguments[2...].count(where: set.remove)
-        try set.save()
+        try set.save(event: "srem")
         return .count(removed)
     }
 
@@ -42,8 +42,8 @@ enum SetCommands {
         let destination = try MemberSet(arguments[2], context)
         guard try source.remove(member) else { return .count(0) }
         try destination.insert(member)
-        try source.save()
-        try destination.save()
+        try source.save(event: "srem")
+        try destination.save(event: "sadd")
         return .count(1)
     }
 
@@ -52,7 +52,7 @@ enum SetCommands {
         let count = arguments.count == 3 ? try arguments[2].count(atLeast: 0, or: .notPositive) : nil
         let set = try MemberSet(arguments[1], context)
         let members = try set.pop(count ?? 1)
-        try set.save()
+        try set.save(event: "spop")
         return count == nil ? .optional(members.first) : .set(members.map(Reply.bulk))
     }
 

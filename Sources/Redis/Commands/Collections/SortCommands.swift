@@ -55,7 +55,7 @@ enum SortCommands {
             guard let destination else { return .array(values.map(Reply.optional)) }
             let list = TreeCollection(replacing: destination, as: .list, context)
             for value in values { try list.tree().append([], value ?? []) }
-            if try !values.isEmpty || context.keyspace.contains(destination, in: context.database) { try list.save() }
+            try list.saveResult(event: "sortstore")
             return .count(values.count)
         }
 

@@ -75,14 +75,14 @@ enum SortedSetCommands {
             try set.put(ScoredMember(member: element.member, score: new), replacing: old)
             if old == nil || options.countsChanges { counted += 1 }
         }
-        try set.save()
+        try set.save(event: options.increments ? "zincr" : "zadd")
         return options.increments ? result : .count(counted)
     }
 
     private static func remove(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let set = try SortedSet(arguments[1], context)
         let removed = try arguments[2...].count(where: set.remove)
-        try set.save()
+        try set.save(event: "zrem")
         return .count(removed)
     }
 

@@ -48,9 +48,9 @@ package final class CommandContext {
 
     package private(set) var pendingWait: Wait?
     package private(set) var continuation: Bytes?
-    /// Delivered once the group commit is durable.
-    package private(set) var publications: [(channel: Bytes, message: Bytes)] = []
     private var publishedBytes = 0
+    /// The number of publications when the last command started. Like the savepoint of the records, it does not nest.
+    private var earlierPublications: Int = 0
 
     package init(keyspace: Keyspace, environment: any CommandEnvironment, database: Int, version: ProtocolVersion) {
         (self.keyspace, self.environment, self.database, self.version) = (keyspace, environment, database, version)
@@ -60,6 +60,8 @@ package final class CommandContext {
     package var now: UInt64 { keyspace.records.now }
     package var limits: CommandLimits { keyspace.records.limits }
     package var budget: RequestBudget { keyspace.records.budget }
+    /// Whether PUBLISH has run.
+    package var hasPublished: Bool { publishedBytes > 0 }
 
     /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
     package func call(_ command: Command, _ arguments: [Bytes]) throws -> Reply {
@@ -68,6 +70,7 @@ package final class CommandContext {
             return CommandError("the '\(command.name)' command is not allowed here").reply
         }
         keyspace.records.beginCommand()
+        earlierPublications = keyspace.outbox.count
         try budget.spend(arguments.reduce(Work.edit) { $0 + Work.value + $1.count / 2 })
         do {
             if arguments.count > Self.manyArguments { try prefetchKeys(of: command, arguments) }
@@ -78,6 +81,7 @@ package final class CommandContext {
             return reply
         } catch let error as CommandError {
             keyspace.records.rollBackCommand()
+            keyspace.outbox.rollBack(to: earlierPublications)
             keyspace.forgetRoot()
             return error.reply
         }
@@ -113,14 +117,28 @@ package final class CommandContext {
 
     package func put(_ key: Bytes, _ entry: Entry) throws { try keyspace.put(key, entry, in: database) }
 
+    /// Stores a string, and reports that with a keyspace event.
+    func put(_ key: Bytes, _ entry: Entry, event: String) throws {
+        try put(key, entry)
+        notify(.string, event, key)
+    }
+
     @discardableResult
-    package func delete(_ key: Bytes) throws -> Bool { try keyspace.delete(key, in: database) }
+    package func delete(_ key: Bytes) throws -> Bool {
+        guard try keyspace.delete(key, in: database) else { return false }
+        notify(.generic, "del", key)
+        return true
+    }
+
+    func notify(_ eventClass: EventClasses, _ event: String, _ key: Bytes) {
+        keyspace.notify(eventClass, event, key, in: database)
+    }
 
     func publish(_ message: Bytes, to channel: Bytes) throws {
         publishedBytes += channel.count + message.count + 64
         let limit: Int = min(limits.writtenBytes, CommandLimits.transactionBytes)
         guard publishedBytes <= limit else { throw CommandAbort.overLimit("publishes more than \(limit) bytes") }
-        publications.append((channel, message))
+        keyspace.outbox.add(.message(channel: channel, message))
     }
 
     // MARK: Blocking and incremental commands

@@ -44,6 +44,7 @@ enum ExpiryCommands {
         else { return .integer(0) }
         entry.expiresAt = deadline
         try context.put(arguments[1], entry)
+        context.notify(.generic, deadline > context.now ? "expire" : "del", arguments[1])
         return .integer(1)
     }
 
@@ -56,6 +57,7 @@ enum ExpiryCommands {
         guard var entry = try context.get(arguments[1]), entry.expiresAt != 0 else { return .integer(0) }
         entry.expiresAt = 0
         try context.put(arguments[1], entry)
+        context.notify(.generic, "persist", arguments[1])
         return .integer(1)
     }
 }

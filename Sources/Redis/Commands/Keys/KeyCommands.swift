@@ -37,7 +37,9 @@ enum KeyCommands {
         guard key != target, try replacing || !context.contains(target),
             let entry = try context.keyspace.take(key, in: context.database)
         else { return false }
-        try context.put(target, entry)
+        try context.keyspace.put(target, entry, in: context.database, isAlwaysNew: true)
+        context.notify(.generic, "rename_from", key)
+        context.notify(.generic, "rename_to", target)
         return true
     }
 
@@ -48,6 +50,8 @@ enum KeyCommands {
             let entry = try context.keyspace.take(key, in: context.database)
         else { return .integer(0) }
         try context.keyspace.put(key, entry, in: database)
+        context.notify(.generic, "move_from", key)
+        context.keyspace.notify(.generic, "move_to", key, in: database)
         return .integer(1)
     }
 
@@ -66,7 +70,8 @@ enum KeyCommands {
             return .integer(0)
         }
 
-        try context.keyspace.put(target, TreePages.copy(entry, of: key, context), in: database)
+        try context.keyspace.put(target, TreePages.copy(entry, of: key, context), in: database, isAlwaysNew: true)
+        context.keyspace.notify(.generic, "copy_to", target, in: database)
         return .integer(1)
     }
 }

@@ -26,6 +26,11 @@ package final class Keyspace {
     package private(set) var storedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
     /// The root's record before this group commit, once `loadRoot` has read it.
     package private(set) var initialRoot: Bytes?
+    /// Without subscribers, keyspace events are not collected.
+    package var hasSubscribers: Bool = false
+    package var outbox: Outbox = Outbox()
+    /// Those of the root that was parsed last. Every access to a key parses a changed root.
+    private var eventClasses: EventClasses = []
     private var newTreeTasks: [ReclaimTask] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
 
@@ -55,7 +60,8 @@ package final class Keyspace {
 
     /// Replaces the key's entry. The pages of a replaced collection are reclaimed, unless the new entry has the same
     /// tree. An expired entry, or an empty collection other than a stream, deletes the key.
-    package func put(_ key: Bytes, _ entry: Entry, in database: Int) throws {
+    /// - Parameter isAlwaysNew: reports the `new` event even if the key exists, as RENAME and COPY do in Redis.
+    package func put(_ key: Bytes, _ entry: Entry, in database: Int, isAlwaysNew: Bool = false) throws {
         let (name, isCut) = try name(of: key, in: database)
         if entry.type == .string { try checkLength(entry.payload.count) }
         let isBlind: Bool = try allowsBlindWrites && records.peek(name).map { Envelope.isPresent(in: $0.bytes) } != true
@@ -64,6 +70,10 @@ package final class Keyspace {
         entry.expiryTask = entry.expiresAt
         let isEmpty = entry.count == 0 && entry.type != .string && entry.type != .stream
         let isKept = !isEmpty && (entry.expiresAt == 0 || entry.expiresAt > records.now)
+        if isBlind, reports(.expired) { try records.compareIfExpired(name) }
+        if !isEmpty, reports(.new), try isAlwaysNew || records.peek(name) == nil {
+            notify(.new, "new", key, in: database)
+        }
         try moveExpiryTask(of: name, from: old, to: isKept ? entry : nil)
         if let old, old.tree != entry.tree { try reclaim(old, at: name) }
         if !isKept { try reclaim(entry, at: name) }
@@ -154,6 +164,19 @@ package final class Keyspace {
         return KeyLayout.stored(key, in: try space(of: database))
     }
 
+    // MARK: Keyspace events
+
+    /// Call after the write that the event reports.
+    func notify(_ eventClass: EventClasses, _ name: String, _ key: Bytes, in database: Int) {
+        guard reports(eventClass) else { return }
+        budget.spendOutsideRequest(Work.value)
+        outbox.add(.event(name, key: key, database: database, channels: eventClasses.channels))
+    }
+
+    private func reports(_ eventClass: EventClasses) -> Bool {
+        hasSubscribers && eventClasses.contains(eventClass) && !eventClasses.channels.isEmpty
+    }
+
     // MARK: Reclaiming
 
     /// The entry at a stored key, if it is a readable collection.
@@ -238,6 +261,14 @@ package final class Keyspace {
         try save(root)
     }
 
+    func setEventClasses(_ classes: EventClasses) throws {
+        var root: Root = try root()
+        // Applications set them at each start, and a new root wakes all blocked clients.
+        guard root.eventClasses != classes else { return }
+        root.eventClasses = classes
+        try save(root)
+    }
+
     /// Must follow a rollback, which may have undone a change to the root.
     package func forgetRoot() { cachedRoot = nil }
 
@@ -248,6 +279,7 @@ package final class Keyspace {
             throw CommandAbort(CommandError("the record \(layout.root) is corrupt; restore it from a backup"))
         }
         cachedRoot = (root, Array(repeating: nil, count: root.spaces.count))
+        eventClasses = root.eventClasses
         return root
     }
 

@@ -42,6 +42,7 @@ package final class RecordSet {
         /// The version of the live record that was read.
         var version: Version?
         var expiresAt: UInt64 = 0
+        var hasExpired: Bool = false
         var isCompared = false
         var isWritten = false
     }
@@ -122,6 +123,23 @@ package final class RecordSet {
     /// Whether this group commit has written or deleted the record.
     package func isWritten(_ key: Key) -> Bool { indices[key].map { slots[$0].isWritten } ?? false }
 
+    /// `nil` unless this group commit has stored a value.
+    package func writtenValue(of key: Key) -> Value? {
+        indices[key].flatMap { slots[$0].isWritten ? slots[$0].value : nil }
+    }
+
+    /// Compares a record that has expired but is still stored, so that the store reports its expiry before it is
+    /// overwritten. Only for a key that is about to be written, which is what limits these comparisons.
+    func compareIfExpired(_ key: Key) throws {
+        let index: Int = try load(key)
+        guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten, isFrozen?(key) != true else {
+            return
+        }
+        slots[index].isCompared = true
+        usage.compared += 1
+        baseline.compared += 1
+    }
+
     /// Like `RecordSource.scan`, with this group commit's writes applied. The page may exceed `limit` by those.
     package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
         try budget.spend(Work.scan)
@@ -153,7 +171,7 @@ package final class RecordSet {
 
     private func slot(for record: Record?) throws -> Slot {
         guard let record, let bytes = record.value, record.expiresAt == 0 || record.expiresAt > now else {
-            return Slot()
+            return Slot(hasExpired: record?.value != nil)
         }
         usage.readBytes += bytes.count
         guard usage.readBytes - baseline.readBytes <= limits.readBytes else {

@@ -36,6 +36,12 @@ package final class RequestBudget {
         if work > nextCheck { try check() }
     }
 
+    /// For work that the client did not ask for. It shortens the group commit, but cannot make the request fail.
+    func spendOutsideRequest(_ units: Int) {
+        work += units
+        workBeforeRequest += units
+    }
+
     private func check() throws {
         guard work - workBeforeRequest <= workLimit else { throw CommandAbort.tooMuchWork }
         try source.willWork(total: work)

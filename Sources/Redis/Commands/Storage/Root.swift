@@ -3,6 +3,8 @@ struct Root: Hashable {
     var spaces = (0..<UInt64(CommandLimits.databases)).map { $0 }
     /// Changed by SCRIPT FLUSH.
     var scriptGeneration: UInt64 = 0
+    /// Stored only if it is not empty, which needs `ClusterLevel.keyspaceNotifications`.
+    var eventClasses: EventClasses = []
 
     init() {}
 
@@ -12,6 +14,9 @@ struct Root: Hashable {
         var reader = try Envelope.open(stored, as: .root)
         spaces = try reader.list { try $0.varint() }
         scriptGeneration = try reader.varint()
+        if reader.remaining > 0 {
+            eventClasses = EventClasses(rawValue: UInt16(truncatingIfNeeded: try reader.varint()))
+        }
         guard spaces.count == CommandLimits.databases else { throw MalformedBytes() }
     }
 
@@ -20,6 +25,7 @@ struct Root: Hashable {
         bytes.appendCount(spaces.count)
         for space in spaces { bytes.appendVarint(space) }
         bytes.appendVarint(scriptGeneration)
+        if !eventClasses.isEmpty { bytes.appendVarint(UInt64(eventClasses.rawValue)) }
         return bytes
     }
 }

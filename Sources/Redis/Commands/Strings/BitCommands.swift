@@ -19,7 +19,7 @@ enum BitCommands {
             try context.keyspace.checkLength(index + 1)
             entry.payload.padWithZeros(to: index + 1)
             if wasSet != (bit == 1) { entry.payload[index] ^= mask }
-            try context.put(arguments[1], entry)
+            try context.put(arguments[1], entry, event: "setbit")
         }
         return .integer(wasSet ? 1 : 0)
     }
@@ -89,7 +89,7 @@ enum BitCommands {
         if result.isEmpty {
             try context.delete(arguments[2])
         } else {
-            try context.put(arguments[2], Entry(payload: result))
+            try context.put(arguments[2], Entry(payload: result), event: "set")
         }
         return .count(result.count)
     }

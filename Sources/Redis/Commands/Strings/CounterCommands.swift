@@ -12,7 +12,7 @@ enum CounterCommands {
         let entry = try context.get(key, as: .string)
         let (sum, overflow) = (try entry?.payload.integer() ?? 0).addingReportingOverflow(increment)
         guard !overflow else { throw CommandError("increment or decrement would overflow") }
-        try context.put(key, Entry(payload: Bytes(integer: sum), expiresAt: entry?.expiresAt ?? 0))
+        try context.put(key, Entry(payload: Bytes(integer: sum), expiresAt: entry?.expiresAt ?? 0), event: "incrby")
         return .integer(sum)
     }
 
@@ -27,7 +27,7 @@ enum CounterCommands {
         try context.budget.spend(
             FloatIncrement.work(for: arguments[2]) + FloatIncrement.work(for: entry?.payload ?? []))
         let sum = try FloatIncrement.add(arguments[2], to: entry?.payload)
-        try context.put(arguments[1], Entry(payload: sum, expiresAt: entry?.expiresAt ?? 0))
+        try context.put(arguments[1], Entry(payload: sum, expiresAt: entry?.expiresAt ?? 0), event: "incrbyfloat")
         return .bulk(sum)
     }
 }

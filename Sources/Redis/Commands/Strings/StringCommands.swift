@@ -26,20 +26,26 @@ enum StringCommands {
         let previous = options.returnsPrevious ? Reply.optional(try context.get(key, as: .string)?.payload) : nil
         if let mustExist = options.mustExist, try context.contains(key) != mustExist { return previous ?? .null }
         if case .keep = options.expiry { entry.expiresAt = try context.expiry(of: key) ?? 0 }
-        try context.put(key, entry)
+        try context.put(key, entry, event: "set")
+        if case .change = options.expiry {
+            context.notify(.generic, "expire", key)
+            // Redis stores such a key until it notices the expiry.
+            if entry.expiresAt <= context.now { context.notify(.expired, "expired", key) }
+        }
         return previous ?? .ok
     }
 
     private static func set(_ arguments: [Bytes], expiring form: ExpiryForm, _ context: CommandContext) throws -> Reply
     {
         let deadline = try form.deadline(positive: arguments[2], of: arguments, now: context.now)
-        try context.put(arguments[1], Entry(payload: arguments[3], expiresAt: deadline))
+        try context.put(arguments[1], Entry(payload: arguments[3], expiresAt: deadline), event: "set")
+        context.notify(.generic, "expire", arguments[1])
         return .ok
     }
 
     private static func getAndSet(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let previous = try context.get(arguments[1], as: .string)
-        try context.put(arguments[1], Entry(payload: arguments[2]))
+        try context.put(arguments[1], Entry(payload: arguments[2]), event: "set")
         return .optional(previous?.payload)
     }
 
@@ -60,6 +66,11 @@ enum StringCommands {
         case .keep, nil: break
         }
         if entry.expiresAt != previous { try context.put(arguments[1], entry) }
+        if case .change = options.expiry {
+            context.notify(.generic, entry.expiresAt > context.now ? "expire" : "del", arguments[1])
+        } else if entry.expiresAt != previous {
+            context.notify(.generic, "persist", arguments[1])
+        }
         return .bulk(entry.payload)
     }
 
@@ -77,7 +88,7 @@ enum StringCommands {
 
     private static func setMany(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         for index in try keyPositions(in: arguments) {
-            try context.put(arguments[index], Entry(payload: arguments[index + 1]))
+            try context.put(arguments[index], Entry(payload: arguments[index + 1]), event: "set")
         }
         return .ok
     }

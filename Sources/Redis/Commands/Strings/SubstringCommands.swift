@@ -22,7 +22,7 @@ enum SubstringCommands {
         var entry = try context.get(arguments[1], as: .string) ?? Entry(payload: [])
         try context.keyspace.checkLength(entry.payload.count + arguments[2].count)
         entry.payload += arguments[2]
-        try context.put(arguments[1], entry)
+        try context.put(arguments[1], entry, event: "append")
         return .count(entry.payload.count)
     }
 
@@ -42,7 +42,7 @@ enum SubstringCommands {
         try context.keyspace.checkLength(end)
         entry.payload.padWithZeros(to: end)
         entry.payload.replaceSubrange(offset..<end, with: patch)
-        try context.put(arguments[1], entry)
+        try context.put(arguments[1], entry, event: "setrange")
         return .count(entry.payload.count)
     }
 }

@@ -27,6 +27,7 @@ final class Executor {
     private let largeLimits: LargeCommitLimits
     private let environment: Environment
     private let writeSets: WriteSetDriver
+    private let notifier: Notifier
     private var random: SplitMix64
     private var state = State.idle
     private var queue = BatchQueue()
@@ -54,6 +55,7 @@ final class Executor {
         (self.host, self.layout, limits, random) = (host, layout, settings.limits, SplitMix64(seed: seed))
         environment = Environment(seed: random.next(), makeEngine: settings.makeEngine)
         (largeLimits, writeSets) = (settings.largeCommits, WriteSetDriver(layout: layout))
+        notifier = Notifier(layout: layout, listeners: environment.listeners, now: host.now)
         incompleteSince = host.now
         writesExpectedUntil = host.now + Self.writeMemory
         longWorkHost = host as? any LongWorkHost
@@ -93,9 +95,12 @@ final class Executor {
     }
 
     func advance() {
+        collectExpirations()
         deferred.rejectOverduePolls(now: host.now)
         guard state != .offloaded, !isStopped else { return }
         if host.now >= nextTick { tick() }
+        if running == nil { notifier.publishExpirations(now: host.now) }
+        notifier.deliver()
         environment.listeners.answerPolls(now: host.now)
         while state == .idle, !isStopped, host.now >= pausedUntil {
             if writeSets.isDue(now: host.now) {
@@ -137,6 +142,10 @@ final class Executor {
             isBarrierPending = false
             if outcome == .passed, incompleteSince == since { incompleteSince = nil }
         }
+    }
+
+    private func collectExpirations() {
+        if let expired = longWorkHost?.takeExpirations(tagged: layout.prefix) { notifier.note(expired) }
     }
 
     private func cancel(_ waiters: [WaitList.ID]) {
@@ -256,7 +265,9 @@ final class Executor {
         if case .transacted(true, _) = outcome {
             // Reads are answered after the writes of the same group commit are durable, and ordered before them.
             for (pending, reply) in zip(ran, group.replies) { pending.reply(reply) }
-            environment.listeners.publish(group.publications)
+            collectExpirations()
+            notifier.publishResults(of: group.keyspace, now: host.now)
+            notifier.deliver()
             return wake(group.readiness)
         }
         // The waiters that this attempt took out of line may not come back.
@@ -338,13 +349,15 @@ final class Executor {
 
     private func checkForRestore() {
         let source = WatchedSource(LeaderSource(host.reader, scans: .rejected))
-        var root: Result<Version?, any Error> = .success(nil)
+        var root: Result<Record?, any Error> = .success(nil)
         let read: () -> Transaction? = { [key = layout.root] in
-            root = Result { try source.read([key]).first??.version }
+            root = Result { try source.read([key]).first ?? nil }
             return nil
         }
         let finish: () -> Void = { [self] in
-            if restores.hasChanged(root, now: host.now) { restart() }
+            guard restores.hasChanged(root.map { $0?.version }, now: host.now) else { return }
+            notifier.root = (try? root.get())?.value
+            restart()
         }
         if host.areReadsSlow { return offload(source, read) { _ in finish() } }
         _ = read()

@@ -33,6 +33,7 @@ final class GroupCommit {
         (self.batches, self.keyspace, self.source) = (batches, keyspace, source)
         runner = RequestRunner(keyspace: keyspace, environment: environment, now: now)
         keyspace.reclaimsImmediately = batches.contains { $0.batch.mode == .deletes }
+        keyspace.hasSubscribers = environment.listeners.hasSubscriptions
     }
 
     /// Whether it repeats a batch after a conflict. Such a batch runs alone.
@@ -41,7 +42,6 @@ final class GroupCommit {
     var isHeavy: Bool {
         keyspace.records.namedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
     }
-    var publications: [(channel: Bytes, message: Bytes)] { runner.publications }
     var changedTargets: [WaitList.Target] { runner.targets }
 
     /// Loads the records that the commands name, to save the worker thread a round trip for each.

@@ -42,6 +42,9 @@ final class Listeners {
 
     var isEmpty: Bool { sessions.isEmpty }
     var subscriptions: [[Topic: Int]] { sessions.map(\.topics) }
+    var hasSubscriptions: Bool { sessions.contains { !$0.topics.isEmpty } }
+    /// Whether a listener has more events waiting than its next two polls can return.
+    var isCongested: Bool { sessions.contains { $0.eventBytes > 2 * Self.replyBytes } }
 
     /// The ID of the sender's session, which is started if necessary.
     @discardableResult

@@ -12,7 +12,6 @@ struct RequestRunner {
     let environment: Environment
     /// Monotonic milliseconds.
     let now: UInt64
-    private(set) var publications: [(channel: Bytes, message: Bytes)] = []
     /// The keys whose line of waiters has changed.
     private(set) var targets: [WaitList.Target] = []
 
@@ -30,14 +29,14 @@ struct RequestRunner {
             keyspace: keyspace, environment: environment, database: request.database, version: request.version)
         context.mayWrite = request.isWritePermitted && batch.mode != .reads
         context.encodesReplies = true
+        let earlierPublications: Int = keyspace.outbox.count
         let failure: CommandError
         do {
             let response = try respond(to: request, from: sender, in: batch, context)
             let garbage = try UnrecordedGarbage(replacingTasksOf: keyspace)
-            let hasEffect = records.hasUnitWritten || !context.publications.isEmpty
+            let hasEffect = records.hasUnitWritten || context.hasPublished
             try check(response, hasEffect: hasEffect, mode: batch.mode)
             keyspace.unrecordedGarbage.add(garbage)
-            publications += context.publications
             return (response, hasEffect)
         } catch let abort as CommandAbort {
             failure = abort == memory.map(CommandAbort.tooMuchMemory) ? .suspected : abort.error
@@ -48,6 +47,7 @@ struct RequestRunner {
             failure = CommandError("a stored record is corrupt; delete the key or restore it from a backup")
         }
         records.rollBackUnit()
+        keyspace.outbox.rollBack(to: earlierPublications)
         keyspace.forgetRoot()
         return (.reply(failure.reply.encoded(as: request.version)), false)
     }
@@ -79,6 +79,7 @@ struct RequestRunner {
                 try keys.map { try keyspace.records.version(of: keyspace.storedKey($0, in: request.database)) })
         case .subscribe(let changes):
             environment.listeners.subscribe(sender, changes, batch: batch.number, now: now)
+            keyspace.hasSubscribers = environment.listeners.hasSubscriptions
             return .reply([])
         }
     }

@@ -11,11 +11,10 @@ final class MemberSet {
 
     /// Replaces the key's value and expiry, whatever its type.
     /// - Parameter members: distinct and in byte order.
-    static func store(_ members: [Bytes], at key: Bytes, _ context: CommandContext) throws {
-        guard try !members.isEmpty || context.keyspace.contains(key, in: context.database) else { return }
+    static func store(_ members: [Bytes], at key: Bytes, event: String, _ context: CommandContext) throws {
         let collection = TreeCollection(replacing: key, as: .set, context)
         for member in members { try collection.tree().append(member) }
-        try collection.save()
+        try collection.saveResult(event: event)
     }
 
     private var tree: Tree { collection.tree() }
@@ -79,7 +78,7 @@ final class MemberSet {
     }
 
     /// Writes nothing if nothing changed, so that transactions that watch the key are not aborted.
-    func save() throws {
-        if isChanged { try collection.save() }
+    func save(event: String) throws {
+        if isChanged { try collection.save(event: event) }
     }
 }

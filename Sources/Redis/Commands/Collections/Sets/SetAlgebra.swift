@@ -15,7 +15,7 @@ enum SetAlgebra {
             },
             Command(name + "store", -3, [.write, .long], keys: .all) { arguments, context in
                 let members = try operation(arguments[2...], context)
-                try MemberSet.store(members, at: arguments[1], context)
+                try MemberSet.store(members, at: arguments[1], event: name + "store", context)
                 return .count(members.count)
             },
         ]

@@ -26,11 +26,10 @@ final class SortedSet {
 
     /// Replaces the key's value and expiry, whatever its type.
     /// - Parameter elements: with distinct members, in any order.
-    static func store(_ elements: [ScoredMember], at key: Bytes, _ context: CommandContext) throws {
-        guard try !elements.isEmpty || context.keyspace.contains(key, in: context.database) else { return }
+    static func store(_ elements: [ScoredMember], at key: Bytes, event: String, _ context: CommandContext) throws {
         let set = SortedSet(key, TreeCollection(replacing: key, as: .zset, context), context)
         try set.fill(with: elements)
-        try set.collection.save()
+        try set.collection.saveResult(event: event)
     }
 
     // MARK: Reading
@@ -124,8 +123,8 @@ final class SortedSet {
     }
 
     /// Writes nothing if nothing changed, so that transactions that watch the key are not aborted.
-    func save() throws {
-        if isChanged { try collection.save() }
+    func save(event: String) throws {
+        if isChanged { try collection.save(event: event) }
     }
 
     // MARK: The trees

@@ -211,7 +211,7 @@ enum SortedSetAlgebra {
                 arguments, context in
                 var query = try Query(arguments, operation, .store, context)
                 let elements = try query.run(operation)
-                try SortedSet.store(elements, at: arguments[1], context)
+                try SortedSet.store(elements, at: arguments[1], event: operation.rawValue + "store", context)
                 return .count(elements.count)
             },
         ]

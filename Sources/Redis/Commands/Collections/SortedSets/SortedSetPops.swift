@@ -55,7 +55,7 @@ enum SortedSetPops {
         let ranks = end == .min ? 0..<count : set.count - count..<set.count
         let elements = try set.elements(in: ranks, by: .score)
         try set.remove(ranks, by: .score)
-        try set.save()
+        try set.save(event: end == .min ? "zpopmin" : "zpopmax")
         return end == .min ? elements : elements.reversed()
     }
 

@@ -90,7 +90,7 @@ enum SortedSetRanges {
     private static func store(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let query = try Query(arguments[3], arguments[4], options: arguments[5...], form: nil, isStore: true)
         let elements = try query.elements(of: SortedSet(arguments[2], context))
-        try SortedSet.store(elements, at: arguments[1], context)
+        try SortedSet.store(elements, at: arguments[1], event: "zrangestore", context)
         return .count(elements.count)
     }
 
@@ -108,7 +108,7 @@ enum SortedSetRanges {
         let set = try SortedSet(arguments[1], context)
         let ranks = try range.ranks(in: set)
         try set.remove(ranks, by: range.order)
-        try set.save()
+        try set.save(event: arguments[0].keyword)
         return .count(ranks.count)
     }
 }

@@ -80,6 +80,25 @@ final class TreeCollection {
         while let id = abandoned.popLast() { try store.keyspace.schedule(ReclaimTask(.tree, id: id)) }
     }
 
+    /// Also reports the change with a keyspace event.
+    func save(event: String) throws {
+        try save()
+        notify(event)
+    }
+
+    /// Saves a collection that replaces the key's value. If it is empty, the only event is `del`.
+    func saveResult(event: String) throws {
+        guard try count > 0 || store.keyspace.contains(store.owner, in: database) else { return }
+        try save()
+        notify(count > 0 ? event : nil)
+    }
+
+    /// Reports a saved change, and then `del` if it has removed the key.
+    func notify(_ event: String?) {
+        if let event { store.keyspace.notify(EventClasses(of: entry.type), event, store.owner, in: database) }
+        if count == 0, entry.type != .stream { store.keyspace.notify(.generic, "del", store.owner, in: database) }
+    }
+
     /// Empties every tree in O(1), and keeps the metadata and the expiry. New pages get a new tree ID, and the old
     /// pages are reclaimed in the background.
     func removeAll() {

@@ -1,0 +1,82 @@
+package import KVProtocols
+
+/// The value of `notify-keyspace-events`. The raw values are stored in the root.
+package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConvertible {
+    package static let settingName: String = "notify-keyspace-events"
+
+    static let keyspace: EventClasses = EventClasses(rawValue: 1 << 0)
+    static let keyevent: EventClasses = EventClasses(rawValue: 1 << 1)
+    static let generic: EventClasses = EventClasses(rawValue: 1 << 2)
+    static let string: EventClasses = EventClasses(rawValue: 1 << 3)
+    static let list: EventClasses = EventClasses(rawValue: 1 << 4)
+    static let set: EventClasses = EventClasses(rawValue: 1 << 5)
+    static let hash: EventClasses = EventClasses(rawValue: 1 << 6)
+    static let zset: EventClasses = EventClasses(rawValue: 1 << 7)
+    static let expired: EventClasses = EventClasses(rawValue: 1 << 8)
+    static let stream: EventClasses = EventClasses(rawValue: 1 << 10)
+    static let new: EventClasses = EventClasses(rawValue: 1 << 12)
+    /// These two are accepted because `A` includes them. They have no events.
+    private static let evicted: EventClasses = EventClasses(rawValue: 1 << 9)
+    private static let module: EventClasses = EventClasses(rawValue: 1 << 11)
+    private static let all: EventClasses = [generic, string, list, set, hash, zset, expired, evicted, stream, module]
+
+    /// In the order in which Redis prints them.
+    private static let letters: KeyValuePairs<Unicode.Scalar, EventClasses> = [
+        "A": all, "g": generic, "$": string, "l": list, "s": set, "h": hash, "z": zset, "x": expired, "e": evicted,
+        "t": stream, "d": module, "n": new, "K": keyspace, "E": keyevent,
+    ]
+
+    package let rawValue: UInt16
+
+    package init(rawValue: UInt16) { self.rawValue = rawValue }
+
+    init(of type: ValueType) {
+        switch type {
+        case .string: self = .string
+        case .list: self = .list
+        case .set: self = .set
+        case .zset: self = .zset
+        case .hash: self = .hash
+        case .stream: self = .stream
+        }
+    }
+
+    /// Parses the argument of CONFIG SET.
+    /// - Parameter level: the cluster level.
+    package init(parsing text: Bytes, level: Int) throws(CommandError) {
+        let failure: String = "CONFIG SET failed (possibly related to argument '\(Self.settingName)') - "
+        self = []
+        guard text.count <= 256 else { throw CommandError(failure + "the value is longer than 256 bytes") }
+        for byte in text {
+            guard byte != UInt8(ascii: "m") else {
+                throw CommandError(failure + "key miss events are not supported; remove 'm'")
+            }
+            guard let letter = Self.letters.first(where: { $0.key == Unicode.Scalar(byte) }) else {
+                throw CommandError(failure + "Invalid event class character. Use 'Ag$lshzxeKEtdn'.")
+            }
+            formUnion(letter.value)
+        }
+        guard isEmpty || level >= ClusterLevel.keyspaceNotifications else {
+            throw CommandError(
+                "keyspace notifications need cluster level \(ClusterLevel.keyspaceNotifications); upgrade all nodes "
+                    + "and run `kv upgrade finish`")
+        }
+    }
+
+    package var description: String {
+        var (rest, text): (EventClasses, String) = (self, "")
+        for (letter, classes) in Self.letters where rest.contains(classes) {
+            text.unicodeScalars.append(letter)
+            rest.subtract(classes)
+        }
+        return text
+    }
+
+    /// The kinds of channels that get events.
+    var channels: EventClasses { intersection([.keyspace, .keyevent]) }
+}
+
+extension ClusterLevel {
+    /// The first level at which every leader keeps the `EventClasses` in the root, and knows `SettingCommands`.
+    package static let keyspaceNotifications: Int = 9
+}

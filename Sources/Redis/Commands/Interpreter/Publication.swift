@@ -1,0 +1,55 @@
+/// A message for subscribers, which is delivered once its cause is durable.
+package enum Publication: Sendable {
+    case message(channel: Bytes, Bytes)
+    /// Its channel names are built only on delivery, because one command can have hundreds of thousands of events.
+    case event(String, key: Bytes, database: Int, channels: EventClasses)
+
+    /// The most memory that the publications of a group commit, or those that wait for delivery, may take. Further
+    /// events are dropped, so that they never make a command fail.
+    package static let maximumBytes: Int = 64 << 20
+
+    package var isEvent: Bool { if case .event = self { true } else { false } }
+
+    /// About its size in memory.
+    package var bytes: Int {
+        switch self {
+        case .message(let channel, let message): channel.count + message.count + 64
+        case .event(_, let key, _, _): key.count + 64
+        }
+    }
+
+    package var messages: [(channel: Bytes, message: Bytes)] {
+        switch self {
+        case .message(let channel, let message):
+            return [(channel, message)]
+        case .event(let name, let key, let database, let channels):
+            var messages: [(channel: Bytes, message: Bytes)] = []
+            let prefix: Bytes = channels.contains(.keyspace) ? Array("__keyspace@\(database)__:".utf8) : []
+            // The limits on patterns bound the time for matching only together with the limit on channels.
+            if !prefix.isEmpty, prefix.count + key.count <= CommandLimits.channelBytes {
+                messages.append((prefix + key, Array(name.utf8)))
+            }
+            if channels.contains(.keyevent) { messages.append((Array("__keyevent@\(database)__:\(name)".utf8), key)) }
+            return messages
+        }
+    }
+}
+
+/// The publications of a group commit, in order.
+package struct Outbox {
+    package private(set) var publications: [Publication] = []
+    private var bytes: Int = 0
+
+    package var count: Int { publications.count }
+
+    mutating func add(_ publication: Publication) {
+        guard !publication.isEvent || bytes + publication.bytes <= Publication.maximumBytes else { return }
+        publications.append(publication)
+        bytes += publication.bytes
+    }
+
+    /// Keeps only the first publications.
+    package mutating func rollBack(to count: Int) {
+        while publications.count > count, let last = publications.popLast() { bytes -= last.bytes }
+    }
+}

@@ -1,0 +1,25 @@
+package import KVProtocols
+
+/// Turns the records that the store has deleted on expiry into `expired` events.
+package struct ExpiryEvents {
+    private let spaces: [Bytes]
+    private let channels: EventClasses
+
+    /// `nil` if these events are off, or the database is being restored.
+    /// - Parameter stored: the root's record.
+    package init?(root stored: Bytes?, layout: KeyLayout) {
+        guard let root = try? Root(stored: stored.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? stored),
+            root.eventClasses.contains(.expired), !root.eventClasses.channels.isEmpty
+        else { return nil }
+        (spaces, channels) = (root.spaces.map(layout.space), root.eventClasses.channels)
+    }
+
+    /// `nil` for an internal record, and for a key of a flushed database.
+    /// - Parameter value: the start of the record's value, which has the whole of a cut key.
+    package func event(for name: Key, value: Bytes) -> Publication? {
+        guard let database = spaces.firstIndex(where: name.hasPrefix),
+            let key = KeyLayout.unescaped(name.bytes[spaces[database].count...]) ?? (try? Entry.key(in: value))
+        else { return nil }
+        return .event("expired", key: key, database: database, channels: channels)
+    }
+}

@@ -1,0 +1,100 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// Orders the publications of group commits and the events of expired keys, and passes them to the listeners in slices
+/// that neither stall the event loop nor overflow a session.
+final class Notifier {
+    /// How many milliseconds a new leader holds back expiry events, so that listeners can report their subscriptions.
+    static let holdMilliseconds: UInt64 = 1_000
+    /// The size of the events that one call delivers: about 1,000 with short keys.
+    private static let sliceBytes: Int = 80 << 10
+
+    private let layout: KeyLayout
+    private let listeners: Listeners
+    private let heldUntil: UInt64
+    private var expirations: [Expiration] = []
+    private var expirationBytes: Int = 0
+    private var backlog: ArraySlice<Publication> = []
+    private var backlogBytes: Int = 0
+    /// The root's record. A subscription is reported in a group commit, so it is known if there are subscribers.
+    var root: Bytes?
+
+    init(layout: KeyLayout, listeners: Listeners, now: UInt64) {
+        (self.layout, self.listeners, heldUntil) = (layout, listeners, now + Self.holdMilliseconds)
+    }
+
+    /// The only call that is allowed while the worker thread owns the listeners.
+    func note(_ expired: [Expiration]) {
+        for expiration in expired where expirationBytes < Expiration.maximumBytes {
+            expirations.append(expiration)
+            expirationBytes += expiration.bytes
+        }
+    }
+
+    /// Call once a group commit is durable. The keys that its commands saw as expired are reported before its events.
+    func publishResults(of keyspace: Keyspace, now: UInt64) {
+        let records: RecordSet = keyspace.records
+        if !expirations.isEmpty, let events = ExpiryEvents(root: keyspace.initialRoot, layout: layout) {
+            var later: [Expiration] = []
+            for expiration in takeExpirations() {
+                let isWritten: Bool = records.isWritten(expiration.key)
+                if expiration.expiresAt <= records.now, isWritten || now >= heldUntil {
+                    enqueue(expiration, events)
+                } else if !isWritten || records.writtenValue(of: expiration.key)?.expiresAt == expiration.expiresAt {
+                    // Any other record was replaced before it expired, as far as clients can tell.
+                    later.append(expiration)
+                }
+            }
+            note(later)
+        } else if !expirations.isEmpty {
+            _ = takeExpirations()
+        }
+        root = records.writtenValue(of: layout.root)?.bytes ?? keyspace.initialRoot
+        for publication in keyspace.outbox.publications { enqueue(publication) }
+    }
+
+    /// Call between group commits.
+    func publishExpirations(now: UInt64) {
+        guard !expirations.isEmpty, now >= heldUntil else { return }
+        let expired: [Expiration] = takeExpirations()
+        guard let events = ExpiryEvents(root: root, layout: layout) else { return }
+        for expiration in expired { enqueue(expiration, events) }
+    }
+
+    /// Passes on the next slice. Messages of PUBLISH wait only for the events before them.
+    func deliver() {
+        guard !backlog.isEmpty else { return }
+        // In the end a slow listener loses its session, instead of all listeners their events.
+        let isPaused: Bool = listeners.isCongested && backlogBytes < Publication.maximumBytes / 2
+        var allowance: Int = isPaused ? 0 : Self.sliceBytes
+        var messages: [(channel: Bytes, message: Bytes)] = []
+        while let next = backlog.first, allowance > 0 || !next.isEvent {
+            backlog.removeFirst()
+            backlogBytes -= next.bytes
+            if next.isEvent { allowance -= next.bytes }
+            messages += next.messages
+        }
+        // An empty slice still retains its elements.
+        if backlog.isEmpty { backlog = [] }
+        listeners.publish(messages)
+    }
+
+    private func takeExpirations() -> [Expiration] {
+        expirationBytes = 0
+        return exchange(&expirations, with: [])
+    }
+
+    private func enqueue(_ expiration: Expiration, _ events: ExpiryEvents) {
+        guard listeners.hasSubscriptions, let event = events.event(for: expiration.key, value: expiration.value) else {
+            return
+        }
+        enqueue(event)
+    }
+
+    private func enqueue(_ publication: Publication) {
+        guard backlogBytes < Publication.maximumBytes else { return }
+        backlog.append(publication)
+        backlogBytes += publication.bytes
+    }
+}

@@ -1,0 +1,131 @@
+import KVOperations
+import KVProtocols
+import Testing
+
+@testable import KVRedisCommands
+@testable import KVRedisExecutor
+
+@Suite struct NotificationTests {
+    private final class Inbox: Subscriber {
+        var messages: [String] = []
+
+        func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
+            messages.append("\(channel.text.replacing("__keyevent@", with: "")) \(message.text)")
+        }
+    }
+
+    private let partition = FakePartition()
+    private let inbox = Inbox()
+    private let subscriber: FakeListener
+    private let writer: FakeListener
+
+    init() throws {
+        (subscriber, writer) = (partition.addListener(), partition.addListener())
+        var root = Root()
+        root.eventClasses = try EventClasses(parsing: Array("EA".utf8), level: ClusterLevel.newest)
+        partition.store(root.stored, at: FakePartition.layout.root)
+        let topic = Topic(Array("*".utf8), isPattern: true)
+        subscriber.client.subscriptions.add(inbox, to: topic)
+        subscriber.client.announce([topic])
+        partition.run(for: Notifier.holdMilliseconds + 100)
+    }
+
+    private func received(within milliseconds: UInt64 = 100) -> [String] {
+        partition.run(for: milliseconds)
+        return exchange(&inbox.messages, with: [])
+    }
+
+    private func expireInBackground() { partition.expire(partition.records.keys.sorted(), at: partition.wall) }
+
+    @Test func eventsFollowTheCommitOnceAndInOrderWithMessages() {
+        var attempts = 0
+        partition.intercept = { [inbox] transaction in
+            guard transaction.isWrite, attempts < 2 else { return nil }
+            #expect(inbox.messages == [])
+            attempts += 1
+            return attempts == 1 ? .transacted(false, []) : nil
+        }
+        writer.nextFates = [.responseLost]
+        writer.run("SET a 1", "PUBLISH news x", "DEL a")
+        #expect(received() == ["0__:set a", "news x", "0__:del a"])
+    }
+
+    @Test func aRequestThatRollsBackHasNoEvents() {
+        let long = String(repeating: "k", count: CommandLimits.keyBytes + 1)
+        #expect(writer.run("SET a 1", "MSET b 1 \(long) 2", "SET c 1")?.contains("-ERR") == true)
+        #expect(received() == ["0__:set a", "0__:set c"])
+    }
+
+    @Test(arguments: ["SET a 2", "APPEND a 2"]) func anExpiryPrecedesTheNextWrite(command: String) {
+        writer.run("SET a 1 PX 20")
+        #expect(received() == ["0__:set a", "0__:expire a"])
+        writer.run(command)
+        expireInBackground()
+        #expect(received() == ["0__:expired a", "0__:\(command.prefix { $0 != " " }.lowercased()) a"])
+    }
+
+    @Test func aKeyThatWasReplacedInTimeDoesNotExpire() {
+        writer.run("SET a 1 PX 5000")
+        _ = received()
+        partition.intercept = { [unowned partition] transaction in
+            if transaction.isWrite { partition.expire([FakePartition.key("a")], at: partition.wall + 5_000) }
+            return nil
+        }
+        writer.run("SET a 2")
+        #expect(received() == ["0__:set a"])
+    }
+
+    @Test func onlyKeysOfCurrentDatabasesExpire() {
+        let long = String(repeating: "é%", count: 500)
+        writer.run("SET flushed 1 PX 200", "FLUSHDB", "SET \(long) 1 PX 200", "SWAPDB 0 3")
+        partition.store([1], at: FakePartition.layout.deduplication(sender: 1, part: 0), expiresAt: 1)
+        partition.store([1], at: FakePartition.key("flushed"), expiresAt: 1)
+        _ = received(within: 300)
+        expireInBackground()
+        #expect(received() == ["3__:expired \(long)"])
+    }
+
+    @Test func aNewLeaderWaitsForSubscriptionsBeforeItReportsExpiry() {
+        writer.run("SET a 1 PX 20", "SET b 1 PX 20")
+        _ = received()
+        partition.failOver()
+        expireInBackground()
+        #expect(received(within: 500) == [])
+        writer.run("SET b 2")
+        #expect(received(within: Notifier.holdMilliseconds) == ["0__:expired b", "0__:set b", "0__:expired a"])
+    }
+
+    @Test func aRestoreChangesTheSetting() {
+        writer.run("SET a 1 PX 20")
+        _ = received()
+        partition.store(Root().stored, at: FakePartition.layout.root)
+        partition.run(for: 1_100)
+        expireInBackground()
+        #expect(received() == [])
+    }
+
+    @Test func aLargeCommitReportsEveryKey() {
+        (partition.limits.writtenRecords, partition.largeCommits.stepRecords) = (10, 4)
+        partition.failOver()
+        partition.run(for: 500)
+        let keys = (10..<22).map { "k\($0)" }
+        #expect(writer.run("MSET " + keys.map { "\($0) 1" }.joined(separator: " ")) == "+OK")
+        #expect(received() == keys.map { "0__:set \($0)" })
+    }
+
+    /// Together the events exceed what a session may hold.
+    @Test func aBurstWaitsForASlowListener() {
+        let (listeners, key) = (Listeners(seed: 1), Bytes(repeating: 107, count: 60 << 10))
+        listeners.subscribe(1, [(Topic(Array("*".utf8), isPattern: true), 1)], batch: 1, now: 0)
+        let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
+        let records = RecordSet(source: LeaderSource(partition, scans: .allowed), now: 0, limits: CommandLimits())
+        let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)
+        for _ in 0..<600 { keyspace.outbox.add(.event("del", key: key, database: 0, channels: .keyevent)) }
+        notifier.publishResults(of: keyspace, now: 0)
+        notifier.deliver()
+        #expect(!listeners.isCongested)
+        for _ in 0..<600 { notifier.deliver() }
+        #expect(listeners.isCongested)
+        #expect(listeners.expire(now: 0) == [])
+    }
+}
