@@ -32,7 +32,7 @@ package struct MemoryPlan: Hashable, Sendable {
         static let requests = Pool(minimum: 16 << 20, standard: 512 << 20)
         static let responses = Pool(minimum: 16 << 20, standard: 256 << 20)
         static let backups = Pool(minimum: 16 << 20, standard: 512 << 20)
-        /// The minimum holds the largest transaction and the largest reply of one connection.
+        /// The minimum holds the largest transaction or the largest reply of one connection.
         static let redisBuffers = Pool(minimum: 160 << 20, standard: 256 << 20)
     }
 

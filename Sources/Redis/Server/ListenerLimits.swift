@@ -3,7 +3,8 @@ import KVRedisExecutor
 /// The fixed limits of a Redis listener. Sizes are in bytes and times in milliseconds.
 package enum ListenerLimits {
     // Exceeding one of these is a protocol error, which closes the connection.
-    package static let requestBytes = 32 << 20
+    package static let requestBytes = 144 << 20
+    package static let argumentBytes: Int = 32 << 20
     package static let arguments = 1 << 20
     package static let inlineBytes = 64 << 10
     package static let unauthenticatedArguments = 10
@@ -11,7 +12,7 @@ package enum ListenerLimits {
 
     // Exceeding one of these aborts the transaction.
     package static let queuedCommands = 300_000
-    package static let queuedBytes = 64 << 20
+    package static let queuedBytes = 144 << 20
     package static let watchedKeys = 10_000
     package static let watchedBytes = 4 << 20
 

@@ -237,7 +237,8 @@ final class Pipeline {
         case .diskFull: .diskFull
         case .unsupported:
             CommandError(
-                "Redis needs cluster level \(ClusterLevel.applications); upgrade all nodes and run `kv upgrade finish`")
+                "Redis needs cluster level \(ClusterLevel.applications), and requests above 40 MiB need the next one; upgrade all nodes and run `kv upgrade finish`"
+            )
         }
     }
 }

@@ -90,6 +90,10 @@ package struct RequestParser {
             throw Violation(reason: "expected '$', got '\([marker].text)'")
         }
         guard let length = number(in: line), length >= 0 else { throw Violation(reason: "invalid bulk length") }
+        guard length <= ListenerLimits.argumentBytes else {
+            throw Violation(
+                reason: "invalid bulk length: an argument is limited to \(ListenerLimits.argumentBytes) bytes")
+        }
         guard length <= ListenerLimits.requestBytes - requestBytes else {
             throw Violation(reason: "invalid bulk length: a request is limited to \(ListenerLimits.requestBytes) bytes")
         }

@@ -23,6 +23,7 @@ SIZES = {
     "written_keys": (4_990, 500),
     "staged_keys": (299_990, 6_000),
     "staged_values": (159, 17),
+    "sent_values": (143, 41),
     "read_values": (63, 4),
     "written_values": (15, 2),
     "fat_reads": (7, 1),

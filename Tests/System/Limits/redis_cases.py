@@ -44,7 +44,7 @@ def constants(sizes):
         "element": "v" * element,
         "half": "v" * (element // 2),
         "message": "v" * (2 * sizes["written_values"] * sizes["value_bytes"]),
-        "long_message": "v" * (32 * sizes["value_bytes"]),
+        "long_message": "v" * (32 * sizes["value_bytes"] + 1),
         "key": "v" * (KEY_BYTES - 7),
         "long_key": "v" * (KEY_BYTES + 1),
         "channel": "v" * (1_024 - 7),
@@ -112,7 +112,7 @@ def stores(command):
 def adds(command, item):
     """Adds many small elements, then large ones beyond the limit on a request."""
     large = item.replace("ITEM", "$element#")
-    return f"{command} {{{item.replace('ITEM', '#')}}}*copied_elements", f"! {command} {{{large}}}*33"
+    return f"{command} {{{item.replace('ITEM', '#')}}}*copied_elements", f"! {command} {{{large}}}*145"
 
 
 def pops(command):
@@ -193,7 +193,7 @@ STRINGS = {
         "! MGET {@string}*65",
     ),
     "mset": ("MSET {out# $value}*written_values", "MSET {out# #}*written_keys", "! MSET {out# #}*too_many_writes"),
-    "msetnx": ("MSETNX {new# #}*written_keys", "! MSETNX {newer# $value}*33"),
+    "msetnx": ("MSETNX {new# #}*written_keys", "! MSETNX {newer# $value}*145"),
     "psetex": sets_value("PSETEX out 1 $value"),
     "set": (*sets_value("SET string $value GET"), "SET $key 1", "! SET $long_key 1"),
     "setex": sets_value("SETEX out 1000 $value"),
@@ -392,10 +392,10 @@ SESSIONS = {
     ),
     "exec": (
         multi("written_values", "SET out# $value"),
-        multi("read_values", "SET out# $value"),
-        "! " + multi(65, "SET out# $value"),
+        multi("sent_values", "SET out# $value"),
+        "! " + multi(145, "SET out# $value"),
     ),
-    "discard": ("MULTI; read_values* ECHO $half; DISCARD", "! MULTI; 65* ECHO $value; DISCARD"),
+    "discard": ("MULTI; read_values* ECHO $half; DISCARD", "! MULTI; 145* ECHO $value; DISCARD"),
     "watch": ("+keys WATCH {key:#}*watched; MULTI; INCR counter; EXEC", "! WATCH {key:#}*too_many_reads"),
     "unwatch": "WATCH {key:#}*watched; UNWATCH",
     "subscribe": ("SUBSCRIBE {$channel#}*read_keys", "! SUBSCRIBE {#}*100001", "! SUBSCRIBE $channel##"),

@@ -14,7 +14,7 @@ LARGEST = b"v" * VALUE_BYTES
 
 class SizeTests(SharedCase):
     def test_request_sizes(self):
-        for request in (b"*%d\r\n" % (MIB + 1), b"*2\r\n$3\r\nGET\r\n$%d\r\n" % (32 * MIB), b"x" * (64 << 10)):
+        for request in (b"*%d\r\n" % (MIB + 1), b"*2\r\n$3\r\nGET\r\n$%d\r\n" % (32 * MIB + 1), b"x" * (64 << 10)):
             connection = self.connect()
             connection.socket.sendall(request)
             self.assert_error(connection.read(), "ERR", "Protocol error")
@@ -50,7 +50,7 @@ class SizeTests(SharedCase):
         self.assert_error(self.redis.call("MGET", *["k"] * 65), "ERR", "returns more than")
 
     def test_a_transaction_that_is_too_long(self):
-        replies = self.redis.pipeline([["MULTI"], *[["SET", "k", LARGEST]] * 64, ["EXEC"], ["EXISTS", "k"]])
+        replies = self.redis.pipeline([["MULTI"], *[["SET", "k", LARGEST]] * 144, ["EXEC"], ["EXISTS", "k"]])
         self.assert_error(replies[-3], "ERR", "a transaction is limited")
         self.assert_error(replies[-2], "EXECABORT")
         self.assertEqual(replies[-1], 0)

@@ -34,6 +34,7 @@ final class FakeListener: ClientHost {
     /// The fates of the next batches, and then of all others.
     var nextFates: [Fate] = []
     var fate = Fate.delivered
+    var nextPartFates: [Fate] = []
     var pollFate = Fate.delivered
     var pingFate = Fate.delivered
     var delayed: [Bytes] = []
@@ -48,8 +49,9 @@ final class FakeListener: ClientHost {
 
     init(_ partition: FakePartition, sender: UInt64, valueBytes: Int) {
         self.partition = partition
-        let settings = DatabaseClient.Settings(
+        var settings = DatabaseClient.Settings(
             database: "test", sender: sender, address: "host:1", timeout: Self.timeout, valueBytes: valueBytes)
+        settings.undividedBytes = partition.undividedBytes
         client = DatabaseClient(host: self, settings: settings)
     }
 
@@ -110,6 +112,9 @@ final class FakeListener: ClientHost {
             batches.append(batch)
             timeouts.append(timeout)
             fate = nextFates.isEmpty ? self.fate : nextFates.removeFirst()
+        }
+        if case .part = try? ListenerMessage(decoding: message).body {
+            fate = nextPartFates.isEmpty ? .delivered : nextPartFates.removeFirst()
         }
         if case .poll = try? ListenerMessage(decoding: message).body { polls += 1 }
         let finish: (ApplicationReply) -> Void = { [weak self] reply in self?.replies.append { completion(reply) } }

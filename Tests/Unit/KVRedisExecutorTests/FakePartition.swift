@@ -34,6 +34,8 @@ final class FakePartition: LongWorkHost, PartitionReader {
     var hiddenKeys: Set<Key> = []
     var largeCommits = LargeCommitLimits()
     var limits = CommandLimits()
+    /// For the listeners that are added afterwards.
+    var undividedBytes = 40 << 20
     private(set) var heldWall: UInt64?
     private var job: (() -> Void)?
     private var isJobCancelled = false
@@ -76,6 +78,8 @@ final class FakePartition: LongWorkHost, PartitionReader {
             for listener in listeners { listener.step() }
         }
     }
+
+    func skip(_ milliseconds: UInt64) { now += milliseconds }
 
     /// The stored keys that start with `{test}` and this text.
     func stored(_ prefix: String) -> [Key] {

@@ -78,7 +78,7 @@ import Testing
     @Test(arguments: [
         ("*1048577\r\n", "invalid multibulk length"), ("*99999999999999999999\r\n", "invalid multibulk length"),
         ("*1\r\n*1\r\n", "expected '$', got '*'"), ("*1\r\n$-1\r\n", "invalid bulk length"),
-        ("*1\r\n$33554433\r\n", "invalid bulk length: a request is limited to 33554432 bytes"),
+        ("*1\r\n$33554433\r\n", "invalid bulk length: an argument is limited to 33554432 bytes"),
         ("*1\r\n$1\r\nab\r\n", "a bulk string is longer than its announced length"),
         ("SET \"a\"b\n", "unbalanced quotes in request"),
         (String(repeating: "a", count: 65_536), "too big inline request"),

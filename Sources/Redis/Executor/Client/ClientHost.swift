@@ -33,20 +33,3 @@ package enum Completion: Hashable, Sendable {
     case responses([Response])
     case failed(Failure)
 }
-
-/// Sends messages in a listener's name.
-final class Courier {
-    unowned let host: any ClientHost
-    let settings: DatabaseClient.Settings
-    /// Sent with the next message. If that is lost, the executor wakes the waiter, and it is cancelled again.
-    var cancelledWaiters: [UInt64] = []
-
-    init(host: any ClientHost, settings: DatabaseClient.Settings) { (self.host, self.settings) = (host, settings) }
-
-    func send(_ body: ListenerMessage.Body, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
-        let message = ListenerMessage(
-            database: settings.database, sender: settings.sender, cancelledWaiters: cancelledWaiters, body: body)
-        cancelledWaiters = []
-        host.call(message.encoded, timeout: timeout, completion: completion)
-    }
-}

@@ -14,6 +14,8 @@ package final class DatabaseClient {
         package var timeout: UInt64
         /// The longest value, which can rise with the cluster level.
         package var valueBytes: Int { valueLimit() }
+        /// A longer message is sent in parts. It is above every message that cluster level 8 can serve.
+        package var undividedBytes: Int = 40 << 20
         private let valueLimit: @Sendable () -> Int
 
         package init(

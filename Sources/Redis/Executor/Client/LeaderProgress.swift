@@ -18,7 +18,8 @@ final class LeaderProgress {
 
     /// - Parameter transferEnd: when a large message is expected to have arrived.
     func extending(_ deadline: UInt64, transferEnd: UInt64 = 0) -> UInt64 {
-        max(deadline, min(max(extendedUntil, transferEnd), deadline + Self.longestExtension))
+        let uploadEnd: UInt64 = courier.uploadedAt.map { $0 + 2 * courier.settings.timeout } ?? 0
+        return max(deadline, min(max(extendedUntil, transferEnd, uploadEnd), deadline + Self.longestExtension))
     }
 
     /// Sends a probe if a request with this deadline has waited for a while.

@@ -81,6 +81,9 @@ final class Executor {
             add(PendingBatch(sender: message.sender, batch: batch, reply: PendingBatch.Reply(reply)))
         case .probe:
             reply(.response([(host.now < activity.until ? activity.kind : .ordinary).rawValue]))
+        case .part:
+            // The application joins parts before they get here.
+            reply(.refused(.failed))
         }
     }
 

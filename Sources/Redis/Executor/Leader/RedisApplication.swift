@@ -19,6 +19,7 @@ package final class RedisApplication: PartitionApplication {
     private let settings: Settings
     private var random: SplitMix64
     private var executors: [(database: String, executor: Executor)] = []
+    private var upload: Upload = Upload()
     private var isStopped: Bool = false
 
     /// - Parameter seed: must differ for each leadership, because tree IDs and page stamps are drawn from it.
@@ -30,10 +31,17 @@ package final class RedisApplication: PartitionApplication {
         guard request.count > Self.inlineBytes else {
             return receive(try? ListenerMessage(decoding: request), isLocal: isLocal, reply: reply)
         }
-        // Later messages may overtake this one, as they may on the network.
-        var message: ListenerMessage?
+        decodeOnWorker([request], isLocal: isLocal, reply: reply)
+    }
+
+    /// Later messages may overtake this one, as they may on the network.
+    private func decodeOnWorker(_ parts: [Bytes], isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
+        var (parts, message): ([Bytes], ListenerMessage?) = (parts, nil)
         host.offload { _ in
-            message = try? ListenerMessage(decoding: request)
+            var bytes: Bytes = parts.removeFirst()
+            bytes.reserveCapacity(parts.reduce(bytes.count) { $0 + $1.count })
+            while !parts.isEmpty { bytes += parts.removeFirst() }
+            message = try? ListenerMessage(decoding: bytes)
         } then: { [self] in
             guard !isStopped else { return reply(.refused(.notLeader(leader: nil))) }
             receive(message.take(), isLocal: isLocal, reply: reply)
@@ -42,10 +50,20 @@ package final class RedisApplication: PartitionApplication {
 
     private func receive(_ message: ListenerMessage?, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
         guard let message, let executor = executor(of: message.database) else { return reply(.refused(.failed)) }
-        executor.receive(message, isLocal: isLocal, reply: reply)
+        guard case .part(let part) = message.body else {
+            return executor.receive(message, isLocal: isLocal, reply: reply)
+        }
+        switch upload.add(part, from: message.sender, now: host.now) {
+        case .incomplete: reply(.response([]))
+        case .complete(let parts): decodeOnWorker(parts, isLocal: isLocal, reply: reply)
+        case .rejected(let refusal): reply(.refused(refusal))
+        }
     }
 
-    package func advance() { for entry in executors { entry.executor.advance() } }
+    package func advance() {
+        upload.expire(now: host.now)
+        for entry in executors { entry.executor.advance() }
+    }
 
     package func stop() {
         isStopped = true

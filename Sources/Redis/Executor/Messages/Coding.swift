@@ -157,6 +157,13 @@ extension ListenerMessage {
             bytes.appendSized(Array(poll.address.utf8))
         case .probe:
             bytes.append(2)
+        case .part(let part):
+            bytes.append(3)
+            bytes.appendVarint(part.upload)
+            bytes.append(flag: part.isRead)
+            bytes.appendCount(part.index)
+            bytes.append(flag: part.isLast)
+            bytes.appendSized(part.bytes)
         }
         return bytes
     }
@@ -178,6 +185,14 @@ extension ListenerMessage {
             body = .batch(batch)
         case 1: body = .poll(try Poll(session: reader.fixed(), received: reader.varint(), address: reader.sized().text))
         case 2: body = .probe
+        case 3:
+            let part: MessagePart = try MessagePart(
+                upload: reader.varint(), isRead: reader.flag(), index: reader.count(), isLast: reader.flag(),
+                bytes: reader.sized())
+            guard part.index < MessagePart.maximumCount, part.bytes.count <= MessagePart.maximumBytes else {
+                throw MalformedBytes()
+            }
+            body = .part(part)
         default: throw MalformedBytes()
         }
     }

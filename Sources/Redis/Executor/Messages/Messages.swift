@@ -35,6 +35,20 @@ struct Poll: Sendable {
     var address: String
 }
 
+/// A piece of an encoded `ListenerMessage`. The response to the last one is that of the whole message.
+struct MessagePart: Sendable {
+    static let maximumBytes: Int = 2 << 20
+    /// Enough for the largest request with its watches and the rest of its pipeline.
+    static let maximumCount: Int = 96
+
+    /// Increases with each message of the sender.
+    var upload: UInt64
+    var isRead: Bool
+    var index: Int
+    var isLast: Bool
+    var bytes: Bytes
+}
+
 /// A message from a listener to the executor of its database.
 struct ListenerMessage: Sendable {
     enum Body: Sendable {
@@ -42,6 +56,8 @@ struct ListenerMessage: Sendable {
         case poll(Poll)
         /// Asks for the executor's `Activity`. Only from `ClusterLevel.largeCommits` on.
         case probe
+        /// Also only from that level on.
+        case part(MessagePart)
     }
 
     var database: String

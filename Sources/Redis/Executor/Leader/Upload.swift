@@ -1,0 +1,38 @@
+import KVOperations
+import KVRedisCommands
+
+/// Collects the parts of a message that is too long to be sent at once. There is one at a time, which bounds the memory
+/// for them.
+struct Upload {
+    enum Progress {
+        case incomplete
+        case complete([Bytes])
+        case rejected(Refusal)
+    }
+
+    /// Milliseconds after which an upload without a new part is dropped.
+    private static let patience: UInt64 = 10_000
+
+    private var source: (sender: UInt64, isRead: Bool, id: UInt64)?
+    private var parts: [Bytes] = []
+    private var expiresAt: UInt64 = 0
+
+    mutating func expire(now: UInt64) { if source != nil, now >= expiresAt { self = Upload() } }
+
+    mutating func add(_ part: MessagePart, from sender: UInt64, now: UInt64) -> Progress {
+        if part.index == 0 {
+            // A lane has given up its previous upload when it starts another. Reads must not keep writes out.
+            if let source, source.isRead == part.isRead ? source.sender != sender : part.isRead {
+                return .rejected(.overloaded)
+            }
+            (source, parts) = ((sender, part.isRead, part.upload), [])
+        }
+        guard source?.sender == sender, source?.id == part.upload, part.index == parts.count else {
+            return .rejected(.timeout)
+        }
+        parts.append(part.bytes)
+        expiresAt = now + Self.patience
+        guard part.isLast else { return .incomplete }
+        return .complete(exchange(&self, with: Upload()).parts)
+    }
+}
