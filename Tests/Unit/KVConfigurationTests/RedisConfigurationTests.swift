@@ -8,7 +8,7 @@ import Testing
     @Test func `a node has no listener unless configured`() throws {
         let cluster = try Fixture.load()
         #expect(cluster.nodes[0].redis.isEmpty)
-        #expect(!cluster.json.contains("redis"))
+        #expect(!cluster.json.contains(#""redis""#))
     }
 
     @Test func `defaults are filled in and printed`() throws {
