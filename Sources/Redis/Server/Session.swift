@@ -140,14 +140,15 @@ final class Session {
         case "exec":
             let body = try exchange(&transaction, with: TransactionState()).body { call in
                 do {
+                    if call.command.name == "config" { return try ConfigCommand.step(call.arguments, self, listener) }
                     guard call.command.name.hasSuffix("unsubscribe") else {
-                        return try answer(call).encoded(as: version)
+                        return .answered(try answer(call).encoded(as: version))
                     }
                     let (confirmations, changed) = try topics.change(
                         call.arguments, version: version, readOnlyToken: readOnlyToken)
                     listener.client.announce(changed)
-                    return confirmations
-                } catch { return Self.reply(for: error).encoded(as: version) }
+                    return .answered(confirmations)
+                } catch { return .answered(Self.reply(for: error).encoded(as: version)) }
             }
             return body.map(request) ?? reply(.nullArray)
         case "discard":
@@ -180,6 +181,11 @@ final class Session {
         case "quit": hasQuit = true
         case "reset": return reset()
         case "info": return InfoCommand(arguments, self, listener).action(version: version)
+        case "config":
+            switch try ConfigCommand.step(arguments, self, listener) {
+            case .answered(let reply): return .reply(reply)
+            case .call(let call): return request(.call(call))
+            }
         case "echo": return reply(.bulk(arguments[1]))
         case "ping": return reply(try ping(arguments))
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
@@ -198,7 +204,6 @@ final class Session {
         switch call.command.name {
         case "client": try ClientCommand.run(call.arguments, self, listener)
         case "command": try CommandInfo.run(call.arguments)
-        case "config": try ServerCommands.config(call.arguments, self, listener)
         case "info": InfoCommand(call.arguments, self, listener).replyNow()
         case "role": ServerCommands.role(listener)
         case "sentinel": try SentinelCommand.run(call.arguments, listener)

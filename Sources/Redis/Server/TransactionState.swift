@@ -62,8 +62,8 @@ struct TransactionState {
     }
 
     /// The request for EXEC; `nil` if its watches cannot hold.
-    /// - Parameter answer: the encoded reply to a command that the executor does not run.
-    func body(answer: (Request.Call) -> Bytes) throws -> Request.Body? {
+    /// - Parameter answer: the step for a command that the listener handles.
+    func body(answer: (Request.Call) -> Request.Step) throws -> Request.Body? {
         guard !hasFailed else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
         }
@@ -71,13 +71,16 @@ struct TransactionState {
         var bytes = callBytes
         let steps = try calls.map { call -> Request.Step in
             guard call.command.handler == nil else { return .call(call) }
-            let reply = answer(call)
-            bytes += reply.count
+            let step: Request.Step = answer(call)
+            switch step {
+            case .answered(let reply): bytes += reply.count
+            case .call(let call): bytes += call.bytes
+            }
             guard bytes <= ListenerLimits.queuedBytes else {
                 throw CommandError(
                     code: "EXECABORT", "Transaction discarded because it exceeds \(ListenerLimits.queuedBytes) bytes")
             }
-            return .answered(reply)
+            return step
         }
         return .transaction(steps, watches: watches)
     }

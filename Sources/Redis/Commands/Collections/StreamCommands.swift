@@ -60,8 +60,10 @@ enum StreamCommands {
         guard stream.exists || mayCreate else { return .null }
         let id = try requested.resolved(after: stream.lastID, now: context.now)
         try stream.append(id, fields: rest)
-        try trim.apply(to: stream)
+        let removed: Int = try trim.apply(to: stream)
         try stream.save()
+        context.notify(.stream, "xadd", arguments[1])
+        if removed > 0 { context.notify(.stream, "xtrim", arguments[1]) }
         return .bulk(id.text)
     }
 
@@ -74,6 +76,7 @@ enum StreamCommands {
         let stream = try EntryStream(arguments[1], context)
         let removed = try trim.apply(to: stream)
         try stream.save()
+        if removed > 0 { context.notify(.stream, "xtrim", arguments[1]) }
         return .count(removed)
     }
 
@@ -82,6 +85,7 @@ enum StreamCommands {
         guard stream.exists else { return .count(0) }
         let removed = try arguments[2...].map { try StreamID($0) }.count(where: stream.remove)
         try stream.save()
+        if removed > 0 { context.notify(.stream, "xdel", arguments[1]) }
         return .count(removed)
     }
 
@@ -111,6 +115,7 @@ enum StreamCommands {
         }
         stream.setLastID(id, entriesAdded: added, maxDeletedID: deleted == .min ? nil : deleted)
         try stream.save()
+        context.notify(.stream, "xsetid", arguments[1])
         return .ok
     }
 

@@ -11,7 +11,8 @@ enum HyperLogLogCommands {
         var counter: HyperLogLog = try counter(in: entry, context)
         let changes: Int = try arguments[2...].count { try counter.add($0) }
         guard changes > 0 || entry == nil else { return .integer(0) }
-        try context.put(arguments[1], Entry(payload: counter.encoded(), expiresAt: entry?.expiresAt ?? 0))
+        try context.put(
+            arguments[1], Entry(payload: counter.encoded(), expiresAt: entry?.expiresAt ?? 0), event: "pfadd")
         return .integer(1)
     }
 
@@ -27,7 +28,8 @@ enum HyperLogLogCommands {
     private static func merge(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let entry: Entry? = try context.get(arguments[1], as: .string)
         var counter: HyperLogLog = try union(of: entry, arguments[2...], context)
-        try context.put(arguments[1], Entry(payload: counter.encoded(), expiresAt: entry?.expiresAt ?? 0))
+        try context.put(
+            arguments[1], Entry(payload: counter.encoded(), expiresAt: entry?.expiresAt ?? 0), event: "pfadd")
         return .ok
     }
 

@@ -44,7 +44,12 @@ extension ByteReader {
     /// A newer listener may know commands that this node does not. They get the usual error.
     fileprivate mutating func step(_ version: ProtocolVersion) throws -> Request.Step {
         let arguments = try arguments()
-        do { return .call(try Request.Call(arguments)) } catch { return .answered(error.reply.encoded(as: version)) }
+        do {
+            return .call(try Request.Call(arguments))
+        } catch {
+            return SettingCommands.resolve(arguments).map { .call(Request.Call($0, arguments)) }
+                ?? .answered(error.reply.encoded(as: version))
+        }
     }
 }
 

@@ -12,6 +12,9 @@ package struct Request: Sendable {
             (command, self.arguments) = (try CommandTable.resolve(arguments), arguments)
         }
 
+        /// For the commands that clients cannot name.
+        package init(_ command: Command, _ arguments: [Bytes]) { (self.command, self.arguments) = (command, arguments) }
+
         /// About its size in memory.
         package var bytes: Int { arguments.reduce(0) { $0 + $1.count + 32 } }
     }

@@ -103,12 +103,13 @@ final class ConsumerGroup {
     }
 
     /// Creates the consumer unless it exists.
-    func join(_ name: Bytes, now: UInt64) throws -> Consumer {
+    func join(_ name: Bytes, _ context: CommandContext) throws -> Consumer {
         if let consumer = try consumer(named: name) { return consumer }
         try tree.store.keyspace.checkLength(name.count)
-        let consumer: Consumer = Consumer(name: name, number: stream.newNumber(), seenAt: now)
+        let consumer: Consumer = Consumer(name: name, number: stream.newNumber(), seenAt: context.now)
         try put(prefix(.name, consumer.number), name)
         try store(consumer)
+        context.notify(.stream, "xgroup-createconsumer", stream.key)
         return consumer
     }
 

@@ -39,13 +39,15 @@ enum GroupManagement {
             try group?.destroy()
             reply = .integer(group == nil ? 0 : 1)
         case "createconsumer":
-            _ = try ConsumerGroup.open(arguments[3], of: stream).join(arguments[4], now: context.now)
+            _ = try ConsumerGroup.open(arguments[3], of: stream).join(arguments[4], context)
             reply = .integer(stream.isChanged ? 1 : 0)
         default:
             let group: ConsumerGroup = try .open(arguments[3], of: stream)
             reply = .count(try group.consumer(named: arguments[4]).map(group.remove) ?? 0)
         }
+        let hasEvent: Bool = stream.isChanged && name != "createconsumer"
         try stream.save()
+        if hasEvent { context.notify(.stream, "xgroup-" + name, arguments[2]) }
         return reply
     }
 

@@ -23,7 +23,7 @@ struct GroupRead {
             let group: ConsumerGroup = try .open(
                 names.group, at: key, context, errorSuffix: " in XREADGROUP with GROUP option")
             let seen: StreamID? = try Self.lastSeen(arguments[position + options.keys.count])
-            let consumer: ConsumerGroup.Consumer = try group.join(names.consumer, now: context.now)
+            let consumer: ConsumerGroup.Consumer = try group.join(names.consumer, context)
             let entries: [Reply] =
                 if let seen { try history(after: seen, group, consumer) } else { try deliver(group, to: consumer) }
             // A client that is still waiting makes no new attempt.

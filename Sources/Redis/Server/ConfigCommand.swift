@@ -1,0 +1,70 @@
+import KVProtocols
+import KVRedisCommands
+import KVRedisExecutor
+
+/// CONFIG GET and CONFIG SET. The listener handles its own settings, and asks the leader for that of the database.
+enum ConfigCommand {
+    static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
+        // Older leaders do not know the setting, which is then always empty.
+        let asksLeader: Bool = listener.level >= ClusterLevel.keyspaceNotifications
+        switch (arguments[1].keyword, arguments.count) {
+        case ("get", 3...):
+            let patterns: [Glob] = arguments[2...].prefix(128).map { Glob(Array($0.keyword.utf8)) }
+            let isWanted: (String) -> Bool = { name in patterns.contains { $0.matches(Array(name.utf8)) } }
+            var found: [Bytes] = settings(of: listener).filter { isWanted($0.key) }.flatMap {
+                [Array($0.utf8), Array($1.description.utf8)]
+            }
+            if isWanted(EventClasses.settingName) {
+                if asksLeader { return call(SettingCommands.get, found) }
+                found += [Array(EventClasses.settingName.utf8), []]
+            }
+            return .answered(Reply.map(found.map(Reply.bulk)).encoded(as: session.version))
+        case ("set", 4...):
+            guard session.readOnlyToken == nil else { throw CommandError.noPermission("config|set") }
+            if let classes = try set(arguments[2...], listener), asksLeader {
+                return call(SettingCommands.set, [classes])
+            }
+            return .answered(Reply.ok.encoded(as: session.version))
+        default: throw CommandError.unknownSubcommand(arguments)
+        }
+    }
+
+    private static func call(_ command: Command, _ arguments: [Bytes]) -> Request.Step {
+        .call(Request.Call(command, [Array(command.name.utf8)] + arguments))
+    }
+
+    private static func settings(of listener: Listener) -> KeyValuePairs<String, any CustomStringConvertible> {
+        [
+            "appendonly": "yes", "appendfsync": "always", "save": "", "databases": CommandLimits.databases,
+            "maxmemory": 0, "maxmemory-policy": "noeviction", "maxclients": listener.settings.maximumConnections,
+            "proto-max-bulk-len": listener.settings.valueBytes, "timeout": 0,
+            "slowlog-log-slower-than": listener.slowLog.threshold, "slowlog-max-len": listener.slowLog.maximumLength,
+        ]
+    }
+
+    /// Applies the listener's settings if all values are valid. They last until the node restarts.
+    /// - Returns: the new value of the database's setting, if there is one.
+    private static func set(_ settings: ArraySlice<Bytes>, _ listener: Listener) throws -> Bytes? {
+        var (rest, threshold, length) = (settings, listener.slowLog.threshold, listener.slowLog.maximumLength)
+        var classes: Bytes?
+        while let name = rest.popFirst()?.keyword {
+            guard let value = rest.popFirst() else { throw CommandError.syntax }
+            func number(in range: ClosedRange<Int64>) throws -> Int64 {
+                if let number = value.asInteger, range.contains(number) { return number }
+                throw CommandError("\(name) must be an integer from \(range.lowerBound) to \(range.upperBound)")
+            }
+            switch name {
+            case "slowlog-log-slower-than": threshold = try number(in: -1 ... .max)
+            case "slowlog-max-len": length = Int(try number(in: SlowLog.lengths))
+            case EventClasses.settingName:
+                _ = try EventClasses(parsing: value, level: listener.level)
+                classes = value
+            default:
+                throw CommandError(
+                    "CONFIG SET is not supported for '\(name)'; settings are in the node's configuration file")
+            }
+        }
+        (listener.slowLog.threshold, listener.slowLog.maximumLength) = (threshold, length)
+        return classes
+    }
+}
