@@ -32,11 +32,11 @@ class LargeValueTests(BackupCase):
     def assert_copied(self, redis):
         self.assertTrue(checked(redis, [["GET", "page"], ["HGET", "hash", "field"]]) == [STRING, ELEMENT])
 
-    def test_snapshots_exports_and_imports(self):
+    def test_snapshots_and_imports_from_redis(self):
         (source, original), (target, copy) = self.start(backend="sqlite"), self.start()
         checked(original, [["SET", "page", STRING], ["HSET", "hash", "field", ELEMENT]])
         self.assertIn(str(REDIS_VALUE_BYTES), original.call("APPEND", "page", "x").text)
-        self.shell(source.url(), "kv snapshot save a.kvsnap; kv export > a.jsonl")
+        self.shell(source.url(), "kv snapshot save a.kvsnap")
 
         self.shell(target.url(), "kv snapshot restore --dry-run a.kvsnap; kv snapshot restore - < a.kvsnap")
         self.assert_copied(copy)
@@ -44,15 +44,20 @@ class LargeValueTests(BackupCase):
         self.shell(target.url(), "kv snapshot restore --replace --yes a.kvsnap")
         self.assert_copied(copy)
 
-        output = self.shell(target.url(), "kv del --prefix '{redis}'; kv import --dry-run a.jsonl; kv import a.jsonl")
-        self.assertNotIn("warning", output)
-        self.assert_copied(copy)
-
         checked(copy, [["FLUSHALL"]])
         self.shell(
             target.url(), f"kv import redis://{host_port(source.redis())} --to redis://{host_port(target.redis())}"
         )
         self.assert_copied(copy)
+
+    def test_exports(self):
+        # A debug binary is too slow at JSON for the full size.
+        (cluster, redis), value = self.start(), STRING[: MIB + 1]
+        checked(redis, [["SET", "page", value], ["RPUSH", "list", value]])
+        self.shell(cluster.url(), "kv export --timeout 60s > a.jsonl; kv del --prefix '{redis}'")
+        output = self.shell(cluster.url(), "kv import --dry-run a.jsonl; kv import --timeout 60s a.jsonl")
+        self.assertNotIn("warning", output)
+        self.assertTrue(checked(redis, [["GET", "page"], ["LPOP", "list"]]) == [value, value])
 
     def test_http_has_the_higher_limit_only_for_redis_records_even_without_a_listener(self):
         cluster = self.cluster(partitions=1, fail_after_ms=20_000)
