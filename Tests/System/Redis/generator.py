@@ -34,8 +34,9 @@ RARE = {"flushall", "flushdb", "swapdb", "select"}
 TIMEOUT_AT = {"blmpop": 1, "bzmpop": 1} | dict.fromkeys(
     ("blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax"), -1
 )
-NOT_IN_SCRIPTS = {*grammar.SCRIPTS, *TIMEOUT_AT, "lcs"}
-"""Scripts may call blocking commands only since Redis 7.2. LCS could exceed their time limit on a slow machine."""
+NOT_IN_SCRIPTS = {*grammar.SCRIPTS, *TIMEOUT_AT, "lcs", "xgroup", "xinfo"}
+"""Scripts may call blocking commands only since Redis 7.2. LCS could exceed their time limit on a slow machine.
+Redis has other errors for a malformed subcommand in a script."""
 FIXED_DATES = 4_000_000_000
 """Absolute expiry times start at this second. Relative ones end before it."""
 

@@ -1,8 +1,8 @@
 /// A HyperLogLog in the string format of Redis, so that values can be copied in both directions.
 ///
-/// The header is `HYLL`, the encoding, three unused bytes, and a cached count in little-endian order whose top bit marks
-/// it as stale. A dense value continues with 16,384 registers of six bits, lowest bits first. For a sparse one, see
-/// `SparseRegisters`.
+/// The header is `HYLL`, the encoding, three unused bytes, and a cached count in little-endian order whose top bit
+/// marks it as stale. A dense value continues with 16,384 registers of six bits, lowest bits first. For a sparse one,
+/// see `SparseRegisters`.
 struct HyperLogLog {
     static let registerCount: Int = 1 << indexBits
     static let corrupt: CommandError = CommandError(code: "INVALIDOBJ", "Corrupted HLL object detected")
