@@ -48,8 +48,9 @@ def checked(connection, commands):
 class Writer:
     """Two runs use the same keys, so the second one overwrites, deletes and adds."""
 
-    def __init__(self, random):
-        self.random = random
+    def __init__(self, random, largest=(1 << 20) + 1):
+        """`largest` is the size of the largest Redis values."""
+        self.random, self.largest = random, largest
 
     def write(self, cluster):
         for _ in range(30):
@@ -116,11 +117,11 @@ class Writer:
         """A collection has pages from 2 KiB on, and long elements have their own."""
         pick = self.random
         items = [b"%d" % number + pick.randbytes(20) for number in range(pick.choice([1, 3, 150]))]
-        items.append(self.value(LARGEST_ELEMENT))
+        items.append(self.value(self.largest))
         scores = ["-inf", "inf", 0, 1e-300, -1.5, 2**53]
         return pick.choice(
             [
-                [["SET", key, self.value(LARGEST_ELEMENT)]],
+                [["SET", key, self.value(self.largest)]],
                 [["INCRBY", key, pick.choice([1, 2**63 - 1])]],
                 [["RPUSH", key, *items]],
                 [["SADD", key, *items]],

@@ -6,7 +6,7 @@ import random
 import subprocess
 import tempfile
 
-from contents import DATABASES, Writer, contents, wipe
+from contents import DATABASES, LARGEST_ELEMENT, Writer, contents, wipe
 from fixture import BackupCase
 from harness.redis_servers import RedisCluster
 
@@ -23,7 +23,10 @@ class PropertyTests(BackupCase):
             with self.mixed(3, 4, start) as source, self.mixed(1, 2, start // SEEDS_PER_CLUSTER) as target:
                 for seed in range(start, min(start + SEEDS_PER_CLUSTER, seeds.stop)):
                     with self.subTest(seed=seed):
-                        self.check(random.Random(seed), source, target)
+                        pick = random.Random(seed)
+                        # The largest values are slow to compare, so only the long runs reach them.
+                        writer = Writer(pick, LARGEST_ELEMENT) if seed % 10 == 9 else Writer(pick)
+                        self.check(pick, writer, source, target)
 
     @contextlib.contextmanager
     def mixed(self, nodes, partitions, rotation):
@@ -44,17 +47,17 @@ class PropertyTests(BackupCase):
             self.assertEqual(holder.stdout.readline(), b"\n")
             yield
 
-    def check(self, pick, source, target):
+    def check(self, pick, writer, source, target):
         wipe(source)
         wipe(target)
-        Writer(pick).write(source)
+        writer.write(source)
         with self.lock(source, "locks/held"):
             saved = contents(source)
             self.shell(source.url(), "kv snapshot save --replace a.kvsnap")
         self.shell(target.url(), f"kv snapshot restore {pick.choice(['a.kvsnap', '- < a.kvsnap'])}")
         self.assert_contents(target, saved)
 
-        Writer(pick).write(source)
+        writer.write(source)
         if prefix := pick.choice(["", "", "app/", "{redis}", "{o"]):
             kept = {name: value for name, value in contents(source).items() if not name[0].startswith(prefix)}
             self.shell(source.url(), 'kv snapshot restore --replace --yes --prefix "$PREFIX" a.kvsnap', PREFIX=prefix)
