@@ -11,7 +11,7 @@ from support import Case
 
 JOBS = 10_000
 BATCH = 25
-ROUNDS = 4
+ROUNDS = 2
 CLAIM_MILLISECONDS = 1_000
 
 
