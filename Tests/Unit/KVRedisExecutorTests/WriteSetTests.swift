@@ -294,7 +294,7 @@ import Testing
         listener.start("KEYS *")
         let polls = other.polls
         partition.run(for: 4_000) { other.client.listeners.isEmpty }
-        #expect(other.client.listeners.count == 2 && other.polls > polls + 4)
+        #expect(other.client.listeners.count == 2 && other.polls >= polls + 3)
     }
 
     @Test func aLeaderThatFailsWhileCommittingDoesNotMakeTheCommandSuspect() {

@@ -39,7 +39,9 @@ final class Executor {
     /// What a probe is told, and until when.
     private var activity: (kind: Activity, until: UInt64) = (.ordinary, 0)
     private var cancelOffloaded: (() -> Void)?
-    private var deferred: DeferredMessages = DeferredMessages()
+    /// Messages that arrived while the worker thread was busy.
+    private var deferred: [() -> Void] = []
+    private var polls: OpenPolls = OpenPolls()
     private var reclaiming = ReclaimSchedule()
     private var restores = RestoreWatch()
     /// Since when the replica may lack committed keys; `nil` once a barrier has shown that it has all.
@@ -65,18 +67,16 @@ final class Executor {
         if isStopped { return reply(.refused(.notLeader(leader: nil))) }
         if !message.cancelledWaiters.isEmpty {
             let waiters = message.cancelledWaiters.map { WaitList.ID(sender: message.sender, number: $0) }
-            if state == .offloaded { deferred.add { [self] in cancel(waiters) } } else { cancel(waiters) }
+            if state == .offloaded { deferred.append { [self] in cancel(waiters) } } else { cancel(waiters) }
         }
         switch message.body {
         case .poll(let poll):
-            guard state != .offloaded else {
-                var bare = message
-                bare.cancelledWaiters = []
-                return deferred.addPoll(now: host.now, reply: reply) { [self] in
-                    receive(bare, isLocal: isLocal, reply: $0)
-                }
+            let reply: (ApplicationReply) -> Void = polls.watch(reply, of: message.sender, now: host.now)
+            let deliver: () -> Void = { [self] in
+                guard !isStopped else { return reply(.refused(.notLeader(leader: nil))) }
+                environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
             }
-            environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
+            if state == .offloaded { deferred.append(deliver) } else { deliver() }
         case .batch(let batch):
             add(PendingBatch(sender: message.sender, batch: batch, reply: PendingBatch.Reply(reply)))
         case .probe:
@@ -99,7 +99,7 @@ final class Executor {
 
     func advance() {
         collectExpirations()
-        deferred.rejectOverduePolls(now: host.now)
+        polls.rejectOverdue(now: host.now)
         guard state != .offloaded, !isStopped else { return }
         if host.now >= nextTick { tick() }
         if running == nil { notifier.publishExpirations(now: host.now) }
@@ -156,7 +156,7 @@ final class Executor {
         environment.listeners.wake(environment.waitList.cancel(waiters, now: host.now))
     }
 
-    private func resumeDeferred() { for deliver in deferred.removeAll() { deliver() } }
+    private func resumeDeferred() { for deliver in exchange(&deferred, with: []) { deliver() } }
 
     // MARK: Group commits
 

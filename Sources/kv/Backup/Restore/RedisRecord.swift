@@ -9,8 +9,8 @@ struct RedisRecord {
     enum Role {
         case root
         case deduplication
-        /// A page, a reclaim task, a part of a write set or a head with pages. It fits only the other records of the same
-        /// moment.
+        /// A page, a reclaim task, a part of a write set or a head with pages. It fits only the other records of the
+        /// same moment.
         case structure
         /// A script, or a key that is one record.
         case value

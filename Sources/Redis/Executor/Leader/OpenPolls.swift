@@ -1,0 +1,33 @@
+import KVOperations
+
+/// Rejects the polls that cannot be answered in time, because the worker thread owns the sessions. A listener whose poll
+/// timed out would take the leader for lost, and tell its Sentinel clients so.
+struct OpenPolls {
+    private final class Poll {
+        let sender: UInt64
+        /// In milliseconds.
+        let due: UInt64
+        var reply: ((ApplicationReply) -> Void)?
+
+        init(sender: UInt64, due: UInt64, reply: @escaping (ApplicationReply) -> Void) {
+            (self.sender, self.due, self.reply) = (sender, due, reply)
+        }
+    }
+
+    /// The latest of each sender, oldest first.
+    private var polls: [Poll] = []
+
+    /// Returns a replacement for `reply`, which does nothing after a rejection.
+    mutating func watch(_ reply: @escaping (ApplicationReply) -> Void, of sender: UInt64, now: UInt64) -> (
+        ApplicationReply
+    ) -> Void {
+        let poll: Poll = Poll(sender: sender, due: now + 2 * Listeners.pollMilliseconds, reply: reply)
+        polls.removeAll { $0.sender == sender }
+        polls.append(poll)
+        return { poll.reply.take()?($0) }
+    }
+
+    mutating func rejectOverdue(now: UInt64) {
+        while let poll = polls.first, now >= poll.due { polls.removeFirst().reply.take()?(.refused(.overloaded)) }
+    }
+}
