@@ -1,7 +1,7 @@
 import KVOperations
 
-/// Rejects the polls that cannot be answered in time, because the worker thread owns the sessions. A listener whose poll
-/// timed out would take the leader for lost, and tell its Sentinel clients so.
+/// Rejects the polls that cannot be answered in time, because the worker thread owns the sessions. A listener whose
+/// poll timed out would take the leader for lost, and tell its Sentinel clients so.
 struct OpenPolls {
     private final class Poll {
         let sender: UInt64
