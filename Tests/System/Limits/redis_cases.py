@@ -421,7 +421,14 @@ SESSIONS = {
         "CLIENT KILL {TYPE master}*read_keys",
     ),
     "command": ("COMMAND", "? COMMAND INFO {get}*arguments", "? COMMAND GETKEYS DEL {#}*arguments"),
-    "config": ("CONFIG GET *", "? CONFIG GET {*#}*arguments", "? CONFIG GET *$message"),
+    "config": (
+        "CONFIG GET *",
+        "? CONFIG GET {*#}*arguments",
+        "? CONFIG GET *$message",
+        "! CONFIG SET notify-keyspace-events $message",
+        "HELLO 3; PSUBSCRIBE __key*; CONFIG SET notify-keyspace-events KEA; MSET {noted:# 1}*staged_keys; "
+        "DEL {noted:#}*staged_keys; CONFIG SET notify-keyspace-events K",
+    ),
     "info": ("INFO everything", "? INFO {#}*arguments"),
     "sentinel": ("SENTINEL MASTERS", "? SENTINEL GET-MASTER-ADDR-BY-NAME $message"),
     "slowlog": ("SLOWLOG GET -1", "? SLOWLOG GET $message"),
