@@ -132,7 +132,7 @@ class RedisDriver:
         needed = self._prepare(request)
         pipeline = self._pipeline(self._encoder.encode(request.lstrip("!? ")))
         if allowed is LEGAL:
-            eventually(self._has_room, "the write buffers have room", PATIENCE)
+            eventually(self._has_room, "the write buffers have room", 4 * PATIENCE)
         results = concurrently(clients, lambda number: send(self._addresses[number % len(self._addresses)], pipeline))
         if re.search("FLUSH(DB|ALL)", request):
             self._loaded.clear()
@@ -142,9 +142,11 @@ class RedisDriver:
         return Step(request if clients == 1 else f"{clients} clients: {request}", allowed, results)
 
     def _has_room(self):
-        """A legal request must be served, but not while earlier cases have filled a slow backend's write buffer."""
+        """A legal request must be served, but not while earlier cases have filled a slow backend's write buffer.
+
+        Overwrites also fill it through the journal, which has no metric, so the flush must have caught up."""
         texts = [http.request(address, "GET", "/metrics")[2] for address in self._http_addresses]
-        return all(int(re.search(rb"^kv_overlay_bytes (\d+)$", text, re.M)[1]) < 64 << 20 for text in texts)
+        return all(int(re.search(rb"^kv_overlay_bytes (\d+)$", text, re.M)[1]) < 24 << 20 for text in texts)
 
     @staticmethod
     def _pipeline(encoded):
