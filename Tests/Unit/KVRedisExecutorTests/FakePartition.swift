@@ -134,7 +134,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
 
     var wall: UInt64 { trueWall + clockOffset }
     var reader: any PartitionReader { self }
-    var areReadsSlow: Bool { false }
+    var areReadsSlow = false
 
     func holds(_ key: Key) -> Bool { key.hasPrefix(Self.layout.prefix) }
 

@@ -288,6 +288,41 @@ import Testing
         #expect(result.text == (level == 9 ? ":1" : "uncertain"))
     }
 
+    @Test func clientsWaitForASlowBackend() {
+        (partition.areReadsSlow, partition.isWorkerStalled) = (true, true)
+        let result = listener.start("INCR small")
+        partition.run(for: 4 * FakeListener.timeout)
+        partition.isWorkerStalled = false
+        partition.run()
+        #expect(result.text == ":2")
+    }
+
+    @Test func aSlowRequestWithoutEffectIsNotRepeatedForItsResend() {
+        let steps: [Request.Step] = ["DEL absent", "KEYS *"].map { .call(Request.Call(words: $0)) }
+        (partition.listingTime, listener.nextFates) = (1_200, [.delayed])
+        _ = listener.client.submit([Request(.transaction(steps, watches: []))]) { _ in }
+        partition.run(for: 5)
+        let attempt = listener.delayed[0]
+        listener.fate = .stuck
+        for _ in 0..<2 {
+            listener.delayed = [attempt]
+            listener.deliverDelayed()
+        }
+        #expect(partition.listings == 1)
+    }
+
+    @Test func aResentRequestWithoutEffectGetsItsLongReply() {
+        partition.store(Bytes(repeating: 49, count: 1 << 20), at: FakePartition.key("long"))
+        let steps: [Request.Step] = ["DEL absent", "GET long"].map { .call(Request.Call(words: $0)) }
+        var isAnswered = false
+        listener.nextFates = [.timedOut, .delivered, .stuck]
+        _ = listener.client.submit([Request(.transaction(steps, watches: []))]) {
+            if case .responses(let responses) = $0 { isAnswered = responses[0].bytes > 1 << 20 }
+        }
+        partition.run()
+        #expect(isAnswered)
+    }
+
     @Test func listenersKeepTheirLeaderDuringALongRequest() {
         partition.run(for: 1_000)
         partition.isWorkerStalled = true

@@ -33,6 +33,14 @@ import Testing
         #expect(answer(fixture).sorted() == ["late", "publish"])
     }
 
+    @Test func `a blocking pop waits for earlier subscriptions too`() throws {
+        let fixture = try ListenerFixture()
+        defer { fixture.end() }
+        try fixture.send("SUBSCRIBE events\r\n", to: fixture.connect(as: "writer"))
+        try fixture.send("BLPOP jobs 0\r\n", to: fixture.connect(as: "writer"))
+        #expect([answer(fixture), answer(fixture)] == [["events"], ["blpop"]])
+    }
+
     @Test func `a subscription does not overtake an earlier command of its connection`() throws {
         let fixture = try ListenerFixture()
         defer { fixture.end() }

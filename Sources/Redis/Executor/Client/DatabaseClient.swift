@@ -68,7 +68,9 @@ package final class DatabaseClient {
         courier = Courier(host: host, settings: settings)
         (reads, writes) = (Lane(courier, isForWrites: false), Lane(courier, isForWrites: true))
         barrier = SubscriptionBarrier(before: writes)
-        blocked = BlockedCommands(courier) { [reads, writes] in ($0.requests[0].mayWrite ? writes : reads).add($0) }
+        blocked = BlockedCommands(courier) { [reads, barrier] in
+            if $0.requests[0].mayWrite { barrier.add($0) } else { reads.add($0) }
+        }
     }
 
     package var blockedCount: Int { blocked.count }

@@ -223,7 +223,7 @@ final class Executor {
         let isLong: Bool =
             exchange(&needsWorker, with: false) || batches.contains { $0.batch.requests.contains(where: \.isLong) }
         guard isLong || isSlow else { return submit(group, Result(catching: work)) }
-        if isLong { activity = (.working, host.now + Self.workerPatience) }
+        activity = (.working, host.now + Self.workerPatience)
         if !isSlow { try? group.prefetch() }
         offload(source, work) { [self] in submit(group, $0) }
     }

@@ -9,6 +9,7 @@ final class GroupCommit {
     private static let targetRecords = 1_000
     private static let targetBytes = 1 << 20
     private static let targetReadBytes = 16 << 20
+    private static let slowMilliseconds: UInt64 = 1_000
 
     let batches: [PendingBatch]
     let keyspace: Keyspace
@@ -112,9 +113,12 @@ final class GroupCommit {
                 }
             requestCounts[requestCounts.count - 1] += 1
             hasRunRequest = true
-            // A long reply is not worth storing: the read runs again, at the start of the next batch.
-            if needsRecord, !hasEffect, response.bytes > Self.targetBytes { break }
-            needsRecord = needsRecord || hasEffect
+            // A long reply is not worth storing if the read can run again at the start of the next batch.
+            let longest: Int = index == 0 ? keyspace.records.limits.storedReplyBytes : Self.targetBytes
+            if needsRecord, !hasEffect, response.bytes > longest { break }
+            // The listener may have resent a slow batch, which must not hold up the database a second time.
+            let isSlow: Bool = batch.mode == .writes && source.milliseconds >= startedAt + Self.slowMilliseconds
+            needsRecord = needsRecord || hasEffect || isSlow && response.bytes <= longest
             response.write(to: &output)
         }
         if needsRecord, batch.mode != .deletes {

@@ -44,6 +44,11 @@ final class RedisRestore {
                     "Save and restore the whole prefix '\(name)'")
             }
             guard database.isCertain else { continue }
+            if !target.hasFullLevel, RedisRecord.hasWriteSet(root: database.root?.value ?? []) {
+                throw Self.refusal(
+                    name, "it was saved during a large command, which needs cluster level \(RestoreTarget.fullLevel)",
+                    "Upgrade all nodes and run `kv upgrade finish`")
+            }
             if mode != .replace {
                 if let conflict = try await conflict(in: name, root: root) { throw conflict }
             } else if !target.hasFullLevel {
