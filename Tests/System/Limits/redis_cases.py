@@ -202,7 +202,7 @@ STRINGS = {
     "strlen": "STRLEN @string",
     "substr": "SUBSTR @string 0 -1",
     "bitcount": ("BITCOUNT @string", "? " + multi("read_values", "BITCOUNT @string 1 -2 BIT")),
-    "bitop": ("BITOP XOR out {@string}*read_values", "! BITOP XOR out {@string}*129"),
+    "bitop": ("BITOP XOR out {@string}*read_values", "! BITOP XOR out {@string}*161"),
     "bitpos": "SETBIT zeros $last_bit 1; BITPOS zeros 1",
     "getbit": "GETBIT @string $last_bit",
     "setbit": ("SETBIT ~string $last_bit 1", "! SETBIT ~string 4294967295 1"),
