@@ -431,7 +431,7 @@ SESSIONS = {
     ),
     "info": ("INFO everything", "? INFO {#}*arguments"),
     "sentinel": ("SENTINEL MASTERS", "? SENTINEL GET-MASTER-ADDR-BY-NAME $message"),
-    "slowlog": ("SLOWLOG GET -1", "? SLOWLOG GET $message"),
+    "slowlog": "SLOWLOG GET -1",
     "memory": "MEMORY USAGE @zset SAMPLES 0",
 }
 

@@ -1,5 +1,6 @@
 import KVOperations
 import KVProtocols
+import KVRedisCommands
 import Testing
 
 @Suite struct BlindWriteTests {
@@ -31,5 +32,17 @@ import Testing
     @Test func anIncompleteReplicaComparesEverything() {
         partition.isIncomplete = true
         #expect(compares("SET a 1", after: "SET a 0"))
+    }
+
+    @Test func overwritingLongValuesNeedsMemoryOnlyForTheNewOnes() {
+        partition.limits.memoryBytes = 100_000
+        partition.failOver()
+        let (listener, names) = (partition.addListener(), (0..<4).map { "key\($0)" })
+        for name in names { partition.store(Bytes(repeating: 49, count: 20_000), at: FakePartition.key(name)) }
+        partition.run()
+        let command = "MSET" + names.map { " \($0) " + String(repeating: "2", count: 20_000) }.joined()
+        let failing = command + " " + String(repeating: "k", count: 70_000) + " 1"
+        #expect(listener.run(failing, "GETRANGE key0 0 0")?.hasSuffix("nothing was changed $1 1") == true)
+        #expect(listener.run(command, "GETRANGE key3 0 0") == "+OK $1 2")
     }
 }

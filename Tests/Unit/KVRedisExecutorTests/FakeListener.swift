@@ -47,10 +47,10 @@ final class FakeListener: ClientHost {
     private var replies: [() -> Void] = []
     private var stuckCalls: [(ApplicationReply) -> Void] = []
 
-    init(_ partition: FakePartition, sender: UInt64, valueBytes: Int) {
+    init(_ partition: FakePartition, sender: UInt64, valueBytes: Int, timeout: UInt64) {
         self.partition = partition
         var settings = DatabaseClient.Settings(
-            database: "test", sender: sender, address: "host:1", timeout: Self.timeout, valueBytes: valueBytes)
+            database: "test", sender: sender, address: "host:1", timeout: timeout, valueBytes: valueBytes)
         settings.undividedBytes = partition.undividedBytes
         client = DatabaseClient(host: self, settings: settings)
     }

@@ -63,8 +63,9 @@ final class FakePartition: LongWorkHost, PartitionReader {
 
     func failOver() { elect()?.stop() }
 
-    func addListener(valueBytes: Int = 1 << 20) -> FakeListener {
-        listeners.append(FakeListener(self, sender: 0xA0 + UInt64(listeners.count), valueBytes: valueBytes))
+    func addListener(valueBytes: Int = 1 << 20, timeout: UInt64 = FakeListener.timeout) -> FakeListener {
+        listeners.append(
+            FakeListener(self, sender: 0xA0 + UInt64(listeners.count), valueBytes: valueBytes, timeout: timeout))
         return listeners[listeners.count - 1]
     }
 

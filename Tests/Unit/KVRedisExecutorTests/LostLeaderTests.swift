@@ -70,6 +70,18 @@ import Testing
         #expect(listener.run("APPEND large 1") == (level == 9 ? ":20001" : ":20002"))
     }
 
+    @Test(arguments: [8, 9]) func aBulkWriteSurvivesTheLossOfAStuckLeader(level: Int) {
+        partition.limits.memoryBytes = 80_000
+        partition.failOver()
+        let listener = partition.addListener(timeout: 2_000)
+        (listener.level, listener.nextFates) = (level, [.stuck])
+        let result = listener.start("MSET" + (0..<100).map { " key\($0) 1" }.joined())
+        partition.run(for: 600)
+        listener.loseLeader()
+        partition.run()
+        #expect(result.text == (level == 9 ? "+OK" : "suspected"))
+    }
+
     @Test func aLargeBatchHasALongerTimeout() {
         listener.run("SET a " + String(repeating: "x", count: 100_000))
         #expect(listener.timeouts.suffix(2) == [5_000, 5_200])

@@ -20,6 +20,18 @@ package enum StoredLinks {
         (try? Root(stored: root.flatMap(WriteSetMarker.init(stored:))?.visibleRoot ?? root))?.spaces.map(layout.space)
     }
 
+    /// Whether it is a marked root or a stream that only executors of cluster level 9 can read.
+    package static func needsLevel9(_ value: Bytes) -> Bool {
+        guard value.starts(with: Envelope.header(kind: ValueType.stream.rawValue)) else {
+            return WriteSetMarker(stored: value) != nil
+        }
+        guard let head = try? Entry(stored: RecordSet.Value(value)) else { return false }
+        var reader: ByteReader = ByteReader(head.payload)
+        guard (try? reader.count()) != nil, let metadata = try? reader.sized() else { return false }
+        // Before that level, the metadata is only the last ID.
+        return metadata.count > 16
+    }
+
     /// The share of a head in its tree's balance. The shares of the head and all pages add up to 0 if every page is the
     /// one that its parent refers to. `nil` if the head is invalid.
     package static func balance(ofHead value: Bytes) -> UInt64? {

@@ -220,6 +220,7 @@ package final class RecordSet {
             index = try add(key, nil)
             unread.insert(index)
         }
+        try forgetLongValue(at: index)
         let bytesBefore = usage.writtenBytes
         undo.append((index, slots[index].value, slots[index].isWritten))
         set(index, value, isWritten: true)
@@ -234,6 +235,15 @@ package final class RecordSet {
         if replacedBytes > min(limits.readBytes, limits.writtenBytes, CommandLimits.transactionBytes) {
             try compactUndo()
         }
+    }
+
+    /// A value that nothing depends on can be read again after a rollback, so overwriting it needs no memory for both.
+    private func forgetLongValue(at index: Int) throws {
+        let slot: Slot = slots[index]
+        guard !slot.isWritten, !slot.isCompared, let length = slot.value?.bytes.count, length > 16 << 10 else { return }
+        slots[index] = Slot()
+        unread.insert(index)
+        try budget.keep(-length)
     }
 
     private func set(_ index: Int, _ value: Value?, isWritten: Bool) {

@@ -1,4 +1,5 @@
 import KVOperations
+import KVProtocols
 import KVRedisCommands
 
 /// Sends submissions to the executor in numbered batches, one at a time. A batch whose outcome is unknown is resent
@@ -220,7 +221,9 @@ final class Lane {
     private func suspect(_ submissions: [Submission]) {
         let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
-            submission.noteLostLeader(wasStuck: attempt.isStuck, wasCommitting: wasCommitting)
+            // From this level on, the next leader limits its memory.
+            let isBulk: Bool = courier.host.level >= ClusterLevel.cautiousResends && submission.isBulk
+            submission.noteLostLeader(wasStuck: attempt.isStuck && !isBulk, wasCommitting: wasCommitting)
             if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspected)) }
         }
     }

@@ -59,6 +59,11 @@ final class Submission {
         }
     }
 
+    /// Whether a long wait for it is explained by its size, rather than by a command that may have hung the leader.
+    var isBulk: Bool {
+        requests.allSatisfy { $0.calls.allSatisfy { Self.plainCommands.contains($0.command.name) } }
+    }
+
     /// The requests for the next attempt.
     func requests(atLevel level: @autoclosure () -> Int) -> [Request] {
         guard isOpen, !isSuspected else { return requests.map { _ in Request(.answered([])) } }

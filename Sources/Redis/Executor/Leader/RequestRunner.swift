@@ -6,6 +6,8 @@ package import KVRedisCommands
 struct RequestRunner {
     /// Divides the memory budget of a request under which a leader has failed, perhaps for lack of memory.
     private static let cautionFactor: Int = 8
+    /// Such a request also gets this multiple of its own size, which covers a record for each key that it names.
+    private static let argumentFactor: Int = 6
     private static let prefetchedSteps: Int = 256
 
     let keyspace: Keyspace
@@ -23,7 +25,9 @@ struct RequestRunner {
     mutating func run(_ request: Request, from sender: UInt64, in batch: Batch) throws -> (Response, hasEffect: Bool) {
         let records = keyspace.records
         records.beginUnit()
-        let memory = request.hasLostLeader ? records.limits.memoryBytes / Self.cautionFactor : nil
+        let limit: Int = records.limits.memoryBytes
+        let memory: Int? =
+            request.hasLostLeader ? min(limit / Self.cautionFactor + Self.argumentFactor * request.bytes, limit) : nil
         if let memory { records.budget.limitMemory(to: memory) }
         let context = CommandContext(
             keyspace: keyspace, environment: environment, database: request.database, version: request.version)

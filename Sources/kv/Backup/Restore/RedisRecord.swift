@@ -50,9 +50,11 @@ struct RedisRecord {
     /// `nil` unless the root is the marker of a restore.
     static func job(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(stored: value)?.job }
     static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(stored: value) != nil }
+    static func needsFullLevel(_ value: [UInt8]) -> Bool { StoredLinks.needsLevel9(value) }
     #else
     static func marker(job: UInt64, run: UInt64) -> [UInt8] { [] }
     static func job(inRoot value: [UInt8]) -> UInt64? { nil }
     static func hasWriteSet(root value: [UInt8]) -> Bool { false }
+    static func needsFullLevel(_ value: [UInt8]) -> Bool { false }
     #endif
 }

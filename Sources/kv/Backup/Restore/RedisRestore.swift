@@ -37,6 +37,11 @@ final class RedisRestore {
         for (name, root) in zip(names, roots) {
             if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
             guard let database = databases[name] else { continue }
+            if database.needsFullLevel, !target.hasFullLevel {
+                throw Self.refusal(
+                    name, "it has a stream or a large command that needs cluster level \(RestoreTarget.fullLevel)",
+                    "Upgrade all nodes and run `kv upgrade finish`, or copy its keys with `kv import redis://`")
+            }
             guard isWhole(name) else {
                 guard database.hasDependentRecords else { continue }
                 throw Self.refusal(
@@ -44,11 +49,6 @@ final class RedisRestore {
                     "Save and restore the whole prefix '\(name)'")
             }
             guard database.isCertain else { continue }
-            if !target.hasFullLevel, RedisRecord.hasWriteSet(root: database.root?.value ?? []) {
-                throw Self.refusal(
-                    name, "it was saved during a large command, which needs cluster level \(RestoreTarget.fullLevel)",
-                    "Upgrade all nodes and run `kv upgrade finish`")
-            }
             if mode != .replace {
                 if let conflict = try await conflict(in: name, root: root) { throw conflict }
             } else if !target.hasFullLevel {

@@ -13,6 +13,7 @@ final class SnapshotSurvey {
         var root: ImportEntry?
         var isCertain = false
         var hasDependentRecords = false
+        var needsFullLevel: Bool = false
         var largestStructure: Size?
 
         mutating func add(_ record: RedisRecord) {
@@ -76,6 +77,7 @@ final class SnapshotSurvey {
         if let record {
             var database: Database = databases[record.database] ?? Database()
             database.add(record)
+            if record.isCertain, RedisRecord.needsFullLevel(entry.value) { database.needsFullLevel = true }
             if record.role == .root { database.root = entry }
             if record.role == .structure, size.length > database.largestStructure?.length ?? -1 {
                 database.largestStructure = size
