@@ -198,7 +198,7 @@ extension Leadership {
         case copy(Record)
         /// Only the member has its record, which was never chosen: it is overwritten, with a value of this many bytes.
         case proposed(bytes: Int)
-        /// A slow read has to finish first.
+        /// A slow read has to finish first, or the turn has no time left.
         case fetching
         case nothing
     }
@@ -217,6 +217,8 @@ extension Leadership {
         if case .found(let own) = turn.store.record(of: key), own.version > max(their ?? .zero, purgedUpTo) {
             return .copy(own)
         }
+        // Each such key can cost a scan of its range, because the previous one's write invalidates the cached page.
+        guard turn.store.hasTimeInTurn else { return .fetching }
         let own: Record?
         switch replica.attestedRecord(of: key, store: turn.store) {
         case .found(let record): own = record

@@ -52,7 +52,7 @@ extension Leadership {
         var ready: [(Key, Version)] = []
         for var candidate in tombstones.takeDue(limit: Self.tombstoneBatch, now: turn.now) {
             let (key, version) = (candidate.key, candidate.version)
-            guard turn.store.prefetch(key, value: candidate.holders & mine == 0) else {
+            guard turn.store.hasTimeInTurn, turn.store.prefetch(key, value: candidate.holders & mine == 0) else {
                 tombstones.add(candidate, dueAt: turn.now + interval / 2)
                 continue
             }

@@ -32,11 +32,11 @@ extension Leadership {
                 return waiters.park(waiting, on: key)
             }
             guard isKnown(key) else {
-                waiters.park(waiting, on: key)
+                let unknown: [Key] = transaction.keys.filter { !isKnown($0) && transactions.held[$0] == nil }
+                // Responses arrive in order. Waiting for the first key would repeat this loop for each of them.
+                waiters.park(waiting, on: unknown.last ?? key)
                 // One round trip learns all keys.
-                for key in transaction.keys where !isKnown(key) && transactions.held[key] == nil {
-                    query(key, of: &replica, in: &turn)
-                }
+                for key in unknown { query(key, of: &replica, in: &turn) }
                 return
             }
         }

@@ -116,7 +116,7 @@ struct Replica: Sendable {
     /// Whether this replica holds exactly this tombstone, in an intact range. If the tombstone replaced a hidden
     /// record, that record is still in the sums, and would be attested if it reappeared after the purge.
     mutating func mayPurge(_ key: Key, _ tombstone: Version, store: some ReplicaStore) -> Bool {
-        guard integrity.isCached(key) || store.hasTimeForScans else { return false }
+        guard store.hasTimeInTurn, integrity.isCached(key) || store.hasTimeForScans else { return false }
         guard store.holds(key, tombstone), case .intact = attest(key, is: tombstone, store: store) else { return false }
         return true
     }

@@ -147,6 +147,7 @@ public struct SimulatedStore: ReplicaStore {
 
     public var valueOfAbsentKey: [UInt8]?
     public var hasTimeForScans: Bool { true }
+    public var hasTimeInTurn = true
 
     public func versions(after: Key?, through: Key?, limit: Int) -> Found<WalkPage> {
         let slots = visible.slots.filter { slot in after.map { $0 < slot.key } ?? true }.sorted { $0.key < $1.key }

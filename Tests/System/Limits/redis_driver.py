@@ -11,6 +11,8 @@ from harness import http, resp
 from harness.waiting import eventually
 from redis_cases import CASES, CROWDED, DATA, constants
 
+FLUSH_PATIENCE = 4 * PATIENCE
+"""For whatever waits for a full write buffer: three `file` nodes on one disk need minutes for 300,000 keys."""
 FIRST_NUMBER = 1_000_000
 PLACEHOLDER = b"#######"
 END = b"end of the replies"
@@ -64,10 +66,10 @@ class Encoder:
         return b"".join((b"%d" % number).join(pieces) for number in range(first, first + count))
 
 
-def exchange(connection, pipeline):
+def exchange(connection, pipeline, patience):
     """Sends and reads concurrently. Returns the first errors, and whether all replies arrived."""
     unsent, errors, tail = memoryview(pipeline), [], b"\n"
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + patience
     connection.setblocking(False)
     while (remaining := deadline - time.monotonic()) > 0:
         readable, writable, _ = select.select([connection], [connection] if unsent else [], [], remaining)
@@ -91,13 +93,13 @@ def exchange(connection, pipeline):
             except ConnectionError:
                 # The server closes the connection after a protocol error, which is still to be read.
                 unsent = unsent[:0]
-    raise TimeoutError(f"no complete reply within {PATIENCE} s")
+    raise TimeoutError(f"no complete reply within {patience} s")
 
 
-def send(address, pipeline):
+def send(address, pipeline, patience=PATIENCE):
     try:
         with resp.Connection(address, PATIENCE) as connection:
-            errors, is_complete = exchange(connection.socket, pipeline)
+            errors, is_complete = exchange(connection.socket, pipeline, patience)
     except OSError as error:
         return Result(Outcome.WRONG, str(error))
     # The test's cluster has no tokens, so this is the regular reply to AUTH.
@@ -132,8 +134,10 @@ class RedisDriver:
         needed = self._prepare(request)
         pipeline = self._pipeline(self._encoder.encode(request.lstrip("!? ")))
         if allowed is LEGAL:
-            eventually(self._has_room, "the write buffers have room", 4 * PATIENCE)
-        results = concurrently(clients, lambda number: send(self._addresses[number % len(self._addresses)], pipeline))
+            eventually(self._has_room, "the write buffers have room", FLUSH_PATIENCE)
+        patience = FLUSH_PATIENCE if "staged_keys" in request else PATIENCE
+        addresses = self._addresses
+        results = concurrently(clients, lambda number: send(addresses[number % len(addresses)], pipeline, patience))
         if re.search("FLUSH(DB|ALL)", request):
             self._loaded.clear()
         elif allowed is BEYOND and results[0].outcome is not Outcome.REJECTED:

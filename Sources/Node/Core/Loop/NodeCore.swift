@@ -82,6 +82,7 @@ final class NodeCore {
     func turn(_ batch: [CoreCommand]) {
         context.beginTurn()
         peers.beginTurn(now: context.now)
+        replicas.beginTurn()
         turns += 1
         for command in batch {
             if isStopped { reject(command) } else { handle(command) }

@@ -137,6 +137,7 @@ struct PartitionStore: ReplicaStore {
     }
 
     var hasTimeForScans: Bool { budget.hasTime && storage.prefetcher.queuedScans < Self.maximumDeferrableScans }
+    var hasTimeInTurn: Bool { budget.hasTimeInTurn() }
     var isPrefetching: Bool { storage.prefetcher.hasMisses }
 
     func prefetch(_ key: Key, value: Bool) -> Bool { storage.prefetch(partition, key, value: value, lane: .bulk) }

@@ -160,6 +160,8 @@ final class Replicas {
 
     // MARK: Stepping
 
+    func beginTurn() { scanBudget.beginTurn() }
+
     /// Steps the partition's machine, which is created when it is first needed.
     func step(_ partition: PartitionID, _ input: Input, attempt: Int = 1) {
         guard let replica = self[partition] ?? create(partition) else { return }

@@ -7,15 +7,30 @@ final class ScanBudget {
     private static let share: UInt64 = 4
     private static let burst: UInt64 = 100_000_000
     private static let maximumDebt: UInt64 = 2_000_000_000
+    /// Short enough for heartbeats even if the node gets only a fraction of a core.
+    private static let turnSlice: UInt64 = 25_000_000
 
     private let clock: NodeClock
     /// When the scans so far are paid for, in nanoseconds.
     private var paidAt: UInt64 = 0
+    private var sliceEnd: UInt64?
 
     init(clock: NodeClock = .system) { self.clock = clock }
 
     var now: UInt64 { clock.monotonicNanoseconds() }
     var hasTime: Bool { paidAt < now + Self.burst * (Self.share - 1) }
+
+    /// Whether deferrable work may continue in this turn. Its slice starts with the first call, so it makes progress
+    /// however long the turn's requests have taken.
+    func hasTimeInTurn() -> Bool {
+        guard let sliceEnd else {
+            sliceEnd = now + Self.turnSlice
+            return true
+        }
+        return now < sliceEnd
+    }
+
+    func beginTurn() { sliceEnd = nil }
 
     /// Accounts for a scan that ends now.
     func charge(since began: UInt64) {
