@@ -1,4 +1,5 @@
 import KVProtocols
+import KVSimulator
 import Testing
 
 @testable import KVReplication
