@@ -181,12 +181,12 @@ let package = Package(
 
         // Redis
         room("KVRedisCommands", "Redis/Commands", ["KVProtocols"]),
-        // Linked statically, so that packages and images need no further shared libraries.
+        // Linked statically, so that packages and images need no further shared libraries. See strings.c for --wrap.
         .target(
             name: "CLua", path: "Sources/Redis/CLua", cSettings: [.define("KV_LUA", .when(traits: ["Redis"]))],
             linkerSettings: ["lua5.1-cjson", "lua5.1-bitop", "lua5.1"].map {
                 .linkedLibrary(":lib\($0).a", .when(traits: ["Redis"]))
-            }),
+            } + [.unsafeFlags(["-Xlinker", "--wrap=luaS_newlstr"], .when(traits: ["Redis"]))]),
         room(
             "KVRedisLua", "Redis/Lua",
             ["KVProtocols", "KVRedisCommands", .target(name: "CLua", condition: .when(traits: ["Redis"]))]),

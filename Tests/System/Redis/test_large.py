@@ -58,7 +58,8 @@ class FailoverTests(SharedCase):
         jobs = [b"%06d" % number + b"x" * 600 for number in range(self.jobs)]
         for first in range(0, len(jobs), 1_000):
             self.redis.call("ZADD", "delayed", *(word for job in jobs[first : first + 1_000] for word in (1, job)))
-        self.assertTrue(self.redis.call("EVAL", MOVE_DUE_JOBS, 0) == jobs)
+        moved = self.redis.call("EVAL", MOVE_DUE_JOBS, 0)
+        self.assertTrue(moved == jobs, str(moved)[:300])
         self.assertTrue(self.redis.pipeline([["EXISTS", "delayed"], ["LRANGE", "ready", 0, -1]]) == [0, jobs])
 
 

@@ -50,11 +50,57 @@ import Testing
     }
 
     @Test func decodingStringsWithEqualHashesIsStopped() {
-        // In a string of 192 bytes, Lua hashes every seventh byte from the end, so it skips these six digits.
-        let padding = String(repeating: "a", count: 185)
-        let json = "[" + (100_000..<220_000).map { "\"\(padding)\($0)a\"," }.joined() + "1]"
+        let json = "[\"" + Self.stringsWithEqualHashes(pairs: 17).joined(separator: "\",\"") + "\"]"
         let reply = MemoryDatabase.withLua(milliseconds: 300)("eval", "cjson.decode(ARGV[1])", 0, json)
         #expect(reply == .failure("BUSY the script ran for more than 300 ms and was stopped; nothing was changed"))
+    }
+
+    /// Strings are hashed from their end. Each round prepends one of two pairs of bytes that lead to the same hash.
+    static func stringsWithEqualHashes(pairs: Int) -> [String] {
+        let characters = (UInt8(ascii: "#")...UInt8(ascii: "~")).filter { $0 != UInt8(ascii: "\\") }
+        var (hash, strings) = (UInt32(2 * pairs), [""])
+        for _ in 0..<pairs {
+            var seen: [UInt32: String] = [:]
+            search: for last in characters {
+                for first in characters {
+                    let next = [last, first].reduce(hash) { $0 ^ ($0 &* 32 &+ $0 / 4 &+ UInt32($1)) }
+                    let pair = [first, last].text
+                    guard let other = seen.updateValue(pair, forKey: next) else { continue }
+                    (hash, strings) = (next, strings.flatMap { [pair + $0, other + $0] })
+                    break search
+                }
+            }
+        }
+        return strings
+    }
+
+    /// Lua's own hash skips the counters. It would compare these strings for minutes.
+    @Test(arguments: [190, 1_100]) func stringsThatDifferInAFewBytesDoNotCollide(padding: Int) {
+        let redis = MemoryDatabase.withLua { $0.memoryBytes = 512 << 20 }
+        let script = """
+            local padding, seen, count = ('a'):rep(\(padding)), {}, 0
+            for i = 100000, 299999 do seen[padding .. i .. 'a'] = true end
+            for _ in pairs(seen) do count = count + 1 end
+            return count
+            """
+        #expect(redis.lua(script) == .integer(200_000))
+    }
+
+    @Test func equalLongStringsAreIdenticalDuringCollections() {
+        let script = """
+            local kept = {}
+            for i = 1, 50000 do
+                local text = ('a'):rep(25 + i % 1013) .. i % 7
+                if i % 3 == 0 then kept[i % 500] = {text, i} end
+                if text ~= ('a'):rep(24 + i % 1013) .. 'a' .. i % 7 then return i end
+                collectgarbage('step')
+            end
+            for _, each in pairs(kept) do
+                if each[1] ~= ('a'):rep(25 + each[2] % 1013) .. each[2] % 7 then return each[2] end
+            end
+            return 0
+            """
+        #expect(MemoryDatabase.withLua().lua(script) == .integer(0))
     }
 
     @Test func garbageDoesNotCountTowardsTheMemoryLimit() {
