@@ -57,13 +57,14 @@ import Testing
 
     /// Strings are hashed from their end. Each round prepends one of two pairs of bytes that lead to the same hash.
     static func stringsWithEqualHashes(pairs: Int) -> [String] {
+        func step(_ hash: UInt32, _ byte: UInt8) -> UInt32 { hash ^ (hash &* 32 &+ hash / 4 &+ UInt32(byte)) }
         let characters = (UInt8(ascii: "#")...UInt8(ascii: "~")).filter { $0 != UInt8(ascii: "\\") }
         var (hash, strings) = (UInt32(2 * pairs), [""])
         for _ in 0..<pairs {
             var seen: [UInt32: String] = [:]
             search: for last in characters {
                 for first in characters {
-                    let next = [last, first].reduce(hash) { $0 ^ ($0 &* 32 &+ $0 / 4 &+ UInt32($1)) }
+                    let next = step(step(hash, last), first)
                     let pair = [first, last].text
                     guard let other = seen.updateValue(pair, forKey: next) else { continue }
                     (hash, strings) = (next, strings.flatMap { [pair + $0, other + $0] })
