@@ -20,12 +20,9 @@ final class ApplicationWorker: PartitionReader, Sendable {
         var isStopped = false
         var lastID: UInt64 = 0
         var runningID: UInt64 = 0
-        var pausedAt: UInt64 = 0
         /// The unfinished jobs, and whether each is cancelled.
         var isCancelled: [UInt64: Bool] = [:]
     }
-
-    private static let millisecondsBetweenPauses: UInt64 = 20
 
     private let partition: PartitionID
     private let clock: NodeClock
@@ -56,8 +53,7 @@ final class ApplicationWorker: PartitionReader, Sendable {
             let jobs = state.wait { $0.jobs.isEmpty && !$0.isStopped ? nil : exchange(&$0.jobs, with: []) }
             guard !jobs.isEmpty else { return }
             for job in jobs {
-                let now: UInt64 = milliseconds
-                state.update { ($0.runningID, $0.pausedAt) = (job.id, now) }
+                state.update { $0.runningID = job.id }
                 job.work(self)
                 state.update { $0.isCancelled[job.id] = nil }
                 mailbox { if $0 != nil { job.completion() } }
@@ -85,19 +81,9 @@ final class ApplicationWorker: PartitionReader, Sendable {
         if state.update({ $0.isCancelled[$0.runningID] == true }) { throw CancellationError() }
     }
 
-    /// The event loop reads its sockets only when it has no task left. This thread often posts its next read before the
-    /// previous one's task has ended, so a series of them would keep heartbeats out for as long as it lasts.
-    private func pauseIfDue() {
-        guard milliseconds >= state.look({ $0.pausedAt }) + Self.millisecondsBetweenPauses else { return }
-        _ = state.wait(milliseconds: 1) { $0.isStopped ? true : nil }
-        let now: UInt64 = milliseconds
-        state.update { $0.pausedAt = now }
-    }
-
     private func ask<Value: Sendable>(
         _ start: @escaping @Sendable (LocalReads, @escaping (Result<Value, StorageError>) -> Void) -> Void
     ) throws -> Value {
-        pauseIfDue()
         let result = Monitor<Result<Value, StorageError>?>(nil)
         mailbox { core in
             guard let core else { return result.update { $0 = .failure(CoreLoop.stopped) } }

@@ -11,14 +11,19 @@ import NIOCore
 /// turn of the core, and the messages that result leave in the same turn of the loop. A message costs no change of
 /// thread, and messages that arrive together are answered and synced as one batch, without an added delay.
 ///
-/// `@unchecked Sendable`: `core` and `nextTurn` are touched only on `loop`'s thread.
+/// `@unchecked Sendable`: its variables are touched only on `loop`'s thread.
 final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
+    private static let workBetweenPauses: TimeAmount = .milliseconds(20)
+    private static let pauseLength: TimeAmount = .microseconds(100)
+
     private let loop: any EventLoop
     private let mailbox: Mailbox
     private var core: NodeCore?
     /// When the earliest timer fires, on the core's clock and on the loop's. A superseded timer is not cancelled,
     /// because an extra turn is harmless.
     private var nextTurn: (milliseconds: UInt64, deadline: NIODeadline)?
+    private var workSincePause: TimeAmount = .zero
+    private var isPaused: Bool = false
 
     /// Carries `make` to the loop, which alone touches it afterwards: hence `@unchecked Sendable`.
     private final class Handover: @unchecked Sendable {
@@ -52,11 +57,27 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
     }
 
     private func turn() {
-        guard let core, !core.isStopped else { return }
+        guard let core, !core.isStopped, !isPaused else { return }
+        guard workSincePause < Self.workBetweenPauses else { return pause() }
+        let began: NIODeadline = loop.now
         core.turn(mailbox.take())
+        workSincePause += loop.now - began
         guard core.isStopped else { return scheduleTurn(of: core) }
         core.turn(mailbox.close())
         self.core = nil
+    }
+
+    /// SwiftNIO reads its sockets only when it has no task left. Reader and worker threads can post a command during
+    /// every turn, which would keep the peers' heartbeats out for as long as they are busy.
+    private func pause() {
+        (isPaused, workSincePause) = (true, .zero)
+        // The timer starts after the queued tasks, which could otherwise outlast it.
+        loop.execute { [self] in
+            loop.scheduleTask(in: Self.pauseLength) { [self] in
+                isPaused = false
+                turn()
+            }
+        }
     }
 
     private func scheduleTurn(of core: NodeCore) {
