@@ -1,5 +1,6 @@
 import KVProtocols
 import KVReplication
+import KVStorage
 import KVTransport
 import Synchronization
 import Testing
@@ -7,6 +8,27 @@ import Testing
 @testable import KVNode
 
 @Suite struct ListingTurnTests {
+    @Test(arguments: [nil, 50]) func `a page ends after many purged keys`(keptEvery: Int?) throws {
+        let node = try SteppedCore()
+        let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: 1)
+        var kept: [Key] = []
+        for number in 10_001...15_000 {
+            let key = try Key("key\(number)")
+            node.storage.put(SteppedCore.partition, key, Record(key: key, version: version, value: [1]), replacing: nil)
+            if number.isMultiple(of: keptEvery ?? 15_000) {
+                kept.append(key)
+            } else {
+                node.storage.purge(SteppedCore.partition, key, replacing: version)
+            }
+        }
+        let request = { ListRequest(keysWith: [], after: $0, limit: 1_000) }
+        let first = try #require(node.core.reads.listNow(SteppedCore.partition, request(nil)))
+        let reach = try #require(first.reach)
+        let second = try #require(node.core.reads.listNow(SteppedCore.partition, request(reach)))
+        #expect(first.keys + second.keys == kept)
+        #expect(second.reach == nil)
+    }
+
     @Test func `slow pages are spread over turns, in order`() throws {
         let node = try SteppedCore()
         #expect(node.outcome(of: .put("key", bytes: 1))?.isApplied == true)

@@ -20,6 +20,8 @@ struct PageMerge {
     private let chunk: Int
     private var cursors: [Cursor]
     private var missedValues = 0
+    /// Scans omit the keys whose purge has not been flushed, but have to read them.
+    private var purgedKeys: Int = 0
 
     private(set) var entries: [KeyRecord] = []
     /// The key up to which the page is complete; `nil` if no keys follow.
@@ -40,7 +42,8 @@ struct PageMerge {
 
     private mutating func merge(wall: UInt64) {
         var valueBytes = 0
-        for _ in 0..<PageBounds.entriesLookedAt {
+        for examined in 0..<PageBounds.entriesLookedAt {
+            guard examined == 0 || examined + purgedKeys < PageBounds.entriesLookedAt else { break }
             guard entries.count + missedValues < request.limit, damaged.count < PageBounds.damagedRecords,
                 // The sizes of missed values are unknown, so only a few more are fetched than are known to fit.
                 missedValues < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
@@ -73,13 +76,17 @@ struct PageMerge {
     /// Returns `false` if a page is being prefetched.
     private mutating func fillCursors() -> Bool {
         var isReady = true
-        for index in cursors.indices {
-            while cursors[index].page.isEmpty, !cursors[index].isLast {
-                guard let (entries, reach) = nextPage(of: cursors[index]) else {
-                    isReady = false
-                    break
-                }
-                (cursors[index].page, cursors[index].after, cursors[index].isLast) = (entries[...], reach, reach == nil)
+        for index in cursors.indices where cursors[index].page.isEmpty && !cursors[index].isLast {
+            guard let (entries, reach) = nextPage(of: cursors[index]) else {
+                isReady = false
+                continue
+            }
+            (cursors[index].page, cursors[index].after, cursors[index].isLast) = (entries[...], reach, reach == nil)
+            guard let reach else { continue }
+            purgedKeys += max(0, chunk - entries.count)
+            // As a tombstone, the last purged key lets the page end there.
+            if entries.isEmpty {
+                cursors[index].page = [.init(key: reach, record: Record(key: reach, version: .zero, value: nil))]
             }
         }
         return isReady
