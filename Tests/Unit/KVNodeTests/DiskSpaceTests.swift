@@ -80,11 +80,20 @@ import Testing
         }
     }
 
+    @Test func `large writes leave some of a partition's allowance to small ones`() {
+        var allowance = WriteAllowance(bufferLimit: 128 << 10, partitions: 1)
+        let admitted = [64, 5, 4, 4, 4, 4, 1].map { kibibytes in
+            allowance.admit(.put("a", bytes: (kibibytes << 10) - 512), in: PartitionID(0))
+        }
+        #expect(admitted == [true, false, true, true, true, true, false])
+    }
+
     @Test func `on a full disk, deletes pass a full write buffer`() throws {
         let node = try SteppedCore(overlayBytes: 100 << 10)
         let delete = Operation.delete(try Key("b"), .none)
         #expect(node.outcome(of: .put("a", bytes: 110 << 10))?.isApplied == true)
         #expect(node.outcome(of: .put("d", bytes: (50 << 10) - 512))?.isApplied == true)
+        for _ in 0..<5 { #expect(node.outcome(of: .put("e", bytes: 2 << 10))?.isApplied == true) }
         #expect(node.outcome(of: delete) == .refused(.overloaded))
         node.core.turn([.storage(Self.full)])
         #expect(node.outcome(of: .put("c", bytes: 1)) == .refused(.full))
