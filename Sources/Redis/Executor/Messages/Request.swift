@@ -108,7 +108,8 @@ package struct Request: Sendable {
 
     /// Whether it may take too long for the node's event loop.
     var isLong: Bool {
-        if case .transaction(let steps, _) = body, steps.count > 128 { return true }
+        if case .transaction(let steps, let watches) = body, steps.count > 128 || watches.count > 1_024 { return true }
+        if case .watch(let keys) = body { return keys.count > 1_024 }
         if case .subscribe(let changes) = body { return changes.count > 128 }
         return contains { $0.command.flags.contains(.long) || $0.arguments.count > 1_024 }
     }
