@@ -28,9 +28,8 @@ extension NodeStorage {
     public func overlaid(_ partition: PartitionID) -> [(key: Key, version: Version?)] {
         let index = Int(partition.rawValue)
         let active = view.active.partitions[index]
-        var newest = active.isWiped ? [:] : view.flushing.partitions[index].entries
-        newest.merge(active.entries) { _, newer in newer }
-        return newest.map { key, entry in
+        let older = active.isWiped ? [] : view.flushing.partitions[index].entries.all
+        return (active.entries.all + older.filter { active.entries[$0.key] == nil }).map { key, entry in
             if case .record(let record) = entry { (key.key, record.version) } else { (key.key, nil) }
         }
     }

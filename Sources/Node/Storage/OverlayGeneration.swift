@@ -74,9 +74,9 @@ enum OverlayEntry: Sendable {
     }
 }
 
-/// The changes of one partition's records since the last flush began. One reference only: reads copy it.
+/// The changes of one partition's records since the last flush began.
 struct OverlayPartition: Sendable {
-    var entries: [OverlayKey: OverlayEntry] = [:]
+    var entries: OverlayEntries = OverlayEntries()
     /// Whether all older data (an older generation, the backend) is gone.
     var isWiped = false
     var isTouched = false
@@ -84,7 +84,7 @@ struct OverlayPartition: Sendable {
     /// The entries in order of keys. It sorts numbers, not references, whose reference counts would cost more than
     /// comparisons. The numbers come from the bytes after the prefix that all keys share, as keys of one kind often do.
     func sorted() -> [(key: OverlayKey, value: OverlayEntry)] {
-        let unordered = Array(entries)
+        let unordered = entries.all
         var order = unordered.indices.map { (number: UInt64(0), index: $0) }
         // Keys of several kinds share a shorter prefix than each kind does, so ties are sorted again by later bytes.
         var runs = order.count > 1 ? [order.indices] : []
@@ -152,7 +152,7 @@ struct OverlayGeneration: Sendable {
         if case .record(let record) = entry, record.expiresAt != 0, !record.isTombstone {
             expiring[partition] = min(expiring[partition] ?? .max, record.expiresAt)
         }
-        if let old = partitions[partition].entries.updateValue(entry, forKey: OverlayKey(key)) {
+        if let old = partitions[partition].entries.set(OverlayKey(key), entry) {
             bytes -= old.bytes
         } else {
             indexes[partition].add(key)
@@ -174,11 +174,11 @@ struct OverlayGeneration: Sendable {
     /// O(entries of the partition).
     mutating func wipe(_ partition: Int) {
         touch(partition)
-        for (key, entry) in partitions[partition].entries {
+        for (key, entry) in partitions[partition].entries.all {
             bytes -= entry.bytes + key.key.bytes.count + OverlayGeneration.entryOverhead
             count -= 1
         }
-        partitions[partition].entries = [:]
+        partitions[partition].entries = OverlayEntries()
         indexes[partition] = OverlayIndex()
         partitions[partition].isWiped = true
         states[partition] = nil
@@ -191,7 +191,7 @@ struct OverlayGeneration: Sendable {
             let changes = newer.partitions[partition]
             if changes.isWiped { wipe(partition) }
             touch(partition)
-            for (key, entry) in changes.entries { set(partition, key.key, entry) }
+            for (key, entry) in changes.entries.all { set(partition, key.key, entry) }
             if let state = newer.states[partition] { states[partition] = state }
             if let register = newer.registers[partition] { registers[partition] = register }
         }

@@ -19,7 +19,7 @@ import Testing
                 let bytes = beginning + end
                 if bytes.isEmpty { continue }
                 keys.insert(bytes)
-                partition.entries[OverlayKey(Key(unchecked: bytes))] = .purged
+                _ = partition.entries.set(OverlayKey(Key(unchecked: bytes)), .purged)
             }
             let sorted = partition.sorted().map(\.key.key.bytes)
             #expect(sorted == keys.sorted { $0.lexicographicallyPrecedes($1) })
@@ -34,8 +34,18 @@ import Testing
         for index in 0..<3_000 {
             keys.insert(Array("\(prefixes[index % 5])\(Int.random(in: 0..<100_000, using: &random))".utf8))
         }
-        for bytes in keys { partition.entries[OverlayKey(Key(unchecked: bytes))] = .purged }
+        for bytes in keys { _ = partition.entries.set(OverlayKey(Key(unchecked: bytes)), .purged) }
         #expect(partition.sorted().map(\.key.key.bytes) == keys.sorted { $0.lexicographicallyPrecedes($1) })
+    }
+
+    @Test func `entries beyond the first table are found and replaced`() {
+        let keys = (0..<OverlayEntries.unshardedCount + 5_000).map { OverlayKey(Key(unchecked: Array("\($0)".utf8))) }
+        let value = OverlayEntry.record(Record(key: keys[0].key, version: .zero, value: [1]))
+        var entries = OverlayEntries()
+        #expect(keys.allSatisfy { entries[$0] == nil && entries.set($0, .purged) == nil })
+        #expect(keys.allSatisfy { entries.set($0, value)?.isDelete == true && entries[$0]?.bytes == 1 })
+        #expect(entries.count == keys.count)
+        #expect(Set(entries.all.map(\.key)) == Set(keys))
     }
 
     @Test func `the index pages through many keys in order, without ever sorting all of them`() {

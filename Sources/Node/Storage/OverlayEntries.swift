@@ -1,0 +1,43 @@
+internal import KVProtocols
+
+/// One generation's entries of a partition. A single dictionary would block the event loop when it grows from hundreds
+/// of thousands of entries, so the keys beyond the first ones go into shards, which grow one at a time.
+struct OverlayEntries: Sendable {
+    typealias Table = [OverlayKey: OverlayEntry]
+
+    /// The capacity of a dictionary with 32,768 buckets.
+    static let unshardedCount: Int = 24_576
+    private static let shardCount: Int = 48
+
+    private var first: Table = [:]
+    private var shards: [Table] = []
+
+    var count: Int { shards.reduce(first.count) { $0 + $1.count } }
+
+    /// In no order.
+    var all: [Table.Element] {
+        var all: [Table.Element] = []
+        all.reserveCapacity(count)
+        all += first
+        for shard in shards { all += shard }
+        return all
+    }
+
+    subscript(key: OverlayKey) -> OverlayEntry? {
+        first[key] ?? (shards.isEmpty ? nil : shards[Self.shard(of: key)][key])
+    }
+
+    /// Returns the entry that it replaces.
+    mutating func set(_ key: OverlayKey, _ entry: OverlayEntry) -> OverlayEntry? {
+        if first.count < Self.unshardedCount { return first.updateValue(entry, forKey: key) }
+        if let index = first.index(forKey: key) { return exchange(&first.values[index], with: entry) }
+        if shards.isEmpty { shards = Array(repeating: [:], count: Self.shardCount) }
+        return shards[Self.shard(of: key)].updateValue(entry, forKey: key)
+    }
+
+    /// The square gives the first shard about twice the keys of the last. Equal shards would all grow in the same turn.
+    private static func shard(of key: OverlayKey) -> Int {
+        let position: Int = 1_024 + Int(key.key.code % 1_024)
+        return position * position / 65_536 - 16
+    }
+}
