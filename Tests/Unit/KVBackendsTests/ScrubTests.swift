@@ -116,7 +116,8 @@ import Testing
         }
         var scrubber = scrubber(backend, findings)
         var now: UInt64 = 0
-        while !isOver.load(ordering: .relaxed) { finishPass(&scrubber, &now) }
+        // A backend in memory can finish its batches before this thread runs again.
+        repeat { finishPass(&scrubber, &now) } while !isOver.load(ordering: .relaxed)
         writer.join()
         #expect(failure.withLock { $0 } == nil)
         #expect(findings.isEmpty, "\(findings.damaged ?? [])")
