@@ -29,6 +29,17 @@ import Testing
         #expect(second.reach == nil)
     }
 
+    @Test(arguments: [1, 256]) func `a key scan examines no more than it is charged for`(limit: Int) throws {
+        let node = try SteppedCore()
+        let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: 1)
+        for number in 10_001...15_000 {
+            let key = try Key("key\(number)")
+            node.storage.put(SteppedCore.partition, key, Record(key: key, version: version, value: nil), replacing: nil)
+        }
+        let page = node.core.reads.listNow(SteppedCore.partition, ListRequest(keysWith: [], after: nil, limit: limit))
+        #expect(try page?.reach == Key("key\(10_000 + KeyScan.maximumEntries(forLimit: limit))"))
+    }
+
     @Test func `slow pages are spread over turns, in order`() throws {
         let node = try SteppedCore()
         #expect(node.outcome(of: .put("key", bytes: 1))?.isApplied == true)

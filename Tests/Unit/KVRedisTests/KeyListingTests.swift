@@ -141,6 +141,18 @@ struct KeyListingTests {
         #expect(store.scans <= 1_025)
     }
 
+    @Test func aScanThatSkipsDeletedKeysIsChargedForThemAndRunsOnce() throws {
+        let store = Store(count: 10_000)
+        store.deleted = 0..<9_000
+        let records = RecordSet(source: store, now: 1, limits: store.limits)
+        let first = try records.scan(prefix: [], after: nil, limit: 1)
+        #expect(first.keys.isEmpty && first.reach != nil)
+        #expect(records.budget.work >= 100_000 + 1_500 * KeyScan.maximumEntries(forLimit: 1))
+        #expect(try records.scan(prefix: [], after: nil, limit: 1) == first)
+        #expect(store.scans == 1)
+        #expect(try records.scan(prefix: [], after: first.reach, limit: 1).reach != first.reach)
+    }
+
     @Test func randomkeyReachesEveryKeyOfASmallDatabase() {
         let redis = MemoryDatabase()
         #expect(redis("RANDOMKEY") == .null)

@@ -81,7 +81,11 @@ final class LocalReads {
 
     /// Like `list`, but blocks on a slow backend.
     func listNow(_ partition: PartitionID, _ request: ListRequest) -> KeyPage? {
-        merge([partition], request, mayBlock: true).flatMap(Self.keys)
+        scan(partition, request, mayBlock: true).flatMap(Self.keys)
+    }
+
+    private func scan(_ partition: PartitionID, _ request: ListRequest, mayBlock: Bool) -> PageMerge? {
+        merge([partition], request, mayBlock: mayBlock, maximumEntries: KeyScan.maximumEntries(forLimit: request.limit))
     }
 
     private static func keys(of page: PageMerge) -> KeyPage? {
@@ -164,7 +168,7 @@ final class LocalReads {
             else { break }
             return completion(.success(readNow(partition, keys)))
         case .keys(let partition, let request, let completion):
-            guard let page = merge([partition], request, mayBlock: mayBlock) else { break }
+            guard let page = scan(partition, request, mayBlock: mayBlock) else { break }
             return completion(.success(Self.keys(of: page)))
         case .localPage(let request, let completion):
             let held = replicas.all.filter { $0.machine.isMember }.map(\.partition)
@@ -189,8 +193,13 @@ final class LocalReads {
     }
 
     /// `nil` if reads have to finish first.
-    private func merge(_ partitions: [PartitionID], _ request: ListRequest, mayBlock: Bool) -> PageMerge? {
-        let page = PageMerge(partitions, request, storage: context.storage, wall: context.wall, mayBlock: mayBlock)
+    private func merge(
+        _ partitions: [PartitionID], _ request: ListRequest, mayBlock: Bool,
+        maximumEntries: Int = PageBounds.entriesLookedAt
+    ) -> PageMerge? {
+        let page = PageMerge(
+            partitions, request, storage: context.storage, wall: context.wall, mayBlock: mayBlock,
+            maximumEntries: maximumEntries)
         guard !context.prefetcher.hasMisses else { return nil }
         for (partition, error) in page.failures {
             context.logger.error("scan failed", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])

@@ -33,17 +33,20 @@ struct PageMerge {
     private(set) var failures: [(partition: PartitionID, error: StorageError)] = []
 
     /// Unless `mayBlock` is set, slow reads are prefetched instead. The page is invalid if the prefetcher has misses.
-    init(_ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool) {
+    init(
+        _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool,
+        maximumEntries: Int = PageBounds.entriesLookedAt
+    ) {
         (self.request, self.storage, self.mayBlock) = (request, storage, mayBlock)
         chunk = min(64, request.limit * 2 / max(1, partitions.count) + 4)
         cursors = partitions.map { Cursor(partition: $0, after: request.after) }
-        merge(wall: wall)
+        merge(wall: wall, maximumEntries: maximumEntries)
     }
 
-    private mutating func merge(wall: UInt64) {
+    private mutating func merge(wall: UInt64, maximumEntries: Int) {
         var valueBytes = 0
-        for examined in 0..<PageBounds.entriesLookedAt {
-            guard examined == 0 || examined + purgedKeys < PageBounds.entriesLookedAt else { break }
+        for examined in 0..<maximumEntries {
+            guard examined == 0 || examined + purgedKeys < maximumEntries else { break }
             guard entries.count + missedValues < request.limit, damaged.count < PageBounds.damagedRecords,
                 // The sizes of missed values are unknown, so only a few more are fetched than are known to fit.
                 missedValues < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()

@@ -61,6 +61,7 @@ package final class RecordSet {
     /// Names records that cannot be written, and that the source vouches for, so that they are not compared.
     package var isFrozen: ((Key) -> Bool)?
     private let source: any RecordSource
+    private var scans: ChargedScans = ChargedScans()
     private var indices: [Key: Int] = [:]
     /// In order of first use, so that seeded runs repeat.
     private var keys: [Key] = []
@@ -142,9 +143,7 @@ package final class RecordSet {
 
     /// Like `RecordSource.scan`, with this group commit's writes applied. The page may exceed `limit` by those.
     package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
-        try budget.spend(Work.scan)
-        let page = try source.scan(prefix: prefix, after: after, limit: limit)
-        try budget.spend((page.reach == nil ? page.keys.count : limit) * Work.read)
+        let page = try scans.page(prefix: prefix, after: after, limit: limit, from: source, budget: budget)
         guard usage.written > 0 else { return page }
         try budget.spend(keys.count * Work.step)
         var found = page.keys.filter { key in indices[key].map { !slots[$0].isWritten } ?? true }
