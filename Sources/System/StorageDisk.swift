@@ -10,7 +10,8 @@ package import KVProtocols
 package protocol StorageDisk: Sendable {
     /// Creates one folder (mode 0700); not durable before `syncFolder` of its parent.
     func makeFolder(_ path: String) throws(StorageError) -> FolderCreation
-    /// The permission bits of a folder; `nil` when something else has the name. Follows links.
+    /// The permission bits of a folder, except those of a `GroupVolume`; `nil` when something else has the name.
+    /// Follows links.
     func permissions(ofFolder path: String) throws(StorageError) -> UInt32?
     /// Every name in the folder, in no order.
     func names(in folder: String) throws(StorageError) -> [String]

@@ -34,7 +34,8 @@ package struct SystemDisk: StorageDisk {
     package func permissions(ofFolder path: String) throws(StorageError) -> UInt32? {
         var status = stat()
         guard stat(path, &status) == 0 else { throw Posix.error("inspect the directory", path: path) }
-        return status.st_mode & S_IFMT == S_IFDIR ? UInt32(status.st_mode & 0o777) : nil
+        guard status.st_mode & S_IFMT == S_IFDIR else { return nil }
+        return UInt32(status.st_mode & 0o777) & ~GroupVolume.imposedPermissions(ofDirectory: path)
     }
 
     package func names(in folder: String) throws(StorageError) -> [String] {

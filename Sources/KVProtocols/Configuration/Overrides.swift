@@ -50,7 +50,7 @@ public struct Overrides: Hashable, Sendable {
     }
 
     /// Takes the variables whose names start with `KV_`. Unknown ones are problems that `load` reports, except those
-    /// in `alsoKnown` and those that Kubernetes sets in every container when a service is called `kv`.
+    /// in `alsoKnown` and those that Kubernetes sets for a Service whose name starts with `kv`.
     public init(environment: [String: String], alsoKnown: [String] = []) {
         var log = ProblemLog()
         let known = Setting.allCases.map(\.variable) + ["KV_CONFIG", "KV_NODE_NAME"] + alsoKnown
@@ -61,7 +61,7 @@ public struct Overrides: Hashable, Sendable {
                 file = text
             } else if variable == "KV_NODE_NAME" {
                 node = text
-            } else if !alsoKnown.contains(variable), !Overrides.isSetByKubernetes(variable) {
+            } else if !alsoKnown.contains(variable), !Overrides.isSetByKubernetes(variable, in: environment) {
                 log.report("", "unknown variable; \(suggestion(for: variable, among: known))", at: .override(variable))
             }
         }
@@ -76,8 +76,13 @@ public struct Overrides: Hashable, Sendable {
 
     package subscript(setting: Setting) -> String? { values[setting]?.text }
 
-    private static func isSetByKubernetes(_ variable: String) -> Bool {
-        variable == "KV_PORT" || variable.hasPrefix("KV_PORT_") || variable.hasPrefix("KV_SERVICE_")
+    /// Every Service has a `_SERVICE_HOST` variable, which tells its other variables from typing errors.
+    private static func isSetByKubernetes(_ variable: String, in environment: [String: String]) -> Bool {
+        let words: [Substring] = variable.split(separator: "_", omittingEmptySubsequences: false)
+        return words.indices.contains { index in
+            guard words[index] == "PORT" || words[index] == "SERVICE" && index + 1 < words.count else { return false }
+            return index == 1 || environment[words[..<index].joined(separator: "_") + "_SERVICE_HOST"] != nil
+        }
     }
 }
 

@@ -135,7 +135,9 @@ public final class DataFolder: Sendable {
         }
         guard bits & 0o077 == 0 else {
             throw StorageError(
-                .invalid, "the data directory is accessible to other users; run: chmod 700 \(path)", path: path)
+                .invalid,
+                "the data directory is accessible to other users; use a subdirectory, or run: chmod 700 \(path)",
+                path: path)
         }
     }
 

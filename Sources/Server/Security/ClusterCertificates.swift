@@ -50,7 +50,11 @@ public final class ClusterCertificates: Sendable {
     /// - Throws: `SecurityError` also when others may read the key.
     public init(folder: String, name: String) throws(SecurityError) {
         self.name = name
-        paths = ["\(folder)/ca.crt", "\(folder)/\(name).crt", "\(folder)/\(name).key"]
+        // The pods of a StatefulSet share their mount paths, so their files cannot be named after them.
+        let isGeneric: Bool =
+            SecretFile.stamp("\(folder)/\(name).crt").isEmpty && !SecretFile.stamp("\(folder)/tls.crt").isEmpty
+        let stem: String = isGeneric ? "tls" : name
+        paths = ["\(folder)/ca.crt", "\(folder)/\(stem).crt", "\(folder)/\(stem).key"]
         firstStamps = paths.map(SecretFile.stamp)
         content = Mutex(try ClusterCertificates.read(paths))
     }
@@ -176,6 +180,23 @@ public final class ClusterCertificates: Sendable {
     /// The identity of a process in its certificate. Host names and addresses only say where it is reached.
     public static func identity(_ name: String) -> String { "urn:kv:process:\(name)" }
 
+    /// Issuers that cannot write URIs, such as Helm, use a host name in a domain that never resolves.
+    private static let identityDomain: String = ".process.kv.invalid"
+
+    /// The processes that a certificate identifies. Its host names are ignored if it has such a URI.
+    static func processes(in certificate: NIOSSLCertificate) -> [String] {
+        var (uris, hosts): ([String], [String]) = ([], [])
+        for name in certificate._subjectAlternativeNames() {
+            guard let text = String(validating: name.contents, as: UTF8.self) else { continue }
+            if name.nameType == .uri, text.hasPrefix(identity("")) {
+                uris.append(String(text.dropFirst(identity("").count)))
+            } else if name.nameType == .dnsName, text.hasSuffix(identityDomain) {
+                hosts.append(String(text.dropLast(identityDomain.count)))
+            }
+        }
+        return uris.isEmpty ? hosts : uris
+    }
+
     // MARK: Connections
 
     /// Closes the connection when a CA is removed, if it relies on a certificate. Call it before creating the handler.
@@ -202,12 +223,7 @@ extension Channel {
     public func certifiedNames() -> [String] {
         do {
             guard let certificate = try pipeline.syncOperations.nioSSL_peerCertificate() else { return [] }
-            return certificate._subjectAlternativeNames().compactMap { name in
-                guard name.nameType == .uri, let text = String(validating: name.contents, as: UTF8.self),
-                    text.hasPrefix(ClusterCertificates.identity(""))
-                else { return nil }
-                return String(text.dropFirst(ClusterCertificates.identity("").count))
-            }
+            return ClusterCertificates.processes(in: certificate)
         } catch {
             return []  // the connection is not encrypted
         }

@@ -35,7 +35,8 @@ enum SecretFile {
     static func check(_ path: String, user: uid_t = geteuid()) throws(SecurityError) -> String? {
         let file = try inspect(path)
         let isOwn = file.st_uid == user && user != 0
-        guard !isOwn || file.st_mode & 0o077 == 0 else {
+        let imposed: UInt32 = GroupVolume.imposedPermissions(ofDirectory: parentFolder(of: path)) & 0o070
+        guard !isOwn || UInt32(file.st_mode) & 0o077 & ~imposed == 0 else {
             throw SecurityError(path: path, "is accessible to users other than its owner; run chmod 600 on it")
         }
         guard file.st_mode & 0o007 != 0 else { return nil }

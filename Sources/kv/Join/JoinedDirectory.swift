@@ -50,7 +50,10 @@ struct JoinedDirectory {
     /// Creates the directory with the mode that a node requires.
     func create() throws {
         for directory in [path, "\(path)/.kv", files.path] { try SecurityFolder(path: directory).create() }
-        try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: path)
+        // The root of a volume may belong to another user.
+        if try SystemDisk().permissions(ofFolder: path) != 0o700 {
+            try FileManager.default.setAttributes([.posixPermissions: 0o700], ofItemAtPath: path)
+        }
         try SystemDisk().syncFolder("\(path)/.kv")
     }
 

@@ -12,8 +12,10 @@ struct ConfigurationOptions: ParsableArguments {
         completion: .file(extensions: ["json"]))
     var config: String?
 
-    /// The variables of the client and the build, which a server ignores.
-    private static let clientVariables = ["KV_URL", "KV_CA", "KV_TOKEN", "KV_COMMIT"]
+    /// The variables of the client, `kv lock` and the build, which a server ignores.
+    private static let clientVariables = [
+        "KV_URL", "KV_CA", "KV_TOKEN", "KV_FENCING_TOKEN", "KV_LOCK_OWNER", "KV_COMMIT",
+    ]
 
     /// The values from flags and environment, without those of the file.
     func overrides() -> Overrides {

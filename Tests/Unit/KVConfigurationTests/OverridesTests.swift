@@ -63,6 +63,16 @@ import Testing
         #expect(Fixture.problems(Fixture.minimal, overrides).isEmpty)
     }
 
+    @Test(arguments: ["KV_CLIENT", "KV_NODE", "KV_KVSTORE_PORT_SERVICE"])
+    func `the variables of any Service are ignored, but a mistake that resembles one is not`(service: String) {
+        let suffixes = ["_SERVICE_HOST", "_SERVICE_PORT", "_SERVICE_PORT_HTTP", "_PORT", "_PORT_8001_TCP_ADDR"]
+        var environment = Dictionary(uniqueKeysWithValues: suffixes.map { (service + $0, "1") })
+        #expect(Fixture.problems(Fixture.minimal, Overrides(environment: environment)).isEmpty)
+        environment["KV_CONTROLLER_PORT"] = "8000"
+        let problems = Fixture.problems(Fixture.minimal, Overrides(environment: environment))
+        #expect(problems.map(\.origin) == [.override("KV_CONTROLLER_PORT")])
+    }
+
     @Test func `a setting of a node needs to know which node`() throws {
         let overrides = Overrides(environment: ["KV_NODE_ZONE": "z"])
         let problems = Fixture.problems(Fixture.minimal, overrides)

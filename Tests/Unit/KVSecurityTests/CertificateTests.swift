@@ -30,6 +30,37 @@ import Testing
         }
     }
 
+    @Test func `tls.crt is used only by a process without a certificate of its own name`() throws {
+        try Self.withFolder { (folder: SecurityFolder) throws in
+            #expect(try folder.makeCertificate(.init(name: "tls", hosts: ["localhost"])))
+            _ = try ClusterCertificates(folder: folder.path, name: "worker1")
+            try folder.write("not a certificate", to: "worker1.crt")
+            let error = #expect(throws: SecurityError.self) {
+                try ClusterCertificates(folder: folder.path, name: "worker1")
+            }
+            #expect(error?.path == folder.path + "/worker1.crt")
+        }
+    }
+
+    @Test func `a host name adds no identity to a certificate that has one`() throws {
+        try Self.withFolder { (folder: SecurityFolder) throws in
+            #expect(try folder.makeCertificate(.init(name: "worker1", hosts: ["worker2.process.kv.invalid"])))
+            let certificate = try ClusterCertificates.certificates(folder.path + "/worker1.crt")[0]
+            #expect(ClusterCertificates.processes(in: certificate) == ["worker1"])
+        }
+    }
+
+    @Test func `a key may have the group access that fsGroup adds`() throws {
+        try Self.withFolder { (folder: SecurityFolder) throws in
+            #expect(try folder.makeCertificate(.init(name: "worker1", hosts: ["localhost"])))
+            let (key, owner) = (folder.path + "/worker1.key", geteuid() == 0 ? 12_345 : geteuid())
+            #expect(chown(key, owner, getegid()) == 0 && chmod(key, 0o660) == 0 && chmod(folder.path, 0o2770) == 0)
+            #expect(try SecretFile.check(key, user: owner) == nil)
+            #expect(chmod(key, 0o664) == 0)
+            #expect(throws: SecurityError.self) { try SecretFile.check(key, user: owner) }
+        }
+    }
+
     /// The owners and modes that Compose and Kubernetes give to secrets.
     @Test func `a key is taken as containers have it, and refused when its own user left it open`() throws {
         try Self.withFolder { (folder: SecurityFolder) throws in

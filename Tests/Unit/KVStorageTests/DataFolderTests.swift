@@ -23,6 +23,14 @@ import Testing
         }
     }
 
+    @Test(arguments: [(0o2770, true), (0o770, false), (0o2750, false), (0o2775, false), (0o2777, false)])
+    func `only the group access that fsGroup adds is accepted`(mode: Int, isAccepted: Bool) throws {
+        let place = try TestFolder(isCreated: false)
+        try FileManager.default.createDirectory(atPath: place.path, withIntermediateDirectories: true)
+        try #require(chmod(place.path, mode_t(mode)) == 0)
+        #expect(((try? DataFolder(path: place.path, backendType: "fake")) != nil) == isAccepted)
+    }
+
     @Test func `a second open names the process that has the folder`() throws {
         let place = try TestFolder(isCreated: false)
         let folder = try DataFolder(path: place.path, backendType: "fake")

@@ -1,0 +1,27 @@
+#if canImport(Glibc)
+internal import Glibc
+#else
+internal import Darwin
+#endif
+
+/// Recognizes a volume that a process can use through one of its groups, as with `fsGroup` in Kubernetes.
+///
+/// At each mount, the group gets access to every file, and every directory gets the setgid bit. The volume's root
+/// belongs to root and may be readable by everyone. The process can undo none of this.
+package enum GroupVolume {
+    /// The permission bits that such a volume imposes on this directory; 0 for any other directory.
+    package static func imposedPermissions(ofDirectory path: String) -> UInt32 {
+        var status: stat = stat()
+        let signature: mode_t = S_ISGID | S_IRWXG
+        guard stat(path, &status) == 0, status.st_mode & signature == signature, isMember(of: status.st_gid) else {
+            return 0
+        }
+        return status.st_uid == geteuid() ? 0o070 : 0o075
+    }
+
+    private static func isMember(of group: gid_t) -> Bool {
+        var groups: [gid_t] = Array(repeating: 0, count: Int(max(0, getgroups(0, nil))))
+        let count: Int32 = getgroups(Int32(groups.count), &groups)
+        return group == getegid() || groups.prefix(Int(max(0, count))).contains(group)
+    }
+}
