@@ -37,8 +37,8 @@ struct KV: AsyncParsableCommand {
                 name: "Cluster",
                 subcommands: [
                     Status.self, Nodes.self, Map.self, Moves.self, Events.self, Health.self, Drain.self, Undrain.self,
-                    Invite.self,
-                    Remove.self, Alarm.self, Recover.self, Policy.self, Upgrade.self,
+                    Invite.self, Remove.self, Scale.self, BootstrapCluster.self, Alarm.self, Recover.self, Policy.self,
+                    Upgrade.self,
                 ]),
             CommandGroup(
                 name: "Other",

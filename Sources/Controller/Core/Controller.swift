@@ -173,8 +173,10 @@ public actor Controller {
         try core.checkJoin(name, ticket: ticket)
     }
 
-    package func invite(_ name: String, seconds: Int) throws(ControllerError) -> JoinDocument {
-        try core.invite(name, seconds: seconds)
+    package func invite(_ name: String, seconds: Int, isConfigured: Bool = false) throws(ControllerError)
+        -> JoinDocument
+    {
+        try core.invite(name, seconds: seconds, isConfigured: isConfigured)
     }
 
     package func tokens() throws(ControllerError) -> TokensDocument { try core.tokens() }

@@ -120,6 +120,10 @@ package final class ControllerCore {
             nextMilliseconds: isMoving ? Self.movingHeartbeatMilliseconds : nil)
         reply.missedBy = view.missedBy(heartbeat.node)
         if handovers.nodes(view).contains(heartbeat.node) { reply.isYielding = true }
+        if let rollout = heartbeat.rollout {
+            reply.rollout = Rollout.Status(
+                obstacle: RolloutCheck(view, node: heartbeat.node, next: rollout.next).obstacle())
+        }
         reply.compaction = monitor.backendChanges.compaction(for: heartbeat, now: now)
         return reply
     }
@@ -188,8 +192,11 @@ package final class ControllerCore {
         try monitor.invitations.check(name, ticket: ticket)
     }
 
-    package func invite(_ name: String, seconds: Int) throws(ControllerError) -> JoinDocument {
-        try monitor.invitations.invite(name, id: .random(in: 1...UInt64(Int64.max), using: &random), seconds: seconds)
+    package func invite(_ name: String, seconds: Int, isConfigured: Bool = false) throws(ControllerError)
+        -> JoinDocument
+    {
+        let id: UInt64 = .random(in: 1...UInt64(Int64.max), using: &random)
+        return try monitor.invitations.invite(name, id: id, seconds: seconds, isConfigured: isConfigured)
     }
 
     func tokens() throws(ControllerError) -> TokensDocument { try distributor.document(view) }

@@ -78,10 +78,11 @@ extension Routes {
                 "/redis/describe", label: "page", access: .reading(orChanging: .read), inputs: [.post: .body],
                 respond: DescribeEndpoint.respond),
             .alive, .version, .whoAmI, .description,
-            .get("/readyz", access: .nothing) { _ in
-                if let reason = await service.unreadiness() { throw Problem.serviceUnavailable("not_ready", reason) }
-                return try JSON.response(StatusDocument(status: "ready"))
-            },
+            .readiness("/readyz") { await service.unreadiness() },
+            .readiness("/readyz/rollout") { await service.unreadiness() ?? service.rolloutObstacle },
+            Route(
+                "/bootstrap", label: "other", access: .admin, inputs: [.post: []],
+                respond: EnrollmentEndpoints(service: service).bootstrap),
             .get("/metrics") { request in
                 let health = await service.location() == .here ? await service.health() : nil
                 return ControllerFigures.response(health, request.metrics)
@@ -95,6 +96,14 @@ extension Routes {
 }
 
 extension Route {
+    fileprivate static func readiness(_ path: StaticString, obstacle: @escaping @Sendable () async -> String?) -> Route
+    {
+        .get(path, access: .nothing) { _ in
+            if let reason = await obstacle() { throw Problem.serviceUnavailable("not_ready", reason) }
+            return try JSON.response(StatusDocument(status: "ready"))
+        }
+    }
+
     /// The same route, with errors of the controller converted to problem documents.
     fileprivate var withProblems: Route {
         answering { request, respond in

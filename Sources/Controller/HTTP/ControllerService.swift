@@ -12,6 +12,10 @@ package protocol ControllerService: Sendable {
     var expectsController: Bool { get }
     /// Why the node that owns this port cannot serve requests; `nil` if it can, or if this is a separate controller.
     func unreadiness() async -> String?
+    /// Why a rolling restart must not continue after the node that owns this port.
+    var rolloutObstacle: String? { get }
+    /// Lets this process create the cluster despite `allow_bootstrap`. Call it only while there is no cluster ID.
+    func bootstrap() async throws -> BootstrapProgress
 
     /// In decimal; `nil` before the first map. Any request can ask for it, so it must be cheap.
     func clusterID() async -> String?
@@ -41,7 +45,8 @@ package protocol ControllerService: Sendable {
 
     /// Checks that a node could join under this name.
     func checkJoin(_ name: String, ticket: JoinTicket?) async throws -> JoinDocument
-    func invite(_ name: String, seconds: Int) async throws -> JoinDocument
+    /// - Parameter isConfigured: whether the node starts from a configuration file instead of with `--join`.
+    func invite(_ name: String, seconds: Int, isConfigured: Bool) async throws -> JoinDocument
     func tokens() async throws -> TokensDocument
     func tokenLedger() async throws -> TokenLedger
     /// Merges the backup into the cluster's tokens.
@@ -73,6 +78,12 @@ package protocol ControllerService: Sendable {
 extension ControllerService {
     package var expectsController: Bool { false }
     package func unreadiness() async -> String? { nil }
+    package var rolloutObstacle: String? { nil }
+
+    package func bootstrap() async throws -> BootstrapProgress {
+        throw ControllerError(
+            .conflict, "A separate controller creates the cluster automatically if cluster.allow_bootstrap is true.")
+    }
 }
 
 extension Controller: ControllerService {

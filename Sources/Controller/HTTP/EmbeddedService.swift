@@ -13,21 +13,24 @@ package struct EmbeddedService: ControllerService {
     private let own: NodeEndpoint
     private let applyRevocations: @Sendable (TokenLedger) -> Void
     private let nodeUnreadiness: @Sendable () async -> String?
+    private let rollout: @Sendable () -> String?
 
     /// - Parameter own: this node, with the address for key operations.
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
     package init(
         _ controller: EmbeddedController, directory: ControllerDirectory, cluster: String, own: NodeEndpoint,
         applyRevocations: @escaping @Sendable (TokenLedger) -> Void,
-        unreadiness: @escaping @Sendable () async -> String?
+        unreadiness: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?
     ) {
-        (self.applyRevocations, nodeUnreadiness) = (applyRevocations, unreadiness)
+        (self.applyRevocations, nodeUnreadiness, rollout) = (applyRevocations, unreadiness, rolloutObstacle)
         (self.controller, self.directory, self.cluster, self.own) = (controller, directory, cluster, own)
     }
 
     package var expectsController: Bool { directory.expectsController }
 
     package func unreadiness() async -> String? { await nodeUnreadiness() }
+    package var rolloutObstacle: String? { rollout() }
+    package func bootstrap() async throws -> BootstrapProgress { try await controller.bootstrap() }
 
     package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
 
@@ -128,8 +131,8 @@ package struct EmbeddedService: ControllerService {
         try await active().checkJoin(name, ticket: ticket)
     }
 
-    package func invite(_ name: String, seconds: Int) async throws -> JoinDocument {
-        try await active().invite(name, seconds: seconds)
+    package func invite(_ name: String, seconds: Int, isConfigured: Bool) async throws -> JoinDocument {
+        try await active().invite(name, seconds: seconds, isConfigured: isConfigured)
     }
 
     package func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger? {

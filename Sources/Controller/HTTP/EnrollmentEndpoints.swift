@@ -1,11 +1,12 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import KVController
 internal import KVDocuments
 internal import KVHTTP
 internal import KVProtocols
 internal import KVSecurity
 
-/// `/join` and `/tokens`.
+/// `/bootstrap`, `/join` and `/tokens`.
 struct EnrollmentEndpoints {
     private static let distributionWait: Duration = .seconds(3)
     private static let day = 86_400
@@ -14,12 +15,24 @@ struct EnrollmentEndpoints {
 
     let service: any ControllerService
 
+    func bootstrap(_ request: RequestContext) async throws -> Response {
+        try request.allow(.post)
+        _ = try QueryParameters(request.query, known: [])
+        if let id = await service.clusterID() {
+            request.audit?.isRepetition = true
+            return try JSON.response(BootstrapDocument(clusterID: id))
+        }
+        let progress: BootstrapProgress = try await service.bootstrap()
+        request.audit?.isRepetition = progress.wasAllowed
+        return try JSON.response(BootstrapDocument(waiting: progress.obstacle), status: .accepted)
+    }
+
     /// GET checks a name, and optionally an invitation. POST creates an invitation.
     func join(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head, .post)
         let isInviting = request.method == .post
         let query = try QueryParameters(
-            request.query, known: isInviting ? ["name", "ttl"] : ["name", "cluster_id", "invitation"])
+            request.query, known: isInviting ? ["name", "ttl", "configured"] : ["name", "cluster_id", "invitation"])
         let name = try name(in: query)
         guard name.first != "-", name.last != "-", !Self.reservedNames.contains(name) else {
             throw Problem.badRequest(
@@ -27,7 +40,8 @@ struct EnrollmentEndpoints {
         }
         guard isInviting else { return try JSON.response(await service.checkJoin(name, ticket: ticket(in: query))) }
         let seconds = try query.integer("ttl", in: 1...30 * Self.day) ?? Self.day
-        return try JSON.response(await service.invite(name, seconds: seconds))
+        let isConfigured: Bool = try query.boolean("configured") ?? false
+        return try JSON.response(await service.invite(name, seconds: seconds, isConfigured: isConfigured))
     }
 
     func tokens(_ request: RequestContext) async throws -> Response {

@@ -80,6 +80,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var isCopy: Bool?
     /// Set while a node without a map receives heartbeats from an existing cluster.
     package var hearsCluster: Bool?
+    /// Present until the node passes its rollout probe.
+    package var rollout: Rollout?
     /// Identifies the controller settings in the node's configuration file.
     package var settingsChecksum: UInt32?
     /// `health.reasons` repeats the messages, for controllers that predate this field.
@@ -207,7 +209,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case settingsChecksum = "settings_checksum"
         case certificateEnd = "certificate_end"
         case authorityEnd = "authority_end"
-        case ticket, tokens, settings, audit
+        case ticket, tokens, settings, audit, rollout
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"
         case isStopping = "stopping"
@@ -267,6 +269,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var isYielding: Bool?
     /// The number of an operator's request to compact the backend, until a heartbeat reports a change with that ID.
     package var compaction: UInt64?
+    /// Present if the heartbeat of a member had a `rollout`.
+    package var rollout: Rollout.Status?
 
     public init(
         verdict: Verdict, reason: String = "", cluster: UInt64, node: NodeID, map: ClusterMap? = nil,

@@ -40,6 +40,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var reasonCodes: [ReasonCode]?
     /// `true` when a draining node holds no replicas and is safe to stop; otherwise absent.
     package var drained: Bool?
+    /// `true` if the node will be removed after its drain; otherwise absent.
+    package var removing: Bool?
     /// `host:port` for clients, and for other nodes.
     package var address = ""
     package var peerAddress = ""
@@ -88,7 +90,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case name, id, state, reasons, address, zone, weight, backend, keys, replicas, leading, incarnation, boot
-        case version, partitions, unflushed, level, quarantines, drained
+        case version, partitions, unflushed, level, quarantines, drained, removing
         case reasonCodes = "reason_codes"
         case verificationMismatches = "verification_mismatches"
         case peerAddress = "peer_address"

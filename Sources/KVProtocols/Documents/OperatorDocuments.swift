@@ -139,6 +139,21 @@ package struct RetirementDocument: Codable, Hashable, Sendable {
     package init() {}
 }
 
+/// `POST /bootstrap`. Exactly one field is present.
+package struct BootstrapDocument: Codable, Hashable, Sendable {
+    package var clusterID: String?
+    /// Why there is no cluster yet.
+    package var waiting: String?
+
+    package init(clusterID: String) { self.clusterID = clusterID }
+    package init(waiting: String) { self.waiting = waiting }
+
+    private enum CodingKeys: String, CodingKey {
+        case waiting
+        case clusterID = "cluster_id"
+    }
+}
+
 /// `POST /alarm/acknowledge`.
 package struct AcknowledgedDocument: Codable, Hashable, Sendable {
     package var acknowledged: [String]

@@ -22,16 +22,20 @@ package final class AuditedRequest {
         "POST /join": "node.invite", "POST /alarm/acknowledge": "alarm.acknowledge", "PUT /policy": "policy.set",
         "POST /upgrade/finish": "upgrade.finish", "POST /controller/retire": "controller.retire",
         "POST /recover": "cluster.recover", "POST /restore/floor": "snapshot.restore",
-        "DELETE /keys": "keys.delete_prefix",
+        "DELETE /keys": "keys.delete_prefix", "POST /bootstrap": "cluster.bootstrap",
     ]
     /// No other parameter is recorded, because it could be a value or a secret. A prefix is free text, so it is last.
-    private static let recordedParameters = ["name", "rights", "ttl", "accept_loss", "restored", "all", "prefix"]
+    private static let recordedParameters = [
+        "name", "rights", "ttl", "configured", "accept_loss", "restored", "all", "prefix",
+    ]
 
     package let action: String
     /// An endpoint can add what it has parsed from the body.
     package var target: String
     /// Set when another process has responded, and has therefore recorded the action.
     package var isForwarded = false
+    /// Set if a request that clients poll has changed nothing.
+    package var isRepetition: Bool = false
     package private(set) var client = ""
     private var via: String?
     /// Whether a prefix delete has a cursor, which any client can make up.
@@ -93,7 +97,7 @@ package final class AuditedRequest {
         }
         do {
             let response = try await route.respond(request)
-            if !isForwarded, response.status.kind == .successful { await record(isCertain: true) }
+            if !isForwarded, !isRepetition, response.status.kind == .successful { await record(isCertain: true) }
             return response
         } catch {
             if mayTakeEffect(despite: error) { await record(isCertain: false) }

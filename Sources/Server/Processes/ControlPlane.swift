@@ -18,6 +18,7 @@ final class ControlPlane: Sendable {
     private let node: NodeConfiguration
     private let directory: ControllerDirectory
     private let mayFound: Bool
+    private let rollout: RolloutGate
     private let hosted = Mutex<EmbeddedController?>(nil)
 
     init(cluster: ClusterConfiguration, node: NodeConfiguration) throws {
@@ -26,6 +27,9 @@ final class ControlPlane: Sendable {
         // A founder that has moved its data aside still belongs to the cluster of the nodes that joined it.
         mayFound = cluster.controller == nil && cluster.nodes.first?.name == node.name && !peers.exist
         (self.cluster, self.node) = (cluster, node)
+        // A StatefulSet restarts its pods from the last to the first.
+        let earlier: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
+        rollout = RolloutGate(next: earlier.last?.name, heartbeat: cluster.heartbeat)
         directory = ControllerDirectory(
             own: node.control?.advertise.description, separate: cluster.controller?.advertise.description,
             configured: cluster.nodes.compactMap { $0.control?.advertise.description } + known,
@@ -40,7 +44,10 @@ final class ControlPlane: Sendable {
             if address == directory.own { link.local = hosted.locked { $0 } }
             return link
         }
-        return FounderBeacon(failover) { [self] in await hosted.locked { $0 }?.hearsCluster ?? false }
+        let beacon: FounderBeacon = FounderBeacon(failover) { [self] in
+            await hosted.locked { $0 }?.hearsCluster ?? false
+        }
+        return node.control == nil ? beacon : rollout.observing(beacon)
     }
 
     /// Call once, before the node runs.
@@ -59,7 +66,7 @@ final class ControlPlane: Sendable {
             unreadiness: {
                 let status = await host.status()
                 return status.isReady ? nil : "\(status.name): " + status.reasons.joined(separator: "; ")
-            })
+            }, rolloutObstacle: { [rollout] in rollout.obstacle })
         return [
             ControlPort(controller: controller) { [cluster] loops in
                 cluster.controlServer(service, on: port.listen, security, memory, loops, logger) {

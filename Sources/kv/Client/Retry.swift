@@ -36,4 +36,20 @@ struct Retry: Sendable {
             try await pause(Retry.interval)
         }
     }
+
+    /// Like `run`, for long waits: prints each new reason to standard error.
+    func runReportingWaits<Answer>(_ ask: () async throws -> Answer) async throws -> Answer {
+        var reported: String?
+        return try await run {
+            "timed out: \($0)"
+        } _: {
+            do {
+                return try await ask()
+            } catch let failure as CommandFailure where failure.isTransient {
+                if reported != failure.message { Output.note("waiting: \(failure.message)") }
+                reported = failure.message
+                throw failure
+            }
+        }
+    }
 }

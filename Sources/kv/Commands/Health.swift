@@ -13,11 +13,17 @@ struct Health: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
 
+    @Flag(help: "Also require that a rolling restart may continue after this node. Needs a control port.")
+    var rollout: Bool = false
+
     func run() async throws {
+        let path: String = rollout ? "/readyz/rollout" : "/readyz"
         let timeout = Duration.milliseconds(target.requestedTimeout?.milliseconds ?? 2_000)
         let endpoints = (target.urls ?? [TargetOptions.standardURL]).map { Endpoint(url: $0, timeout: timeout) }
         var failures: [String] = []
-        for (endpoint, check) in endpoints.map({ endpoint in (endpoint, Task { try await Health.check(endpoint) }) }) {
+        for (endpoint, check) in endpoints.map({ endpoint in (endpoint, Task { try await Health.check(endpoint, path) })
+            })
+        {
             do {
                 try await check.value
                 Output.line(endpoints.count == 1 ? "ready" : "\(endpoint.url) is ready")
@@ -28,8 +34,8 @@ struct Health: AsyncParsableCommand {
         guard failures.isEmpty else { throw CommandFailure(.error, failures.joined(separator: "\n")) }
     }
 
-    private static func check(_ endpoint: Endpoint) async throws {
-        let answer = try await endpoint.send(.get, "/readyz")
+    private static func check(_ endpoint: Endpoint, _ path: String) async throws {
+        let answer = try await endpoint.send(.get, path)
         guard answer.status == 200 else {
             let reason = ProblemDocument(answer.body)?.summary ?? "status \(answer.status)"
             throw CommandFailure(.error, "\(endpoint.url) is not ready: \(reason)")

@@ -13,7 +13,7 @@ PATHS = {
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
     "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
     "/nodes/{name}/hand-over", "/nodes/{name}/compact",
-    "/policy", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire",
+    "/policy", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire", "/bootstrap", "/readyz/rollout",
     "/nodes", "/partitions", "/map", "/events", "/stream", "/history", "/redis/describe", "/",
 }
 """What the servers' code tells apart."""
@@ -229,6 +229,8 @@ def cluster(ask):
     ask("GET", "/upgrade", 200)
     ask("POST", "/upgrade/finish", 200)
     ask("POST", "/controller/retire", 409)
+    ask("POST", "/bootstrap", 200)
+    ask("GET", "/readyz/rollout", 200)
     ask("PUT", "/policy", 400, "bad_policy", body=b'{"replicas": 3, "writeQuorum": 3}', headers=JSON)
     ask("GET", "/recover", 200)
     ask("GET", "/recover?restored=worker1&accept_loss=true", 200)

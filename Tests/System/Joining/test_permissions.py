@@ -28,6 +28,7 @@ CONTROL = [
     ("DELETE /tokens?name=reader", ""),
     ("POST /internal/tokens", ""),
     ("POST /controller/retire", ""),
+    ("POST /bootstrap", ""),
 ]
 
 

@@ -189,6 +189,8 @@ TRIVIAL = {
     "GET /nodes/{name}/dispensable": ("/nodes/worker1/dispensable", 200),
     "GET /join": ("/join?name=worker4", 200),
     "POST /join": ("/join?name=worker4", 200),
+    "GET /readyz/rollout": ("/readyz/rollout", 200),
+    "POST /bootstrap": ("/bootstrap", 200),
     "POST /upgrade/finish": ("/upgrade/finish", 200),
     "POST /restore/floor": ("/restore/floor?partition=0&counter=1", 200),
     # These are meant to move leaders or change the cluster, so they get requests that have no effect.

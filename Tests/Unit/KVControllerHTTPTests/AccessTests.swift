@@ -37,7 +37,7 @@ import HTTPTypes
                 let path = template.replacing("{key}", with: "a").replacing("{name}", with: "worker1")
                 for method in [HTTPMethodName.get, .put, .delete, .post] where item[method.rawValue.lowercased()] != nil
                 {
-                    let isProbe = path == "/livez" || path == "/readyz"
+                    let isProbe = ["/livez", "/readyz", "/readyz/rollout"].contains(path)
                     let refused = try await cluster.request(method, path).status
                     #expect((refused == 401) != isProbe, "\(method) \(path) \(refused)")
                     guard method != .get || path == "/recover", !["/batch", "/txn", "/redis/describe"].contains(path)

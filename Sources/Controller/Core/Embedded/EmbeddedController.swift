@@ -52,6 +52,10 @@ package actor EmbeddedController {
     /// Why this node, if it has no map, will not become part of a new cluster.
     package var foundingObstacle: String? { core.foundingObstacle }
 
+    /// Lets this process create the cluster although `allow_bootstrap` is false.
+    /// - Throws: `.conflict` unless this is the first node of the configuration.
+    package func bootstrap() throws(ControllerError) -> BootstrapProgress { try core.bootstrap() }
+
     /// Takes every heartbeat that reaches this node. An inactive node relays its map, or founds the cluster.
     /// - Throws: `.notActive` if the sender should try another node, and the errors of `Controller.heartbeat`.
     package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {

@@ -31,6 +31,7 @@ package final class EmbeddedCore {
     /// Lets a node without data recover the cluster of its peers.
     private var peersCluster: UInt64?
     private var loggedFailure: String?
+    private var nextWaitingNotice: Int
 
     package init(
         name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger,
@@ -40,6 +41,7 @@ package final class EmbeddedCore {
         (self.name, self.settings, self.system, self.transfer) = (name, settings, system, transfer)
         (self.logger, self.clock, self.makeRandom) = (logger, clock, makeRandom)
         founding = Founding(settings, isFounder: mayFound)
+        nextWaitingNotice = clock.monotonic() + 3_000
     }
 
     /// The core, while this node leads the system partition and has its current state.
@@ -71,6 +73,7 @@ package final class EmbeddedCore {
         observer.tick(system.status, now: clock.monotonic(), make: makeStandby)
         if case let status = system.status, status.term == nil, status.leader != nil { port.endTenure() }
         guard recovering == nil else { return }
+        logAwaitedNodes()
         do throws(ControllerError) {
             if let core = active() {
                 checkControlPort(for: core)
@@ -183,6 +186,24 @@ package final class EmbeddedCore {
 
     // MARK: Founding
 
+    package func bootstrap() throws(ControllerError) -> BootstrapProgress {
+        if let first = settings.nodes.first, first != name {
+            throw ControllerError(
+                .conflict, "Only \(first) can create the cluster. Send the request to its control port.")
+        }
+        return founding.allow(now: clock.monotonic())
+    }
+
+    private func logAwaitedNodes() {
+        guard !founding.awaited.isEmpty, system.status.map == nil, clock.monotonic() >= nextWaitingNotice else {
+            return
+        }
+        nextWaitingNotice = clock.monotonic() + 60_000
+        logger.notice(
+            "waiting for all configured nodes before creating the cluster; start them in parallel",
+            metadata: ["nodes": "\(founding.awaited.joined(separator: ", "))"])
+    }
+
     private func found(with heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
         if case .idle = role, founding.isDue(now: clock.monotonic()) {
             role = .founding(try makeCore(VolatileState(), mode: .founding))
@@ -248,6 +269,7 @@ package final class EmbeddedCore {
     {
         var settings = settings
         settings.mode = mode
+        if founding.isPossible { settings.allowsBootstrap = true }
         do {
             return try ControllerCore(
                 settings: settings, persistence: persistence, logger: logger ?? self.logger, clock: clock,

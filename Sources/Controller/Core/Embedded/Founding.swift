@@ -1,5 +1,12 @@
 import KVProtocols
 
+/// The response of the first node to `kv bootstrap`.
+package struct BootstrapProgress: Sendable {
+    package let wasAllowed: Bool
+    /// Why there is no cluster yet.
+    package let obstacle: String
+}
+
 /// Decides when the first node of the configuration may create a cluster.
 ///
 /// It waits for every configured node. A majority is not enough: the founder may have been wiped, and the nodes that
@@ -7,8 +14,8 @@ import KVProtocols
 /// configured nodes, so the founder then also waits for the heartbeats of such a cluster.
 struct Founding {
     private var missing: [String]
-    private(set) var isPossible: Bool
-    private let isAllowed: Bool
+    private var isCandidate: Bool
+    private var isAllowed: Bool
     /// Long enough for a node's search for its controller to time out and begin again.
     private let wait: Int
     private var earliest: Int = 0
@@ -18,8 +25,21 @@ struct Founding {
 
     init(_ settings: ControllerSettings, isFounder: Bool) {
         (missing, isAllowed) = (settings.nodes, settings.allowsBootstrap)
-        isPossible = isFounder && settings.allowsBootstrap && !settings.nodes.isEmpty
+        isCandidate = isFounder && !settings.nodes.isEmpty
         wait = 2 * settings.heartbeatMilliseconds + 1_500
+    }
+
+    var isPossible: Bool { isCandidate && isAllowed }
+
+    /// The nodes that the founder is waiting for.
+    var awaited: [String] { isPossible ? missing : [] }
+
+    /// Overrides `allow_bootstrap` for this process. All other conditions still apply.
+    mutating func allow(now: Int) -> BootstrapProgress {
+        let wasAllowed: Bool = isAllowed
+        isAllowed = true
+        let waiting: String = missing.isEmpty ? "The cluster is being created." : error.message
+        return BootstrapProgress(wasAllowed: wasAllowed, obstacle: obstacle(now: now) ?? waiting)
     }
 
     func isDue(now: Int) -> Bool { isPossible && missing.isEmpty && now >= earliest }
@@ -56,5 +76,5 @@ struct Founding {
         earliest = now + wait
     }
 
-    mutating func end() { isPossible = false }
+    mutating func end() { isCandidate = false }
 }

@@ -4,7 +4,7 @@ package import KVProtocols
 /// file of another node.
 struct SharedSettings: Hashable, Sendable, Codable {
     private let policy: ReplicationPolicy
-    private let nodes: [String]
+    private var nodes: [String]
     private let heartbeat: Int
     private let failAfter: Int
     private let replaceAfter: Int
@@ -25,9 +25,7 @@ struct SharedSettings: Hashable, Sendable, Codable {
     static func reported(in view: ClusterView) -> SharedSettings? {
         let stored = view.state.settings?.checksum
         for member in view.state.members {
-            guard let report = view.reports[member.id], report.settingsChecksum != stored, let text = report.settings,
-                case .success(let new) = Result(catching: { try StateCoding.decode(Array(text.utf8)) as SharedSettings }
-                )
+            guard let report = view.reports[member.id], report.settingsChecksum != stored, let new = decoded(report)
             else { continue }
             let numbers = [new.heartbeat, new.failAfter, new.replaceAfter, new.movesInFlight, new.movesPerNode]
             if numbers.allSatisfy({ 0...86_400_000 ~= $0 }) { return new }
@@ -50,6 +48,24 @@ struct SharedSettings: Hashable, Sendable, Codable {
         ]
         let flags: [String] = isolatesZones == true ? ["isolate_zones"] : []
         return CRC32C.checksum(Array((numbers.map { String($0) } + nodes + flags).joined(separator: "\n").utf8))
+    }
+
+    /// Whether a node's file has other settings than these. Names that have been admitted or removed do not matter.
+    func differ(from report: Heartbeat, _ view: ClusterView) -> Bool {
+        guard report.settingsChecksum ?? checksum != checksum else { return false }
+        guard var other = Self.decoded(report) else { return true }
+        let names: Set<String> = Set(nodes).symmetricDifference(other.nodes)
+        other.nodes = nodes
+        return other != self || names.contains { view.state.node(named: $0) == nil }
+    }
+
+    private static func decoded(_ report: Heartbeat) -> SharedSettings? {
+        guard let text = report.settings,
+            case .success(let settings) = Result(catching: {
+                try StateCoding.decode(Array(text.utf8)) as SharedSettings
+            })
+        else { return nil }
+        return settings
     }
 
     /// Whether every node that has a configuration file reports these settings.

@@ -23,8 +23,9 @@ struct SystemReport {
     }
 
     func notes() -> [String] {
-        guard let stored = view.state.settings?.checksum else { return [] }
-        let names = view.state.members.filter { view.reports[$0.id]?.settingsChecksum ?? stored != stored }.map(\.name)
+        guard let stored = view.state.settings else { return [] }
+        let names: [String] = view.state.members.compactMap { view.reports[$0.id] }
+            .filter { stored.differ(from: $0, view) }.map(\.name)
         guard !names.isEmpty else { return [] }
         return [
             "The cluster settings or node list in the configuration of \(names.joined(separator: ", ")) differ from "

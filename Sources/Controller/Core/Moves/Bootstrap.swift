@@ -6,8 +6,8 @@ import Logging
 /// Creates the first cluster map.
 struct Bootstrap {
     static let forbidden: String =
-        "No cluster is created, because cluster.allow_bootstrap is false. Restore the data directories, or set it to "
-        + "true to create an empty cluster"
+        "No cluster is created, because cluster.allow_bootstrap is false. Restore the data directories. To create "
+        + "an empty cluster, set it to true, or run kv bootstrap if the controller is embedded"
 
     private var firstContact: Int?
 

@@ -67,7 +67,8 @@ struct Admission {
         offers[name] = nil
     }
 
-    func objection(to heartbeat: Heartbeat, _ view: ClusterView) -> String? {
+    /// - Parameter isInvited: see `Invitations.admits`.
+    func objection(to heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool) -> String? {
         let name = heartbeat.name
         guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
             return "A node needs a name of 1 to 255 bytes and an address."
@@ -76,7 +77,7 @@ struct Admission {
         let isEmbeddedMember = view.clusterMap?.system != nil && view.state.node(named: name)?.isRemoved == false
         // `Invitations` checks the names of nodes with a ticket.
         guard
-            heartbeat.ticket != nil || isEmbeddedMember || view.settings.nodes.isEmpty
+            heartbeat.ticket != nil || isInvited || isEmbeddedMember || view.settings.nodes.isEmpty
                 || view.settings.nodes.contains(name)
         else {
             return
@@ -102,7 +103,9 @@ struct Admission {
         return nil
     }
 
-    mutating func judge(_ heartbeat: Heartbeat, _ view: ClusterView, now: Int) throws(ControllerError) -> Judgement {
+    mutating func judge(_ heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool, now: Int) throws(ControllerError)
+        -> Judgement
+    {
         let name = heartbeat.name
         if let offer = offers[name], heartbeat.node == offer.id, heartbeat.cluster == view.state.cluster,
             heartbeat.incarnation == offer.incarnation
@@ -110,6 +113,8 @@ struct Admission {
             return .accepted(offer.id)
         }
         guard let known = view.state.node(named: name) else { return .new("it is new") }
+        // Nothing depends on a removed node's data, and the new ID makes the node set it aside.
+        if known.isRemoved, isInvited { return .new("it was removed and is invited again") }
         if known.isRemoved, known.incarnation == heartbeat.incarnation {
             return .refused(Invitations.removal(of: name))
         }

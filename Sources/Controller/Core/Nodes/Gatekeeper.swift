@@ -35,10 +35,13 @@ final class Gatekeeper {
         }
         if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
         if let need = recoveryNeed { return try bide(heartbeat, need, now: now) }
-        if let reason = admission.objection(to: heartbeat, monitor.view) { return refuse(heartbeat, reason) }
+        let isInvited: Bool = monitor.invitations.admits(heartbeat)
+        if let reason = admission.objection(to: heartbeat, monitor.view, isInvited: isInvited) {
+            return refuse(heartbeat, reason)
+        }
         if let reason = monitor.invitations.objection(to: heartbeat) { return refuse(heartbeat, reason) }
         bootstrap.noteContact(now: now)
-        switch try admission.judge(heartbeat, monitor.view, now: now) {
+        switch try admission.judge(heartbeat, monitor.view, isInvited: isInvited, now: now) {
         case .known: try welcome(heartbeat, now: now)
         case .accepted(let id): try registry.adopt(heartbeat, id: id, now: now)
         case .new(let reason): return try offer(heartbeat, reason)

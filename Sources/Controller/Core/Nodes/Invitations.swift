@@ -7,6 +7,8 @@ struct Invitation: Hashable, Sendable, Codable {
     var id: UInt64
     /// Milliseconds since 1970.
     var expires: Int
+    /// Set for a node that starts from a configuration file, possibly with the data directory of a removed node.
+    var isConfigured: Bool?
 }
 
 /// Decides which names may join besides those of the configuration file.
@@ -21,7 +23,8 @@ struct Invitations {
     private var all: [Invitation] { view.state.invitations ?? [] }
 
     /// Checks that the name is free and that the ticket, if any, is valid. Changes nothing.
-    func check(_ name: String, ticket: JoinTicket?) throws(ControllerError) -> JoinDocument {
+    func check(_ name: String, ticket: JoinTicket?, isConfigured: Bool = false) throws(ControllerError) -> JoinDocument
+    {
         guard !store.isReadOnly else {
             throw ControllerError(.unavailable, "Nodes cannot join while changes are paused. See kv status")
         }
@@ -29,8 +32,8 @@ struct Invitations {
         guard map.level >= ClusterLevel.enrollment else {
             throw ControllerError(.conflict, "Nodes cannot join this way during an upgrade. Run kv upgrade finish")
         }
-        if let reason = ticket.flatMap(wrongCluster) ?? unavailable(name) ?? ticket.flatMap({ invalid($0, for: name) })
-        {
+        let conflict: String? = ticket.flatMap(wrongCluster) ?? unavailable(name, isConfigured: isConfigured)
+        if let reason = conflict ?? ticket.flatMap({ invalid($0, for: name) }) {
             throw ControllerError(.conflict, reason)
         }
         var document = JoinDocument(
@@ -42,8 +45,8 @@ struct Invitations {
     }
 
     /// Replaces any earlier invitation for the name. Durable on return.
-    func invite(_ name: String, id: UInt64, seconds: Int) throws(ControllerError) -> JoinDocument {
-        var document = try check(name, ticket: nil)
+    func invite(_ name: String, id: UInt64, seconds: Int, isConfigured: Bool) throws(ControllerError) -> JoinDocument {
+        var document = try check(name, ticket: nil, isConfigured: isConfigured)
         var others = all.filter { $0.name != name }
         // Expired invitations are kept while there is space, for a precise error message.
         if others.count >= Self.maximumCount { others.removeAll { $0.expires <= wall } }
@@ -52,7 +55,8 @@ struct Invitations {
                 .conflict, "There are already \(Self.maximumCount) unused invitations. Withdraw one with kv remove NAME"
             )
         }
-        let invitation = Invitation(name: name, id: id, expires: wall + seconds * 1_000)
+        let invitation = Invitation(
+            name: name, id: id, expires: wall + seconds * 1_000, isConfigured: isConfigured ? true : nil)
         try store.commit { state, _ in
             state.invitations = others + [invitation]
             if state.nodes.count + others.count >= ControllerSettings.maximumNodes {
@@ -76,6 +80,12 @@ struct Invitations {
     static func removal(of name: String) -> String {
         "\(name) was removed from the cluster. Stop the process. To add it as a new node, run kv invite \(name) and "
             + "start it with an empty data directory."
+    }
+
+    /// Whether an administrator has admitted this node, which starts from a configuration file.
+    func admits(_ heartbeat: Heartbeat) -> Bool {
+        heartbeat.ticket == nil
+            && all.contains { $0.name == heartbeat.name && $0.isConfigured == true && $0.expires > wall }
     }
 
     /// Why the node is not entitled to its name: its ticket is not valid, or it was removed and not invited again.
@@ -112,13 +122,13 @@ struct Invitations {
             + "\(view.state.cluster)). Check the controller's address, or create a new invitation with kv invite"
     }
 
-    private func unavailable(_ name: String) -> String? {
+    private func unavailable(_ name: String, isConfigured: Bool = false) -> String? {
         if let known = view.state.node(named: name) {
             guard !known.isRemoved else { return nil }
             return "The name \(name) is taken by the node at \(known.address). Choose another name, or first run kv "
                 + "remove \(name)"
         }
-        if view.settings.nodes.contains(name) {
+        if view.settings.nodes.contains(name), !isConfigured {
             return "The name \(name) is taken by a node in the configuration file. Choose another name"
         }
         guard view.state.nodes.count(where: { !isDisposable($0) }) >= ControllerSettings.maximumNodes else {

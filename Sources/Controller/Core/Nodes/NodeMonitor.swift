@@ -59,7 +59,10 @@ final class NodeMonitor {
     /// - Parameter hasJustStarted: whether the node's traffic counters were zero a moment ago.
     func hear(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
         // The report is stored before a change is recorded, whose message may quote its reasons.
-        reports[heartbeat.node] = heartbeat
+        let previous: Heartbeat? = reports.updateValue(heartbeat, forKey: heartbeat.node)
+        if heartbeat.settings == nil, previous?.settingsChecksum == heartbeat.settingsChecksum {
+            reports[heartbeat.node]?.settings = previous?.settings
+        }
         blockages[heartbeat.node] = nil
         traffic.record(heartbeat, hasJustStarted: hasJustStarted, now: now)
         clocks.noteClock(heartbeat, clock: clock)

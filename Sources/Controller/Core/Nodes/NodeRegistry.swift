@@ -19,7 +19,8 @@ struct NodeRegistry {
         let old = store.state.node(named: heartbeat.name)
         var record = NodeRecord(heartbeat, id: id)
         if let old {
-            record.retired = old.retired
+            // A removed node that holds no records returns in the same directory.
+            record.retired = old.retired.filter { $0 != heartbeat.incarnation }
             if old.incarnation != record.incarnation { record.retired.append(old.incarnation) }
             record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetired))
             record.isDraining = old.isDraining && !old.isRemoved

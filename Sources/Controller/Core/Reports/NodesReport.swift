@@ -97,6 +97,7 @@ struct NodesReport {
         var answer = NodeDocument(
             name: record.name, state: state, because: reasons, weight: record.weight ?? PlacementNode.standardWeight)
         if record.isDraining, left == 0 { answer.drained = true }
+        if record.isRemoving { answer.removing = true }
         answer.id = record.id.rawValue
         (answer.address, answer.peerAddress, answer.zone) = (record.address, record.peerAddress, record.zone)
         (answer.replicas, answer.leading) = (replicas, leading[record.id] ?? 0)

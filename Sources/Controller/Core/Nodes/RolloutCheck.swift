@@ -1,0 +1,86 @@
+import KVPlacement
+import KVProtocols
+
+/// Decides whether a node that has started may report ready to an orchestrator, which then stops the next node.
+///
+/// It does not require a healthy cluster. After a full stop with one node missing, some node must become ready, or
+/// clients reach none. A missing node is itself not ready, so it matters here only if the next node depends on it.
+struct RolloutCheck {
+    private let view: ClusterView
+    private let node: NodeID
+    /// `nil` if there is no next node, or if it is already down.
+    private let next: NodeRecord?
+    private let working: Set<NodeID>
+
+    init(_ view: ClusterView, node: NodeID, next name: String?) {
+        (self.view, self.node) = (view, node)
+        next = view.state.members.first { $0.name == name && view.detector.isLive($0.id) }
+        working = Set(
+            view.state.members.map(\.id).filter { id in
+                guard let report = view.reports[id], report.isStopping != true else { return false }
+                return view.detector.status(of: id)?.condition == .up && !view.isUnresponsive(id)
+            })
+    }
+
+    /// `nil` if the node has its replicas back, and the next node's partitions can do without that one.
+    /// O(partitions).
+    func obstacle() -> String? {
+        guard let map = view.clusterMap else { return "there is no cluster map yet" }
+        if let peer = working.sorted().first(where: { isUnlinked($0) }) {
+            return "this node and \(view.name(of: peer)) are not connected"
+        }
+        let members: Set<NodeID> = Set(view.state.members.map(\.id))
+        if let system = map.system {
+            // The names of this partition's former replicas are not recorded, but it is rebuilt within seconds.
+            guard system.everyone.allSatisfy(members.contains) else {
+                return "the controller's state is being re-replicated"
+            }
+            if let next, system.contains(next.id), let missing = system.everyone.first(where: isMissing) {
+                return "\(next.name) cannot stop, because the controller's replica on \(view.name(of: missing)) is down"
+            }
+        }
+        let lost: [NodeID] = view.state.former.filter { $0.name == view.name(of: node) }.map(\.id)
+        let rebuilding: Int = map.partitions.count { partition in lost.contains(where: partition.contains) }
+        guard rebuilding == 0 else {
+            return "this node lost its data, and has yet to be replaced in \(Wording.partitions(rebuilding))"
+        }
+        return view.leaders().enumerated().lazy.compactMap { obstacle(in: $0, of: map, leader: $1) }.first
+    }
+
+    private func obstacle(in index: Int, of map: ClusterMap, leader: LeaderReport?) -> String? {
+        let partition: Membership = map.partitions[index]
+        var needed: [NodeID] = []
+        if let next, partition.contains(next.id) {
+            if let missing = partition.everyone.first(where: isMissing) {
+                return
+                    "\(next.name) cannot stop, because partition \(index) lacks its replica on \(view.name(of: missing))"
+            }
+            needed = partition.everyone.filter { working.contains($0) && $0 != next.id }
+        } else if partition.contains(node),
+            partition.canWork(with: partition.everyone.filter(working.contains), policy: map.unsizedPolicy)
+        {
+            needed = [node]
+        }
+        guard !needed.isEmpty else { return nil }
+        if let corrupt = needed.first(where: { view.isQuarantined($0, in: index) }) {
+            return "the replica of partition \(index) on \(view.name(of: corrupt)) is quarantined"
+        }
+        guard let leader else { return "partition \(index) has no leader" }
+        // A move can take hours, and its old replicas keep their votes until it ends.
+        guard !partition.isJoint else { return nil }
+        guard leader.isSynced else { return "the replicas of partition \(index) are still synchronizing" }
+        return needed.first(where: leader.lagging.contains).map {
+            "\(view.name(of: $0)) lags behind in partition \(index)"
+        }
+    }
+
+    /// The next node's own state does not matter, nor does that of a data directory that it has lost.
+    private func isMissing(_ replica: NodeID) -> Bool {
+        !working.contains(replica) && view.name(of: replica) != next?.name
+    }
+
+    private func isUnlinked(_ peer: NodeID) -> Bool {
+        view.reports[node]?.unreachable?.contains(peer) == true
+            || view.reports[peer]?.unreachable?.contains(node) == true
+    }
+}

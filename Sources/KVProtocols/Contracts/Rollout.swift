@@ -1,0 +1,15 @@
+/// The part of a heartbeat with which a node that has started asks whether a rolling restart may continue.
+package struct Rollout: Hashable, Sendable, Codable {
+    /// The part of the controller's reply.
+    package struct Status: Hashable, Sendable, Codable {
+        /// `nil` if the restart may continue.
+        package let obstacle: String?
+
+        package init(obstacle: String?) { self.obstacle = obstacle }
+    }
+
+    /// The node that is restarted after the sender, if any.
+    package let next: String?
+
+    package init(next: String?) { self.next = next }
+}

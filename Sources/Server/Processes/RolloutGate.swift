@@ -1,0 +1,59 @@
+import KVNode
+import KVProtocols
+import KVSystem
+import Synchronization
+
+/// The state behind `/readyz/rollout`, which it learns from the controller's replies to heartbeats.
+///
+/// Once open, it stays open while the node keeps its ID. Otherwise stopping one pod would make all others unready, and
+/// take them out of their Service.
+final class RolloutGate: Sendable {
+    private struct State {
+        var obstacle: String = "no controller has responded yet"
+        var clearSince: ContinuousClock.Instant?
+        var openFor: NodeID?
+    }
+
+    private struct Link: ControllerLink {
+        let base: any ControllerLink
+        let gate: RolloutGate
+
+        func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+            var heartbeat: Heartbeat = heartbeat
+            if gate.obstacle != nil { heartbeat.rollout = gate.rollout }
+            let reply: HeartbeatReply = try await base.heartbeat(heartbeat)
+            gate.note(reply, at: .now)
+            return reply
+        }
+    }
+
+    private let rollout: Rollout
+    /// The other nodes' reports may predate this process, so every node must have reported again.
+    private let confirmation: Duration
+    private let state: Mutex<State> = Mutex(State())
+
+    init(next: String?, heartbeat: Duration) { (rollout, confirmation) = (Rollout(next: next), heartbeat * 2) }
+
+    /// `nil` once the gate is open.
+    var obstacle: String? { state.locked { $0.openFor == nil ? $0.obstacle : nil } }
+
+    func observing(_ link: any ControllerLink) -> any ControllerLink { Link(base: link, gate: self) }
+
+    func note(_ reply: HeartbeatReply, at now: ContinuousClock.Instant) {
+        guard reply.isRelay != true else { return }
+        state.locked { state in
+            if reply.verdict == .welcome, state.openFor == reply.node { return }
+            guard reply.verdict == .welcome, let status = reply.rollout else {
+                state = State(obstacle: "the controller has not confirmed this node's replicas")
+                return
+            }
+            if let obstacle = status.obstacle {
+                state = State(obstacle: obstacle)
+                return
+            }
+            let since: ContinuousClock.Instant = state.clearSince ?? now
+            state = State(obstacle: "waiting for the other nodes to confirm this node's replicas", clearSince: since)
+            if now >= since + confirmation { state = State(openFor: reply.node) }
+        }
+    }
+}

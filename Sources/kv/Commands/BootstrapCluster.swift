@@ -1,0 +1,37 @@
+import ArgumentParser
+import KVClient
+import KVDocuments
+import KVServer
+
+/// `kv bootstrap`
+struct BootstrapCluster: AsyncParsableCommand {
+    static let configuration: CommandConfiguration = CommandConfiguration(
+        commandName: "bootstrap", abstract: "Create a cluster whose configuration sets allow_bootstrap to false.",
+        discussion: """
+            Needs the embedded controller. Set --url to the control port of the first node in the configuration. That \
+            node creates the cluster once all configured nodes are running, even if this command has given up by \
+            then. If the cluster already exists, the command changes nothing and succeeds.
+            """)
+
+    @OptionGroup var target: TargetOptions
+
+    @Option(help: .duration("How long to wait for the nodes, at most 24h."))
+    var wait: DurationArgument<Seconds> = DurationArgument(seconds: 60)
+
+    func validate() throws {
+        if wait.seconds > 86_400 { throw ValidationError("--wait must be between 0 and 24h") }
+    }
+
+    func run() async throws {
+        let client: CommandClient = target.controller()
+        let id: String = try await Retry(for: .milliseconds(wait.milliseconds)).runReportingWaits {
+            let response: ServerAnswer = try await client.request(.post, "/bootstrap")
+            let document: BootstrapDocument = try client.decode(BootstrapDocument.self, from: response)
+            guard let id = document.clusterID else {
+                throw CommandFailure(.error, document.waiting ?? "there is no cluster yet", isTransient: true)
+            }
+            return id
+        }
+        Output.note("the cluster exists, with the ID \(Terminal.printable(id))")
+    }
+}

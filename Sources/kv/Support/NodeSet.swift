@@ -1,0 +1,101 @@
+import KVClient
+import KVDocuments
+import KVServer
+
+/// The nodes `NAME-0` to `NAME-(count - 1)`, which should be the only members with such names.
+struct NodeSet {
+    static let maximumCount: Int = 256
+    /// A pod can wait long for a machine or a volume.
+    private static let invitationSeconds: Int = 30 * 86_400
+
+    let name: String
+    let count: Int
+    let client: CommandClient
+
+    /// Requests the changes that are still needed. It can be repeated after any failure.
+    /// - Throws: a transient `CommandFailure` while the set must not be resized or restarted yet.
+    func reconcile() async throws {
+        guard try await client.document("/health", as: HealthDocument.self).active != nil else {
+            throw waiting("no embedded controller is active")
+        }
+        let nodes: [NodeDocument] = try await client.document("/nodes", as: NodesDocument.self).nodes.filter {
+            $0.id != 0
+        }
+        let members: [Int: NodeDocument] = Dictionary(
+            nodes.compactMap { node in number(of: node.name).map { ($0, node) } },
+            uniquingKeysWith: { first, _ in first })
+        guard !members.isEmpty else {
+            throw CommandFailure(.error, "the cluster has no node named like \(name)-0; see `kv nodes` for the names")
+        }
+        let surplus: [NodeDocument] = members.filter { $0.key >= count }.sorted { $0.key > $1.key }.map(\.value)
+        let missing: [Int] = (0..<count).filter { members[$0] == nil }
+        if !surplus.isEmpty { try await requireReplicationFactor(nodes: nodes.count - surplus.count + missing.count) }
+        try await withdrawInvitations(sparing: Set(members.keys))
+        for node in (0..<count).compactMap({ members[$0] }) where node.removing == true {
+            // The removal may just have finished. The next attempt then invites the node.
+            guard try await sendIfKnown(.post, "/nodes/\(node.name)/undrain") else {
+                throw waiting("\(node.name) has left")
+            }
+        }
+        for node in surplus where node.removing != true { _ = try await client.request(.delete, "/nodes/\(node.name)") }
+        guard surplus.isEmpty else {
+            throw waiting("draining \(surplus.map(\.name).joined(separator: ", ")); `kv moves` shows the progress")
+        }
+        for number in missing {
+            _ = try await client.request(
+                .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationSeconds)")
+        }
+        // A new last node holds back a rolling restart with its own readiness probe.
+        if let last = members[count - 1], missing.isEmpty { try await requireDispensable(last) }
+    }
+
+    private func number(of node: String) -> Int? {
+        guard let number = Int(node.dropFirst(name.count + 1)), number >= 0, node == "\(name)-\(number)" else {
+            return nil
+        }
+        return number
+    }
+
+    /// The controller would reject only the last removal, after it has begun the others.
+    private func requireReplicationFactor(nodes: Int) async throws {
+        let factor: Int = try await client.document("/policy", as: PolicyDocument.self).replicas
+        guard nodes < factor else { return }
+        throw CommandFailure(
+            .error,
+            "cannot scale down to \(counted(nodes, "node")), because the replication factor is \(factor); nothing was "
+                + "changed. Keep at least \(factor) nodes, or first run `kv policy --replicas \(nodes)`")
+    }
+
+    /// Undoes an earlier scale-up whose nodes have not joined. Such numbers are contiguous with those of the members.
+    private func withdrawInvitations(sparing members: Set<Int>) async throws {
+        for number in count..<Self.maximumCount where !members.contains(number) {
+            let wasInvited: Bool = try await sendIfKnown(.delete, "/nodes/\(name)-\(number)")
+            if !wasInvited, number > members.max() ?? 0 { return }
+        }
+    }
+
+    /// Nothing else protects the first step of a rolling restart, which Kubernetes takes even if other pods are down.
+    private func requireDispensable(_ node: NodeDocument) async throws {
+        guard node.state != .down, node.state != .failed else { return }
+        let weakened: Int = try await client.document("/partitions", as: PartitionsDocument.self).partitions.count {
+            [.underReplicated, .leaderless].contains($0.state) && ($0.members + ($0.previous ?? [])).contains(node.name)
+        }
+        guard weakened > 0 else { return }
+        throw waiting(
+            "\(node.name) cannot be restarted, because \(weakened) of its partitions lack a replica or a leader; see `kv status`"
+        )
+    }
+
+    /// - Returns: `false` if the controller does not know the node.
+    private func sendIfKnown(_ method: Transport.Method, _ target: String) async throws -> Bool {
+        do throws(CommandFailure) {
+            _ = try await client.request(method, target)
+            return true
+        } catch {
+            guard error.problemCode == "unknown_node" else { throw error }
+            return false
+        }
+    }
+
+    private func waiting(_ reason: String) -> CommandFailure { CommandFailure(.error, reason, isTransient: true) }
+}

@@ -1,0 +1,79 @@
+import KVProtocols
+import Testing
+
+@testable import KVController
+
+/// Nodes that `kv scale` admits, and clusters that `kv bootstrap` creates.
+@Suite struct ScalingTests {
+    private var cluster: CoreCluster
+
+    init() throws { cluster = try CoreCluster() }
+
+    private func verdict(_ index: Int) throws -> HeartbeatReply.Verdict {
+        try cluster.core.heartbeat(cluster.heartbeat(index)).verdict
+    }
+
+    @Test mutating func anUnlistedNodeNeedsAValidInvitationForAConfiguredNode() throws {
+        cluster.fake.nodes.append(FakeCluster.process("worker5", 4))
+        #expect(try verdict(4) == .refused)
+        _ = try cluster.core.invite("worker5", seconds: 60)
+        #expect(try verdict(4) == .refused)
+        _ = try cluster.core.invite("worker5", seconds: 1, isConfigured: true)
+        cluster.fake.clock.advance(1_000)
+        #expect(try verdict(4) == .refused)
+        _ = try cluster.core.invite("worker5", seconds: 60, isConfigured: true)
+        #expect(try verdict(4) == .newIdentity)
+    }
+
+    @Test mutating func aRemovedNodeReturnsWithItsDirectoryAndANewID() throws {
+        let old = cluster.heartbeat(1)
+        try cluster.core.remove("worker2")
+        try cluster.run(10_000)
+        _ = try cluster.core.invite("worker2", seconds: 60)
+        #expect(try verdict(1) == .refused)
+        _ = try cluster.core.invite("worker2", seconds: 60, isConfigured: true)
+        try cluster.run(10_000)
+        #expect(try verdict(1) == .welcome)
+        #expect(cluster.fake.nodes[1].id > old.node)
+        #expect(cluster.core.clusterMap?.partitions.contains { $0.contains(cluster.fake.nodes[1].id) } == true)
+        #expect(try cluster.core.heartbeat(old).verdict != .welcome)
+    }
+
+    @Test func aMemberCannotBeInvited() {
+        #expect(throws: ControllerError.self) { try cluster.core.invite("worker2", seconds: 60, isConfigured: true) }
+    }
+
+    @Test func aNodeListMayDifferByNamesThatTheControllerKnows() throws {
+        func differs(_ change: (inout ControllerSettings) -> Void) throws -> Bool {
+            var (settings, heartbeat) = (cluster.fake.settings, cluster.heartbeat(0))
+            change(&settings)
+            (heartbeat.settingsChecksum, heartbeat.settings) = (settings.checksum, try settings.sharedText())
+            return SharedSettings(cluster.fake.settings).differ(from: heartbeat, cluster.core.view)
+        }
+        #expect(try !differs { $0.nodes.removeLast() })
+        #expect(try differs { $0.nodes.append("worker5") })
+        #expect(try differs { $0.failAfterMilliseconds += 1 })
+    }
+
+    @Test(arguments: [false, true]) func consentOverridesOnlyTheSetting(isClusterRunning: Bool) {
+        var settings = cluster.fake.settings
+        settings.allowsBootstrap = false
+        var founding = Founding(settings, isFounder: true)
+        func hear(_ index: Int, mapEpoch: UInt64 = 0) {
+            var heartbeat = cluster.heartbeat(index)
+            heartbeat.mapEpoch = mapEpoch
+            founding.hear(heartbeat, now: 0)
+        }
+        for index in 0..<3 { hear(index) }
+        #expect(founding.awaited == [])
+        let forbidden = founding
+        #expect(founding.allow(now: 0).obstacle.contains("Start worker4"))
+        #expect(founding.awaited == ["worker4"])
+        #expect(!founding.isDue(now: 60_000))
+        hear(3, mapEpoch: isClusterRunning ? 1 : 0)
+        #expect(founding.isDue(now: 60_000) == !isClusterRunning)
+        founding = forbidden
+        hear(3)
+        #expect(!founding.isDue(now: 60_000), "without consent")
+    }
+}

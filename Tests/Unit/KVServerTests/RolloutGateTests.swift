@@ -1,0 +1,37 @@
+import KVProtocols
+import Testing
+
+@testable import KVServer
+
+@Suite struct RolloutGateTests {
+    private let gate = RolloutGate(next: "kv-0", heartbeat: .seconds(1))
+    private let start = ContinuousClock.now
+
+    private func reply(
+        at seconds: Int, obstacle: String? = nil, node: UInt32 = 1, verdict: HeartbeatReply.Verdict = .welcome
+    ) {
+        var reply = HeartbeatReply(verdict: verdict, cluster: 1, node: NodeID(node))
+        reply.rollout = Rollout.Status(obstacle: obstacle)
+        gate.note(reply, at: start + .seconds(seconds))
+    }
+
+    @Test func `it opens after two heartbeat intervals without an obstacle, and stays open`() {
+        reply(at: 0)
+        reply(at: 1, obstacle: "lagging")
+        #expect(gate.obstacle == "lagging")
+        for second in [2, 3] { reply(at: second) }
+        #expect(gate.obstacle != nil)
+        reply(at: 4)
+        #expect(gate.obstacle == nil)
+        reply(at: 5, obstacle: "a peer is down")
+        #expect(gate.obstacle == nil)
+    }
+
+    @Test(arguments: [HeartbeatReply.Verdict.welcome, .newIdentity, .refused])
+    func `it closes when the node loses its ID`(verdict: HeartbeatReply.Verdict) {
+        for second in [0, 2] { reply(at: second) }
+        #expect(gate.obstacle == nil)
+        reply(at: 3, node: verdict == .welcome ? 2 : 1, verdict: verdict)
+        #expect(gate.obstacle != nil)
+    }
+}
