@@ -39,6 +39,8 @@ COPY --from=builder /usr/share/doc/liblua5.1-0-dev/copyright /usr/share/doc/kvst
 COPY --from=builder /usr/share/doc/lua-cjson-dev/copyright /usr/share/doc/kvstore/lua-cjson.copyright
 COPY --from=builder /usr/share/doc/lua-bitop-dev/copyright /usr/share/doc/kvstore/lua-bitop.copyright
 COPY configs/docker.json /etc/kv/cluster.json
+# A single node. It starts only with KV_ALLOW_INSECURE_NETWORK=true, because it has no TLS or tokens.
+COPY docker/single.json /etc/kv/single.json
 USER 10001:10001
 WORKDIR /data
 # A new named volume takes owner and mode of this folder, and of /security.

@@ -33,6 +33,11 @@ jobs:
           persist-credentials: false
       - &trust
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # Helm, Kubernetes and rclone come from conda-forge.
+      - &micromamba
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - run: .ci/run ${{ matrix.step }}
       - if: failure()
         uses: actions/upload-artifact@v4
@@ -46,7 +51,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        job: [mutants, upgrade, nemesis, ha-faults, app-faults, redis-long, limits, backup-seeds, cluster-seeds-long,
+        job: [mutants, upgrade, nemesis, ha-faults, app-faults, redis-long, limits, kubernetes, backup-seeds, cluster-seeds-long,
               proof-0, proof-1, proof-2, proof-3, proof-4, proof-5, proof-6, proof-7, proof-8, proof-9]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
@@ -54,6 +59,7 @@ jobs:
     steps:
       - *checkout
       - *trust
+      - *micromamba
       # The run's number gives each night new seeds, even without a new commit.
       - run: SEED=$((GITHUB_RUN_NUMBER * 100000)) .ci/run long
         env:
@@ -83,10 +89,67 @@ jobs:
         run: |
           mkdir dist
           cp .build/kvstore*.deb .build/kvstore-*.tar.gz .build/kvstore-*.whl dist
-          cd dist
-          sha256sum kvstore* > SHA256SUMS
       - uses: actions/upload-artifact@v4
         with:
           name: kvstore-${{ github.ref_name }}
           path: dist
           if-no-files-found: error
+
+  # Each architecture builds on its own machine, because compiling Swift under emulation takes hours.
+  image:
+    needs: packages
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - *checkout
+      - &names
+        name: Derive the names from the repository and the tag
+        run: |
+          echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" >> "$GITHUB_ENV"
+          echo "VERSION=${GITHUB_REF_NAME#v}" >> "$GITHUB_ENV"
+      - run: >-
+          docker build -f docker/Dockerfile --build-arg KV_COMMIT="$GITHUB_SHA" -t kvstore
+          --label org.opencontainers.image.source="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
+      - run: Tests/System/Packages/image kvstore
+      - &login
+        run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+        env:
+          TOKEN: ${{ github.token }}
+      - run: |
+          docker tag kvstore "$IMAGE:$VERSION-${{ matrix.architecture }}"
+          docker push "$IMAGE:$VERSION-${{ matrix.architecture }}"
+
+  release:
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - *checkout
+      - *names
+      - *login
+      - uses: actions/download-artifact@v4
+        with:
+          name: kvstore-${{ github.ref_name }}
+          path: dist
+      - run: Sources/Packaging/chart "$IMAGE" dist
+      - run: sha256sum kvstore* > SHA256SUMS
+        working-directory: dist
+      - run: docker buildx imagetools create --tag "$IMAGE:$VERSION" "$IMAGE:$VERSION-amd64" "$IMAGE:$VERSION-arm64"
+      # Helm uses Docker's credentials.
+      - run: helm push "dist/kvstore-$VERSION.tgz" "oci://$IMAGE/charts"
+      - run: >-
+          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --title "kvstore $VERSION"
+          --notes "Image: \`$IMAGE:$VERSION\`. Helm chart: \`oci://$IMAGE/charts/kvstore\`. See CHANGELOG.md for the changes."
+        env:
+          GH_TOKEN: ${{ github.token }}

@@ -1,0 +1,84 @@
+"""`kv bootstrap`, `kv scale` and the rollout probe on loopback, in the order in which the chart uses them."""
+
+import json
+import pathlib
+import shutil
+import tempfile
+import unittest
+from unittest import mock
+
+from harness import configuration
+from harness.embedded import EmbeddedCluster
+from harness.http import request
+from harness.program import executable
+from harness.waiting import eventually, problem_of
+
+NAMES = ("kv-0", "kv-1", "kv-2", "kv-3")
+SETTINGS = {"partitions": 8, "heartbeat_ms": 200, "replace_after_ms": 600_000, "allow_bootstrap": False}
+KEYS = [f"key-{number}" for number in range(20)]
+
+
+class Scaling(unittest.TestCase):
+    def setUp(self):
+        directory = self.enterContext(tempfile.TemporaryDirectory(prefix="kv-scaling-"))
+        with mock.patch.object(configuration, "node_names", return_value=NAMES):
+            self.cluster = EmbeddedCluster(executable(), directory, len(NAMES), settings=SETTINGS)
+        self.addCleanup(self.cluster.kill)
+        self.all_nodes = json.loads(pathlib.Path(self.cluster.path).read_text())["nodes"]
+
+    def kv(self, *arguments, through="kv-0", fails=False):
+        done = self.cluster.kv(*arguments, through=through)
+        self.assertEqual(done.returncode != 0, fails, done.stderr)
+        return done.stderr if fails else done.stdout
+
+    def is_ready(self, name):
+        return not problem_of(lambda: request(self.cluster.control[name], "GET", "/readyz/rollout")[0] != 200)
+
+    def await_cluster(self, count):
+        eventually(lambda: all(map(self.is_ready, NAMES[:count])), "the rollout probes")
+        health = json.loads(self.kv("status", "--wait", "120", "-o", "json"))
+        self.assertEqual(health["nodes"]["total"], count)
+        return health
+
+    def bootstrap(self):
+        self.cluster.edit(lambda content: content.update(nodes=self.all_nodes[:3]))
+        for name in NAMES[:2]:
+            self.cluster.servers[name].start()
+        eventually(lambda: "Only kv-0" in self.kv("bootstrap", "--wait", "0", through="kv-1", fails=True), "kv-1")
+        eventually(lambda: "Start kv-2." in self.kv("bootstrap", "--wait", "0", fails=True), "the missing node's name")
+        self.assertFalse(self.is_ready("kv-0"))
+        self.cluster.servers["kv-2"].start()
+        self.kv("bootstrap", "--wait", "120")
+        identity = self.await_cluster(3)["cluster_id"]
+        for key in KEYS:
+            self.kv("put", key, key)
+        return identity
+
+    def test_a_cluster_grows_and_shrinks_without_restarts(self):
+        identity = self.bootstrap()
+        self.cluster.edit(lambda content: content.update(nodes=self.all_nodes))
+        # The second time, the node returns with the directory that it had when it was removed.
+        for _ in range(2):
+            self.kv("scale", "kv", "4")
+            self.cluster.servers["kv-3"].start()
+            self.await_cluster(4)
+            self.assertIn("replication factor is 3", self.kv("scale", "kv", "2", fails=True))
+            self.assertFalse([node for node in self.cluster.ask("/nodes")["nodes"] if "removing" in node])
+            self.kv("scale", "kv", "3")
+            self.cluster.servers["kv-3"].stop()
+            self.await_cluster(3)
+
+        self.kv("scale", "kv", "6")
+        self.kv("scale", "kv", "3")
+        self.assertFalse([note for note in self.await_cluster(3)["notes"] if "invited" in note])
+        self.assertIn("no node named like", self.kv("scale", "other", "3", fails=True))
+
+        self.cluster.servers["kv-1"].kill()
+        eventually(lambda: "cannot be restarted" in self.cluster.kv("scale", "kv", "3", "--wait", "0").stderr, "a veto")
+        shutil.rmtree(self.cluster.data("kv-1"))
+        self.cluster.servers["kv-1"].start()
+        eventually(lambda: self.is_ready("kv-1"), "the rebuild")
+        self.assertEqual(self.cluster.ask("/health", "kv-1")["partitions"]["replicas"], SETTINGS["partitions"])
+        self.kv("bootstrap", through="kv-1")
+        self.assertEqual(self.await_cluster(3)["cluster_id"], identity)
+        self.assertEqual([self.kv("get", key).strip() for key in KEYS], KEYS)
