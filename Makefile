@@ -276,7 +276,7 @@ test-dependencies:
 
 .PHONY: all-test-dependencies
 all-test-dependencies:
-	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3
+	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3 monitoring
 	@.ci/install-browser
 	@.ci/install-redis-clients
 

@@ -131,6 +131,7 @@ SYSTEM = [
     system("chart", "Kubernetes", only="test_chart.py", python="python"),
     system("joining", "Joining"),
     system("rollback", "Rollback"),
+    system("monitoring", "Monitoring"),
     system("packages", "Packages"),
     system("limits-completeness", "Limits"),
     Program(name="http-api", groups="system", line="Tests/System/API/run"),
