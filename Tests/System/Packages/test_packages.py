@@ -56,6 +56,8 @@ class ServerTests(PackageCase):
         self.assertIn("Apache License", (tree / "share/doc/kvstore" / licence).read_text())
         for name in ("share/man/man1/kv.1.gz", "share/doc/kvstore/docs/http.md", "include/kv_backend.h"):
             self.assertGreater((tree / name).stat().st_size, 0)
+        for name in ("alerts.yml", "dashboard.json", "prometheus.yml"):
+            self.assertGreater((tree / "share/doc/kvstore/configs/monitoring" / name).stat().st_size, 0)
         for name in ("kv-node@", "kv-controller"):
             unit = configparser.ConfigParser(interpolation=None)
             unit.read_string((tree / f"lib/systemd/system/{name}.service").read_text())
