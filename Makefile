@@ -218,6 +218,11 @@ redis-long: fault-dependencies $(if $(KV_EXECUTABLE),,build) ## Test more Redis 
 limits: dependencies ## Send every command and route its largest requests, on each backend
 	Tests/System/Limits/run --backend all
 
+.PHONY: kubernetes-test
+kubernetes-test: $(if $(KV_EXECUTABLE),,build) ## Install, scale and upgrade the Helm chart under load; needs root
+	@.ci/install-dependencies links certificates helm kubernetes
+	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/System/Kubernetes/lifecycle
+
 .PHONY: soak
 soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]
 	for round in $$(seq $(ROUNDS)); do Tests/System/Nemesis/run --backend all --seconds 90; done
@@ -276,7 +281,7 @@ test-dependencies:
 
 .PHONY: all-test-dependencies
 all-test-dependencies:
-	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3 monitoring
+	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3 monitoring helm
 	@.ci/install-browser
 	@.ci/install-redis-clients
 

@@ -86,7 +86,9 @@ class ControlPlane:
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": kind}
         body = None if document is None else json.dumps(document).encode()
         request = urllib.request.Request(SERVER + path, body, headers, method=method)
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self.tls))
+        opener = urllib.request.build_opener(
+            urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=self.tls)
+        )
         try:
             with opener.open(request, timeout=60) as response:
                 return json.load(response)

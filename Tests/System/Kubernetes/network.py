@@ -39,7 +39,9 @@ class Network:
 
     def publish(self, addresses):
         """Replaces all names. A single write of constant length keeps readers from seeing an empty file."""
-        text = "".join(f"{address} {name}\n" for name, address in sorted({"localhost": "127.0.0.1", **addresses}.items()))
+        text = "".join(
+            f"{address} {name}\n" for name, address in sorted({"localhost": "127.0.0.1", **addresses}.items())
+        )
         if text != self.published:
             with self.hosts.open("r+") as file:
                 file.write(text.ljust(4_000) + "\n")

@@ -36,7 +36,9 @@ class Probe:
         get = self.settings["httpGet"]
         target = (self.address, self.ports[get["port"]])
         if get["scheme"] == "HTTPS":
-            connection = http.client.HTTPSConnection(*target, timeout=self.settings["timeoutSeconds"], context=PROBE_TLS)
+            connection = http.client.HTTPSConnection(
+                *target, timeout=self.settings["timeoutSeconds"], context=PROBE_TLS
+            )
         else:
             connection = http.client.HTTPConnection(*target, timeout=self.settings["timeoutSeconds"])
         try:

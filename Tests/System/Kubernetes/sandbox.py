@@ -81,7 +81,15 @@ class Sandbox:
         # Mount points that bubblewrap creates implicitly are accessible only to root.
         for name in ("/etc", "/data", "/security", *self.kubelet.libraries):
             command += ["--dir", name]
-        for name in ("/bin", "/lib", "/lib64", "/etc/hosts", "/etc/nsswitch.conf", "/etc/ld.so.cache", *self.kubelet.libraries):
+        for name in (
+            "/bin",
+            "/lib",
+            "/lib64",
+            "/etc/hosts",
+            "/etc/nsswitch.conf",
+            "/etc/ld.so.cache",
+            *self.kubelet.libraries,
+        ):
             command += ["--ro-bind-try", name, name]
         for mount in container.get("volumeMounts", []):
             part = mount.get("subPath") or expand(mount.get("subPathExpr", ""), environment)

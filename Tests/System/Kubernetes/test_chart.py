@@ -113,7 +113,9 @@ class Chart(unittest.TestCase):
         image = pod_of(resources["StatefulSet", "kv"])["containers"][0]["image"]
         self.assertEqual(image, f"registry.example.com/team/store:{version}")
         files = pathlib.Path(ROOT, "configs/monitoring")
-        self.assertEqual(resources["ConfigMap", "kv-dashboard"]["data"]["kvstore.json"], (files / "dashboard.json").read_text())
+        self.assertEqual(
+            resources["ConfigMap", "kv-dashboard"]["data"]["kvstore.json"], (files / "dashboard.json").read_text()
+        )
         rules = (files / "alerts.yml").read_text().replace('job="kv"', 'job="apps/kv"')
         self.assertEqual(resources["PrometheusRule", "kv"]["spec"], yaml.safe_load(rules))
         for endpoint in resources["PodMonitor", "kv"]["spec"]["podMetricsEndpoints"]:
