@@ -120,10 +120,7 @@ package final class ControllerCore {
             nextMilliseconds: isMoving ? Self.movingHeartbeatMilliseconds : nil)
         reply.missedBy = view.missedBy(heartbeat.node)
         if handovers.nodes(view).contains(heartbeat.node) { reply.isYielding = true }
-        if let rollout = heartbeat.rollout {
-            reply.rollout = Rollout.Status(
-                obstacle: RolloutCheck(view, node: heartbeat.node, next: rollout.next).obstacle())
-        }
+        reply.rollout = RolloutCheck.status(for: heartbeat, view)
         reply.compaction = monitor.backendChanges.compaction(for: heartbeat, now: now)
         return reply
     }

@@ -269,7 +269,7 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var isYielding: Bool?
     /// The number of an operator's request to compact the backend, until a heartbeat reports a change with that ID.
     package var compaction: UInt64?
-    /// Present if the heartbeat of a member had a `rollout`.
+    /// Present if the heartbeat of a member had a `rollout`, or if that member is being removed.
     package var rollout: Rollout.Status?
 
     public init(

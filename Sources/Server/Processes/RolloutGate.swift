@@ -5,8 +5,8 @@ import Synchronization
 
 /// The state behind `/readyz/rollout`, which it learns from the controller's replies to heartbeats.
 ///
-/// Once open, it stays open while the node keeps its ID. Otherwise stopping one pod would make all others unready, and
-/// take them out of their Service.
+/// Once open, it stays open until the node loses its ID or is being removed. Otherwise stopping one pod would make all
+/// others unready, and take them out of their Service.
 final class RolloutGate: Sendable {
     private struct State {
         var obstacle: String = "no controller has responded yet"
@@ -42,7 +42,7 @@ final class RolloutGate: Sendable {
     func note(_ reply: HeartbeatReply, at now: ContinuousClock.Instant) {
         guard reply.isRelay != true else { return }
         state.locked { state in
-            if reply.verdict == .welcome, state.openFor == reply.node { return }
+            if reply.verdict == .welcome, state.openFor == reply.node, reply.rollout == nil { return }
             guard reply.verdict == .welcome, let status = reply.rollout else {
                 state = State(obstacle: "the controller has not confirmed this node's replicas")
                 return

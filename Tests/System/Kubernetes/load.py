@@ -9,6 +9,7 @@ import threading
 from control_plane import NAMESPACE
 from harness import resp
 from harness.http import SECURITY, Connection, NotSent
+from harness.waiting import eventually
 
 SERVICE = f"kv.{NAMESPACE}.svc.cluster.local"
 VALUE = "x" * 1_000
@@ -23,12 +24,16 @@ def fill(count):
             assert all(result["status"] == 200 for result in results), results
 
 
+def complete_page(connection, path):
+    """A page lacks the partitions whose leader is just changing."""
+    return eventually(lambda: not (page := connection.json("GET", path))["incomplete"] and page, "a complete page", 20)
+
+
 def stored(prefix):
     values, cursor = {}, ""
     with contextlib.closing(Connection((SERVICE, 8000))) as connection:
         while cursor is not None:
-            page = connection.json("GET", f"/keys?prefix={prefix}&values=true&limit=1000{cursor}")
-            assert not page["incomplete"], f"partitions {page['incomplete']} are unavailable"
+            page = complete_page(connection, f"/keys?prefix={prefix}&values=true&limit=1000{cursor}")
             values |= {entry["key"]: entry["value"] for entry in page["keys"]}
             cursor = f"&cursor={page['next_cursor']}" if page.get("next_cursor") else None
     return values

@@ -8,6 +8,7 @@ import unittest
 
 import tools
 import yaml
+from harness import processes
 from harness.program import ROOT, executable
 
 EVERYTHING = {
@@ -56,8 +57,7 @@ class Chart(unittest.TestCase):
             with tempfile.NamedTemporaryFile("w", suffix=".json") as file:
                 file.write(text)
                 file.flush()
-                done = subprocess.run([executable(), "config", "check", file.name], capture_output=True, text=True)
-            self.assertEqual(done.returncode, 0, done.stderr)
+                processes.output([executable(), "config", "check", file.name])
             configuration = json.loads(text)
             self.assertEqual(len(configuration["nodes"]), values.get("replicas", 3))
             self.assertIs(configuration["cluster"]["allow_bootstrap"], False)

@@ -57,6 +57,21 @@ import Testing
         for index in 1..<4 { #expect(try obstacle(index) == nil) }
     }
 
+    @Test mutating func replicasThatAreBeingAddedAreAwaited() throws {
+        cluster.fake.syncAfter = .max
+        try cluster.core.setPolicy(ReplicationPolicy(replicas: 4, write: 3, read: 2))
+        try cluster.run(2_000)
+        #expect(try obstacle(3)?.contains("replicas are being added") == true)
+        cluster.fake.syncAfter = 0
+        try cluster.run(10_000)
+        #expect(try obstacle(3) == nil)
+    }
+
+    @Test func aNodeThatIsBeingRemovedIsToldWithoutAsking() throws {
+        try cluster.core.remove("worker4")
+        #expect(try cluster.core.heartbeat(cluster.heartbeat(3)).rollout?.obstacle == "this node is being removed")
+    }
+
     @Test mutating func aNodeThatIsStoppingCountsAsMissing() throws {
         cluster.fake.nodes[0].adjust = { $0.isStopping = true }
         try cluster.run(500)

@@ -8,6 +8,13 @@ import Testing
 @Suite struct RequestLimitTests {
     private let partition = FakePartition()
 
+    @Test(arguments: [1_024, 1_025]) func manyWatchedKeysGoToTheWorker(count: Int) {
+        let keys: [Bytes] = (0..<count).map { Array("key\($0)".utf8) }
+        let watches = keys.map { Request.Watch(database: 0, key: $0, version: nil) }
+        #expect(Request(.watch(keys)).isLong == (count > 1_024))
+        #expect(Request(.transaction([], watches: watches)).isLong == (count > 1_024))
+    }
+
     /// Runs the commands as one MULTI, in a group commit that is not stored.
     private func transact(
         _ commands: [String], onWorker: Bool = true, _ adjust: (inout CommandLimits) -> Void = { _ in }

@@ -15,7 +15,7 @@ import Testing
         gate.note(reply, at: start + .seconds(seconds))
     }
 
-    @Test func `it opens after two heartbeat intervals without an obstacle, and stays open`() {
+    @Test func `it opens after two heartbeat intervals without an obstacle, and stays open until a removal`() {
         reply(at: 0)
         reply(at: 1, obstacle: "lagging")
         #expect(gate.obstacle == "lagging")
@@ -23,8 +23,10 @@ import Testing
         #expect(gate.obstacle != nil)
         reply(at: 4)
         #expect(gate.obstacle == nil)
-        reply(at: 5, obstacle: "a peer is down")
+        gate.note(HeartbeatReply(verdict: .welcome, cluster: 1, node: NodeID(1)), at: start + .seconds(5))
         #expect(gate.obstacle == nil)
+        reply(at: 6, obstacle: "being removed")
+        #expect(gate.obstacle == "being removed")
     }
 
     @Test(arguments: [HeartbeatReply.Verdict.welcome, .newIdentity, .refused])

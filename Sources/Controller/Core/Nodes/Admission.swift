@@ -80,6 +80,10 @@ struct Admission {
             heartbeat.ticket != nil || isInvited || isEmbeddedMember || view.settings.nodes.isEmpty
                 || view.settings.nodes.contains(name)
         else {
+            if view.clusterMap?.system != nil, view.state.node(named: name) != nil {
+                return
+                    "\(name) was removed from the cluster. Stop the process, or admit it again with kv scale or kv invite."
+            }
             return
                 "The controller's configuration has no node named \(name). Add the node and restart the "
                 + "controller, or start the node with kv node --join."

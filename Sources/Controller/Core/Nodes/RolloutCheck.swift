@@ -11,10 +11,23 @@ struct RolloutCheck {
     /// `nil` if there is no next node, or if it is already down.
     private let next: NodeRecord?
     private let working: Set<NodeID>
+    /// How many replicas each partition should have.
+    private let replicas: Int
 
-    init(_ view: ClusterView, node: NodeID, next name: String?) {
+    /// `nil` unless the node has asked, or must stop receiving clients because it is about to be rejected.
+    static func status(for heartbeat: Heartbeat, _ view: ClusterView) -> Rollout.Status? {
+        if view.state.node(named: heartbeat.name)?.isRemoving == true {
+            return Rollout.Status(obstacle: "this node is being removed")
+        }
+        return heartbeat.rollout.map {
+            Rollout.Status(obstacle: RolloutCheck(view, node: heartbeat.node, next: $0.next).obstacle())
+        }
+    }
+
+    private init(_ view: ClusterView, node: NodeID, next name: String?) {
         (self.view, self.node) = (view, node)
         next = view.state.members.first { $0.name == name && view.detector.isLive($0.id) }
+        replicas = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).takers)
         working = Set(
             view.state.members.map(\.id).filter { id in
                 guard let report = view.reports[id], report.isStopping != true else { return false }
@@ -24,7 +37,7 @@ struct RolloutCheck {
 
     /// `nil` if the node has its replicas back, and the next node's partitions can do without that one.
     /// O(partitions).
-    func obstacle() -> String? {
+    private func obstacle() -> String? {
         guard let map = view.clusterMap else { return "there is no cluster map yet" }
         if let peer = working.sorted().first(where: { isUnlinked($0) }) {
             return "this node and \(view.name(of: peer)) are not connected"
@@ -54,6 +67,10 @@ struct RolloutCheck {
             if let missing = partition.everyone.first(where: isMissing) {
                 return
                     "\(next.name) cannot stop, because partition \(index) lacks its replica on \(view.name(of: missing))"
+            }
+            // A cluster that has just grown from one node must not be treated as replicated yet.
+            guard min(partition.members.count, partition.previous?.count ?? .max) >= replicas else {
+                return "\(next.name) cannot stop, because replicas are being added to partition \(index)"
             }
             needed = partition.everyone.filter { working.contains($0) && $0 != next.id }
         } else if partition.contains(node),

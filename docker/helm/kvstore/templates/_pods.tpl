@@ -34,7 +34,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end -}}
 
-{{/* A container that runs `kv` with `args` as an administrator. Also takes `root`, `name`, and optionally `url` and `backups`. */}}
+{{/* A container that runs `kv` with `args` as an administrator. Also takes `root`, `name`, and optionally `url`, `config` and `backups`. */}}
 {{- define "kvstore.client" -}}
 - name: {{ .name }}
   {{- include "kvstore.container" .root | nindent 2 }}
@@ -56,12 +56,15 @@ securityContext:
     {{- if .root.Values.security.enabled }}
     - {name: security, mountPath: /security, readOnly: true}
     {{- end }}
+    {{- if .config }}
+    - {name: config, mountPath: /etc/kv, readOnly: true}
+    {{- end }}
     {{- if .backups }}
     - {name: backups, mountPath: /backups}
     {{- end }}
 {{- end -}}
 
-{{/* The rest of a pod of such containers. Takes `root`, and optionally `backups`. */}}
+{{/* The rest of a pod of such containers. Takes `root`, and optionally `backups` and the name of a `config` map. */}}
 {{- define "kvstore.clientPod" -}}
 {{ include "kvstore.pod" .root }}
 volumes:
@@ -71,6 +74,9 @@ volumes:
     secret:
       secretName: {{ include "kvstore.name" .root }}-admin
       items: [{key: ca.crt, path: ca.crt}]
+  {{- end }}
+  {{- with .config }}
+  - {name: config, configMap: {name: {{ . }}}}
   {{- end }}
   {{- if .backups }}
   - name: backups

@@ -4,6 +4,10 @@
 {{- if ne (dig "metadata" "annotations" "kvstore/scheme" $scheme $running) $scheme }}
 {{- fail "security.enabled cannot change in a rolling restart. Run helm uninstall, which keeps the data, and install the chart again" }}
 {{- end }}
+{{- $partitions := .Values.cluster.partitions | default 64 | int | toString }}
+{{- if ne (dig "metadata" "annotations" "kvstore/partitions" $partitions $running) $partitions }}
+{{- fail "cluster.partitions cannot change. Restore a snapshot into a new release instead" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -11,6 +15,7 @@ metadata:
   labels: {{- include "kvstore.labels" . | nindent 4 }}
   annotations:
     kvstore/scheme: {{ $scheme }}
+    kvstore/partitions: {{ quote $partitions }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ $name }}-nodes
@@ -83,7 +88,7 @@ spec:
             failureThreshold: 12
           readinessProbe:
             httpGet: {path: /readyz/rollout, port: control, scheme: {{ upper $scheme }}}
-            periodSeconds: 2
+            periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 3
           lifecycle:
