@@ -22,8 +22,7 @@ struct Health: AsyncParsableCommand {
         let endpoints = (target.urls ?? [TargetOptions.standardURL]).map { Endpoint(url: $0, timeout: timeout) }
         var failures: [String] = []
         for (endpoint, check) in endpoints.map({ endpoint in (endpoint, Task { try await Health.check(endpoint, path) })
-            })
-        {
+        }) {
             do {
                 try await check.value
                 Output.line(endpoints.count == 1 ? "ready" : "\(endpoint.url) is ready")
