@@ -44,6 +44,8 @@ import Testing
             return status.mapEpoch > 0 && status.leaderless == 0
         }
         for member in members {
+            // The second node can have its map and its leaders before another node has its map.
+            try await eventually("\(member.name) has the map") { await member.node.status().mapEpoch > 0 }
             for index in 0..<20 { #expect(try await isWritten(member.node, "\(member.name)-\(index)")) }
             #expect(await member.node.status().isReady)
         }

@@ -50,6 +50,7 @@ import Testing
         latency.committedOperations = 35
         heartbeat.latency = latency
         (heartbeat.isUnconfirmed, heartbeat.isCopy, heartbeat.hearsCluster) = (true, true, true)
+        heartbeat.rollout = Rollout(next: "worker1")
         heartbeat.authorityEnd = 36
         heartbeat.audit = [
             AuditRecord(
@@ -68,6 +69,7 @@ import Testing
         (reply.controller, reply.mapEpoch, reply.fence, reply.missedBy) = (4, 5, 6, [NodeID(7)])
         reply.isYielding = true
         reply.compaction = 10
+        reply.rollout = Rollout.Status(obstacle: "lagging")
         (reply.tokens, reply.ballot, reply.isRelay) = (ledger, Ballot(counter: 8, node: NodeID(9)), true)
         (reply.audited, reply.suspendsLinks, reply.isCopy) = (true, true, true)
         try arrives(reply)
