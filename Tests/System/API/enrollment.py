@@ -25,6 +25,7 @@ def ask_everything(folder, record):
     SECURITY.use(security)
     with cluster:
         ask = AdminCaller("controller", cluster.http["controller"][1], record)
+        ask("POST", "/join?name=configured-node&configured=true", 200)
         invited = ask("POST", "/join?name=new&ttl=600", 200).content
         ask("GET", "/join?name=new&cluster_id={cluster_id}&invitation={invitation}".format(**invited), 200)
         ask("GET", "/join?name=new&invitation=1", 400, "bad_parameter")
