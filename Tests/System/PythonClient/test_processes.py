@@ -61,3 +61,6 @@ class ProcessTests(unittest.TestCase):
                 with self.assertRaises(Conflict) as caught:
                     pool.apply_async(Client.put, (mock.client(), "k", b"")).get(60)
                 self.assertEqual(caught.exception.version, "1.2.9")
+                # A forked worker inherits the handler for SIGTERM, and can miss the signal that would terminate it.
+                pool.close()
+                pool.join()
