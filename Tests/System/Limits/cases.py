@@ -36,6 +36,7 @@ SIZES = {
     "value_bytes": (VALUE_BYTES, VALUE_BYTES),
     "clients": (6, 3),
     "crowd": (48, 12),
+    "blocked_seconds": (20, 2),
     "watches": (400, 400),
     "too_many_reads": (300_001, 300_001),
     "too_many_writes": (300_001, 300_001),

@@ -5,6 +5,7 @@ one with an oversized key, or else with too many arguments. The notation is:
 
     ! ...         must be rejected with an error that names a limit
     ? ...         may be served or rejected, because the limit is an estimate or only the full form reaches it
+    ^ ...         blocks; many clients send it, and disconnect together
     A; B          a pipeline
     N* A          a command N times; N is a number or the name of one of `cases.SIZES`
     {a b}*N       arguments N times
@@ -256,7 +257,11 @@ HASHES = {
 LISTS = {
     "blmove": "BLMOVE @fat:list @fat:list LEFT RIGHT 0.01",
     "blmpop": pops("BLMPOP 0.01 1 ~list LEFT COUNT $elements"),
-    "blpop": ("BLPOP {absent#}*read_keys 0.01", "! BLPOP {absent#}*too_many_reads 0.01"),
+    "blpop": (
+        "BLPOP {absent#}*read_keys 0.01",
+        "^ BLPOP {absent#}*read_keys 0",
+        "! BLPOP {absent#}*too_many_reads 0.01",
+    ),
     "brpop": ("BRPOP {absent#}*read_keys ~list 0.01", "! BRPOP {absent#}*too_many_reads 0.01"),
     "brpoplpush": "BRPOPLPUSH @fat:list @fat:list 0.01",
     "lindex": "LINDEX @tiny:list -2",

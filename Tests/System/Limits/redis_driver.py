@@ -96,12 +96,12 @@ def exchange(connection, pipeline, patience):
     raise TimeoutError(f"no complete reply within {patience} s")
 
 
-def send(address, pipeline, patience=PATIENCE):
+def send(address, pipeline, patience=PATIENCE, may_block=False):
     try:
         with resp.Connection(address, PATIENCE) as connection:
             errors, is_complete = exchange(connection.socket, pipeline, patience)
     except OSError as error:
-        return Result(Outcome.WRONG, str(error))
+        return Result(Outcome.SERVED if may_block and isinstance(error, TimeoutError) else Outcome.WRONG, str(error))
     # The test's cluster has no tokens, so this is the regular reply to AUTH.
     errors = [error for error in errors if "without any password" not in error]
     for error in errors:
@@ -126,18 +126,23 @@ class RedisDriver:
     def run(self, name):
         """Yields the steps of a command's case."""
         for request in CASES[name]:
+            if request[0] == "^":
+                yield self._step(request, IN_A_CROWD, self._sizes["crowd"])
+                continue
             allowed = {"!": BEYOND, "?": EITHER}.get(request[0], LEGAL)
             yield self._step(request, allowed, 1)
         yield self._step(CASES[name][0], IN_A_CROWD, self._sizes["crowd" if name in CROWDED else "clients"])
 
     def _step(self, request, allowed, clients):
         needed = self._prepare(request)
-        pipeline = self._pipeline(self._encoder.encode(request.lstrip("!? ")))
+        pipeline = self._pipeline(self._encoder.encode(request.lstrip("!?^ ")))
         if allowed is LEGAL:
             eventually(self._has_room, "the write buffers have room", FLUSH_PATIENCE)
         patience = FLUSH_PATIENCE if "staged_keys" in request else PATIENCE
+        if blocks := request[0] == "^":
+            patience = self._sizes["blocked_seconds"]
         addresses = self._addresses
-        results = concurrently(clients, lambda number: send(addresses[number % len(addresses)], pipeline, patience))
+        results = concurrently(clients, lambda n: send(addresses[n % len(addresses)], pipeline, patience, blocks))
         if re.search("FLUSH(DB|ALL)", request):
             self._loaded.clear()
         elif allowed is BEYOND and results[0].outcome is not Outcome.REJECTED:

@@ -271,7 +271,7 @@ final class Executor {
             collectExpirations()
             notifier.publishResults(of: group.keyspace, now: host.now)
             notifier.deliver()
-            return wake(group.readiness)
+            return wake(after: group)
         }
         // The waiters that this attempt took out of line may not come back.
         wake(group.changedTargets.map { ($0, 1) })
@@ -290,9 +290,13 @@ final class Executor {
         if case .unknown = outcome {
             incompleteSince = host.now
             // If it takes effect, its batches are answered from their deduplication records, which wakes no waiter.
-            wake(group.readiness)
+            wake(after: group)
         }
     }
+
+    private func wake(after group: GroupCommit) { group.wakesAll ? wakeAll() : wake(group.readiness) }
+
+    private func wakeAll() { environment.listeners.wake(environment.waitList.wakeAll(now: host.now)) }
 
     private func wake(_ readiness: [(target: WaitList.Target, count: Int)]) {
         for (target, count) in readiness {
@@ -345,7 +349,7 @@ final class Executor {
 
     private func restart() {
         reclaiming = ReclaimSchedule()
-        wake(environment.waitList.targets.map { ($0, .max) })
+        wakeAll()
     }
 
     // MARK: Restores

@@ -25,6 +25,8 @@ final class GroupCommit {
     private(set) var milliseconds: UInt64 = 0
     /// How many waiters each key can serve.
     private(set) var readiness: [(target: WaitList.Target, count: Int)] = []
+    /// After SWAPDB, all waiters try again: there may be too many keys to read.
+    private(set) var wakesAll: Bool = false
     private var runner: RequestRunner
     private var startedAt: UInt64 = 0
     private var hasRunRequest = false
@@ -130,18 +132,15 @@ final class GroupCommit {
 
     private func findReadiness() throws {
         let waitList = runner.environment.waitList
-        guard !waitList.isEmpty else { return }
+        wakesAll = keyspace.records.isWritten(keyspace.layout.root)
+        guard !waitList.isEmpty, !wakesAll else { return }
         let written = keyspace.storedCollections.flatMap {
             waitList.affected(by: WaitList.Target(database: $0.database, key: $0.key, type: $0.type))
         }
-        let isSwapped = keyspace.records.isWritten(keyspace.layout.root)
         var seen: Set<WaitList.Target> = []
-        for target in isSwapped ? waitList.targets : runner.targets + written
-        where waitList.hasWaiters(for: target) && seen.insert(target).inserted {
-            // After SWAPDB, all try again: there may be too many keys to read.
-            guard !isSwapped, target.type != .stream else {
-                readiness.append(
-                    (target, isSwapped ? .max : try runner.environment.readiness(ofStream: target, in: keyspace)))
+        for target in runner.targets + written where waitList.hasWaiters(for: target) && seen.insert(target).inserted {
+            guard target.type != .stream else {
+                readiness.append((target, try runner.environment.readiness(ofStream: target, in: keyspace)))
                 continue
             }
             keyspace.records.beginUnit()

@@ -71,7 +71,7 @@ struct RequestRunner {
         case .answered(let reply):
             return .reply(reply)
         case .call(let call):
-            if let waiter = request.waiter { return try block(call, waiter, from: sender, context) }
+            if let waiter = request.waiter { return try block(call, waiter, of: request, from: sender, context) }
             context.resumePosition = request.resumePosition
             let reply = try context.call(call.command, call.arguments)
             let isIncremental = request.resumePosition != nil || context.continuation != nil
@@ -126,7 +126,8 @@ struct RequestRunner {
     }
 
     private mutating func block(
-        _ call: Request.Call, _ waiter: Request.Waiter, from sender: UInt64, _ context: CommandContext
+        _ call: Request.Call, _ waiter: Request.Waiter, of request: Request, from sender: UInt64,
+        _ context: CommandContext
     ) throws -> Response {
         let id = WaitList.ID(sender: sender, number: waiter.id)
         // A stream that has entries is not ready for an XREAD that has seen them.
@@ -139,7 +140,7 @@ struct RequestRunner {
         let awaited = wait.keys.map {
             WaitList.Target(database: context.database, key: $0, type: wait.type, group: wait.group)
         }
-        environment.waitList.add(id, ticket: ticket, targets: awaited)
+        try environment.waitList.add(id, ticket: ticket, targets: awaited, isReadOnly: !request.isWritePermitted)
         targets += awaited.filter(\.isContested)
         let session = environment.listeners.touch(sender, now: now)
         return .blocked(session: session, ticket: ticket, timeout: wait.timeout, retry: wait.retry)

@@ -32,22 +32,36 @@ struct WaitList {
 
     private struct Waiter {
         let ticket: UInt64
-        let targets: [Target]
+        var targets: [Target]
+        let charge: WaitQuota.Charge
         var wokenAt: UInt64?
+        /// It is still in some lines, because leaving all of them takes several turns.
+        var isCancelled: Bool = false
+    }
+
+    private struct Place {
+        let ticket: UInt64
+        let id: ID
+        /// Whether an element of this line's key is meant for this waiter, which has therefore been woken.
+        var isClaim: Bool = false
     }
 
     /// A woken client that has not tried within this many milliseconds stops holding up the others. It keeps its
     /// ticket.
     private static let claimMilliseconds: UInt64 = 1_000
+    /// Cancelled waiters with many keys leave this many lines in each interval, so that the event loop stays free.
+    private static let removals: (count: Int, milliseconds: UInt64) = (4_096, 20)
 
     private var waiters: [ID: Waiter] = [:]
     /// Each sorted by ticket.
-    private var lines: [Target: [(ticket: UInt64, id: ID)]] = [:]
+    private var lines: [Target: [Place]] = [:]
     /// The lines of each stream's consumer groups.
     private var groupLines: [Target: Set<Target>] = [:]
     /// When the key of such a line expires, in milliseconds since 1970.
     private var expiries: [Target: UInt64] = [:]
     private var lastTicket: UInt64 = 0
+    private var quota: WaitQuota = WaitQuota()
+    private var allowance: (removals: Int, until: UInt64) = (0, 0)
 
     var isEmpty: Bool { waiters.isEmpty }
 
@@ -62,12 +76,6 @@ struct WaitList {
     func count(for target: Target, before ticket: UInt64?) -> Int {
         guard let line = lines[target] else { return 0 }
         return ticket.map { Self.position(of: $0, in: line) } ?? line.count
-    }
-
-    /// Every target that has waiters, in a repeatable order.
-    var targets: [Target] {
-        var seen: Set<Target> = []
-        return waiters.sorted { $0.key < $1.key }.flatMap(\.value.targets).filter { seen.insert($0).inserted }
     }
 
     /// The lines that a write to the key affects, in a repeatable order.
@@ -91,15 +99,17 @@ struct WaitList {
         return order.sorted { $0.first < $1.first }.map(\.target)
     }
 
-    mutating func add(_ id: ID, ticket: UInt64, targets: [Target]) {
+    /// - Throws: if the blocked commands would take too much memory. The waiter is then not in the list.
+    mutating func add(_ id: ID, ticket: UInt64, targets: [Target], isReadOnly: Bool) throws(CommandAbort) {
         remove(id)
         var seen: Set<Target> = []
         let distinct = targets.filter { seen.insert($0).inserted }
-        waiters[id] = Waiter(ticket: ticket, targets: distinct)
+        waiters[id] = Waiter(
+            ticket: ticket, targets: distinct, charge: try quota.take(distinct, isReadOnly: isReadOnly))
         lastTicket = max(lastTicket, ticket)
         for target in distinct {
             let position = Self.position(of: ticket, in: lines[target] ?? [])
-            lines[target, default: []].insert((ticket, id), at: position)
+            lines[target, default: []].insert(Place(ticket: ticket, id: id), at: position)
             if target.group != nil { groupLines[target.withoutGroup, default: []].insert(target) }
         }
     }
@@ -108,13 +118,18 @@ struct WaitList {
     @discardableResult
     mutating func remove(_ id: ID) -> [Target] {
         guard let waiter = waiters.removeValue(forKey: id) else { return [] }
-        for target in waiter.targets {
-            guard var line = lines.removeValue(forKey: target) else { continue }
-            let start = Self.position(of: waiter.ticket, in: line)
-            if let index = line[start...].firstIndex(where: { $0.id == id }) { line.remove(at: index) }
-            if !line.isEmpty { lines[target] = line } else if target.group != nil { forgetGroupLine(target) }
-        }
+        for target in waiter.targets { leave(target, id, ticket: waiter.ticket) }
+        quota.release(waiter.charge)
         return waiter.targets
+    }
+
+    @discardableResult
+    private mutating func leave(_ target: Target, _ id: ID, ticket: UInt64) -> Place? {
+        guard var line = lines.removeValue(forKey: target) else { return nil }
+        let start = Self.position(of: ticket, in: line)
+        let place: Place? = line[start...].firstIndex { $0.id == id }.map { line.remove(at: $0) }
+        if !line.isEmpty { lines[target] = line } else if target.group != nil { forgetGroupLine(target) }
+        return place
     }
 
     private mutating func forgetGroupLine(_ target: Target) {
@@ -126,34 +141,54 @@ struct WaitList {
 
     /// Returns those of the first `count` waiters that were not woken yet.
     mutating func wake(_ target: Target, count: Int, now: UInt64) -> [ID] {
-        let woken = (lines[target] ?? []).prefix(count).map(\.id).filter { waiters[$0]?.wokenAt == nil }
-        for id in woken { waiters[id]?.wokenAt = now }
-        return woken
+        let indices: [Int] = lines[target].map { line in line.indices.prefix(count).filter { !line[$0].isClaim } } ?? []
+        return indices.compactMap { claim(target, at: $0, now: now) }
+    }
+
+    /// Returns the waiters that were not woken yet, in order of arrival. Its cost does not depend on their keys.
+    mutating func wakeAll(now: UInt64) -> [ID] {
+        let asleep: [(ticket: UInt64, id: ID)] = waiters.compactMap { $1.wokenAt == nil ? ($1.ticket, $0) : nil }
+        for (_, id) in asleep { waiters[id]?.wokenAt = now }
+        return asleep.sorted { $0 < $1 }.map(\.id)
+    }
+
+    /// Returns the waiter unless it was already woken.
+    private mutating func claim(_ target: Target, at index: Int, now: UInt64) -> ID? {
+        lines[target]?[index].isClaim = true
+        guard let id = lines[target]?[index].id, waiters[id]?.wokenAt == nil else { return nil }
+        waiters[id]?.wokenAt = now
+        return id
     }
 
     /// Removes waiters that will not try again. Returns those that are woken in their place.
+    ///
+    /// `abandoned` returns a waiter with many keys until this has removed it completely.
     mutating func cancel(_ ids: [ID], now: UInt64) -> [ID] {
-        let vacated = ids.flatMap { id in
-            let wasWoken = waiters[id]?.wokenAt != nil
-            let targets = remove(id)
-            return wasWoken ? targets : []
+        if now >= allowance.until { allowance = (Self.removals.count, now + Self.removals.milliseconds) }
+        var vacated: [Target] = []
+        for id in ids {
+            guard var waiter = waiters.removeValue(forKey: id) else { continue }
+            let count: Int = min(waiter.targets.count, waiter.charge.isExempt ? .max : allowance.removals)
+            if !waiter.charge.isExempt { allowance.removals -= count }
+            vacated += waiter.targets.suffix(count).filter { leave($0, id, ticket: waiter.ticket)?.isClaim == true }
+            waiter.targets.removeLast(count)
+            waiter.isCancelled = true
+            if waiter.targets.isEmpty { quota.release(waiter.charge) } else { waiters[id] = waiter }
         }
         return vacated.compactMap { target in
-            guard let next = lines[target]?.first(where: { waiters[$0.id]?.wokenAt == nil })?.id else { return nil }
-            waiters[next]?.wokenAt = now
-            return next
+            lines[target]?.firstIndex { !$0.isClaim }.flatMap { claim(target, at: $0, now: now) }
         }
     }
 
-    /// The waiters of these senders, and those that were woken too long ago.
+    /// The waiters of these senders, those that were woken too long ago, and those that are partly cancelled.
     func abandoned(by senders: Set<UInt64>, now: UInt64) -> [ID] {
         waiters.compactMap { id, waiter in
             let isLate = waiter.wokenAt.map { now >= $0 + Self.claimMilliseconds } ?? false
-            return isLate || senders.contains(id.sender) ? id : nil
+            return isLate || waiter.isCancelled || senders.contains(id.sender) ? id : nil
         }.sorted()
     }
 
-    private static func position(of ticket: UInt64, in line: [(ticket: UInt64, id: ID)]) -> Int {
+    private static func position(of ticket: UInt64, in line: [Place]) -> Int {
         var (low, high) = (0, line.count)
         while low < high {
             let middle = (low + high) / 2

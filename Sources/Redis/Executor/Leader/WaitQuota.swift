@@ -1,0 +1,34 @@
+import KVRedisCommands
+
+/// Bounds the memory of a `WaitList`. Read-only tokens have their own share, so that they cannot use up that of others.
+struct WaitQuota {
+    struct Charge {
+        fileprivate let bytes: Int
+        fileprivate let isReadOnly: Bool
+
+        /// Such a command is never rejected. The limit on connections bounds their number.
+        var isExempt: Bool { bytes == 0 }
+    }
+
+    private static let exemptBytes: Int = 4 << 10
+    /// The memory of a key's place in its line, without the key itself.
+    private static let bytesPerTarget: Int = 192
+
+    private var used: [Bool: Int] = [:]
+
+    mutating func take(_ targets: [WaitList.Target], isReadOnly: Bool) throws(CommandAbort) -> Charge {
+        let bytes: Int = targets.reduce(0) { $0 + $1.key.count + ($1.group?.count ?? 0) + Self.bytesPerTarget }
+        guard bytes > Self.exemptBytes else { return Charge(bytes: 0, isReadOnly: isReadOnly) }
+        let limit: Int = isReadOnly ? 32 << 20 : 96 << 20
+        guard used[isReadOnly, default: 0] + bytes <= limit else {
+            throw CommandAbort(
+                CommandError(
+                    "the keys that blocked clients wait for would exceed the database's limit of \(limit) bytes; nothing was changed. Wait for fewer keys"
+                ))
+        }
+        used[isReadOnly, default: 0] += bytes
+        return Charge(bytes: bytes, isReadOnly: isReadOnly)
+    }
+
+    mutating func release(_ charge: Charge) { used[charge.isReadOnly, default: 0] -= charge.bytes }
+}
