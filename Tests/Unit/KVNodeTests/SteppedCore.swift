@@ -18,6 +18,8 @@ final class SteppedCore {
 
     private final class Shared: Sendable {
         let milliseconds = Atomic<UInt64>(1_000)
+        /// What each reading of the clock adds to it.
+        let step = Atomic<UInt64>(0)
         let events = Mutex<[StorageEvent]>([])
     }
 
@@ -31,7 +33,9 @@ final class SteppedCore {
     init(level: Int = ClusterLevel.newest, members: [UInt32] = [1], overlayBytes: Int = 64 << 20) throws {
         place = try TestFolder(isCreated: false)
         let clock = NodeClock(
-            monotonicNanoseconds: { [shared] in shared.milliseconds.load(ordering: .relaxed) * 1_000_000 },
+            monotonicNanoseconds: { [shared] in
+                shared.milliseconds.add(shared.step.load(ordering: .relaxed), ordering: .relaxed).newValue * 1_000_000
+            },
             wallMilliseconds: { 1_700_000_000_000 })
         storage = try NodeStorage(
             folder: try DataFolder(path: place.path, backendType: "file"),
@@ -74,6 +78,13 @@ final class SteppedCore {
 
     /// Returns a function that moves the clock without taking a turn, as slow work does.
     var spend: @Sendable (UInt64) -> Void { { [shared] in shared.milliseconds.add($0, ordering: .relaxed) } }
+
+    /// Makes the backend appear slow, for the next few hundred reads.
+    func slowDownReads() throws {
+        shared.step.store(3, ordering: .relaxed)
+        for _ in 0..<10 { _ = try storage.read(Self.partition, Key("absent")) }
+        shared.step.store(0, ordering: .relaxed)
+    }
 
     /// It also measures the real disk.
     func flush() {

@@ -162,9 +162,10 @@ final class LocalReads {
             guard mayBlock || context.storage.prefetch(partition, key, value: true, lane: .client) else { break }
             return completion(Result { () throws(StorageError) in try context.storage.read(partition, key) })
         case .records(let partition, let keys, let completion):
+            let lane: ReadLane = .client(keys: keys.count)
             guard
                 mayBlock
-                    || keys.count(where: { !context.storage.prefetch(partition, $0, value: true, lane: .client) }) == 0
+                    || keys.count(where: { !context.storage.prefetch(partition, $0, value: true, lane: lane) }) == 0
             else { break }
             return completion(.success(readNow(partition, keys)))
         case .keys(let partition, let request, let completion):

@@ -5,6 +5,12 @@ import KVStorage
 /// Holds operations back until the reader pool has fetched their records. Operations on the same key stay in order;
 /// those that need no read overtake the rest.
 struct OperationPrefetch {
+    enum Decision {
+        case ready, queued
+        /// It needs a read, and the reader pool is too far behind.
+        case rejected
+    }
+
     private var queue = PrefetchQueue<(id: UInt64, keys: [Key])>()
     /// How many queued operations name each key.
     private var keyCounts: [Key: Int] = [:]
@@ -13,23 +19,26 @@ struct OperationPrefetch {
     var count: Int { queue.count }
     var ids: [UInt64] { queue.items.map(\.id) }
 
-    /// Starts the operation's reads. Returns whether it was queued.
+    /// Starts the operation's reads.
     /// - Parameter isBackingUp: whether a backup may need the value that a write replaces.
-    mutating func defers(
+    mutating func admit(
         _ id: UInt64, _ operation: Operation, in partition: PartitionID, storage: NodeStorage, isBackingUp: Bool
-    ) -> Bool {
+    ) -> Decision {
         let needsValues =
             switch operation {
             case .put(_, _, _, .none), .delete(_, .none): isBackingUp
             default: true
             }
         let keys = operation.keys
-        for key in keys { _ = storage.prefetch(partition, key, value: needsValues, lane: .client) }
+        let lane: ReadLane = .client(keys: keys.count)
+        let isBacklogged: Bool = storage.prefetcher.isBacklogged(lane)
+        for key in keys { _ = storage.prefetch(partition, key, value: needsValues, lane: lane) }
         let fetches = storage.prefetcher.takeMisses()
-        guard !fetches.isEmpty || keys.contains(where: { keyCounts[$0] != nil }) else { return false }
+        if isBacklogged, !fetches.isEmpty { return .rejected }
+        guard !fetches.isEmpty || keys.contains(where: { keyCounts[$0] != nil }) else { return .ready }
         for key in keys { keyCounts[key, default: 0] += 1 }
         queue.append((id, keys), in: partition, after: fetches)
-        return true
+        return .queued
     }
 
     mutating func takeReady() -> [UInt64] {

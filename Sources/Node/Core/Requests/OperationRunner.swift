@@ -150,10 +150,11 @@ final class OperationRunner {
             return advanceLargePrefetch()
         }
         if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
-            if context.prefetcher.isBacklogged(.client) { return finish(id, .refused(.overloaded)) }
             let isBackingUp = replica.machine.activeBackups > 0
-            if prefetch.defers(id, operation, in: partition, storage: context.storage, isBackingUp: isBackingUp) {
-                return router.note(id, isPrefetching: true)
+            switch prefetch.admit(id, operation, in: partition, storage: context.storage, isBackingUp: isBackingUp) {
+            case .ready: break
+            case .queued: return router.note(id, isPrefetching: true)
+            case .rejected: return finish(id, .refused(.overloaded))
             }
         }
         replicas.step(partition, .operation(id: id, operation, wallMilliseconds: wall(for: id)))

@@ -6,12 +6,16 @@ package enum ReadLane: Int, CaseIterable, Sendable {
     /// Lookups for an operation with so many keys that even a fast backend would block the event loop.
     case large
     case scan
+    /// Lookups for a client's request with many keys, which would otherwise delay all small ones.
+    case manyKeys
+
+    package static func client(keys: Int) -> ReadLane { keys > 128 ? .manyKeys : .client }
 
     /// How many reads of the lane the pool may hold, which is also its share of a saturated disk. Replication gets
     /// most: every client request causes a lookup on each follower, and followers that fall behind cause elections.
     fileprivate var window: Int {
         switch self {
-        case .client: 24
+        case .client, .manyKeys: 24
         case .replication: 96
         case .bulk: 16
         case .large: 32
