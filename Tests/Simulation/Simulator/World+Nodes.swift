@@ -133,6 +133,7 @@ extension World {
         let state = node.turn.store.visible.state
         output.removeAll()
         node.turn.now = node.clock(now)
+        node.turn.store.hasTimeInTurn = overrunChance?.chance(0.3) != true
         swap(&node.turn.output, &output)
         process.step(input, in: &node.turn)
         swap(&node.turn.output, &output)

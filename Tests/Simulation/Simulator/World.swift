@@ -50,6 +50,8 @@ final class World {
     var lostNode: NodeID?
     var watchers = World.watchers
     var watchChance: Random
+    /// In a quarter of the seeds, decides which steps have no time left for deferrable work.
+    var overrunChance: Random?
 
     init(seed: UInt64, options: Simulation.Options) {
         self.seed = seed
@@ -63,6 +65,7 @@ final class World {
         controller = SimulatedController(map: published, policy: profile.policy)
         self.random = random
         watchChance = Random(seed: ~seed)
+        overrunChance = seed % 8 >= 6 ? Random(seed: ~seed &+ 1) : nil
         operationsLeft = options.operations ?? profile.operations
         report = Simulation.Report(seed: seed)
         for id in profile.nodes {
