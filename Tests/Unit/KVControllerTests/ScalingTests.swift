@@ -55,6 +55,13 @@ import Testing
         #expect(try differs { $0.failAfterMilliseconds += 1 })
     }
 
+    @Test(arguments: [false, true]) func aChecksumAloneDiffersOnlyIfNoTextWillFollow(hasControlPort: Bool) {
+        var heartbeat = cluster.heartbeat(0)
+        (heartbeat.settingsChecksum, heartbeat.settings) = (~cluster.fake.settings.checksum, nil)
+        heartbeat.controlAddress = hasControlPort ? "worker1:8000" : nil
+        #expect(SharedSettings(cluster.fake.settings).differ(from: heartbeat, cluster.core.view) == !hasControlPort)
+    }
+
     @Test(arguments: [false, true]) func consentOverridesOnlyTheSetting(isClusterRunning: Bool) {
         var settings = cluster.fake.settings
         settings.allowsBootstrap = false

@@ -53,7 +53,8 @@ struct SharedSettings: Hashable, Sendable, Codable {
     /// Whether a node's file has other settings than these. Names that have been admitted or removed do not matter.
     func differ(from report: Heartbeat, _ view: ClusterView) -> Bool {
         guard report.settingsChecksum ?? checksum != checksum else { return false }
-        guard var other = Self.decoded(report) else { return true }
+        // A node with a control port sends the text of its settings within seconds.
+        guard var other = Self.decoded(report) else { return report.settings != nil || report.controlAddress == nil }
         let names: Set<String> = Set(nodes).symmetricDifference(other.nodes)
         other.nodes = nodes
         return other != self || names.contains { view.state.node(named: $0) == nil }
