@@ -89,6 +89,15 @@ class Chart(unittest.TestCase):
         self.assertEqual(jobs({"firstInstall": True}), ["kv-bootstrap-1"])
         self.assertEqual(jobs({"firstInstall": False}), ["kv-scale"])
 
+    def test_only_the_scaling_guard_needs_permissions_outside_the_namespace(self):
+        api = ("--api-versions", "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy")
+        guarded, plain = self.render({}, *api), self.render({"guardScaling": False}, *api)
+        self.assertEqual(plain.keys(), self.render({}).keys())
+        self.assertEqual(
+            guarded.keys() - plain.keys(),
+            {(f"ValidatingAdmissionPolicy{suffix}", "kv.apps.kvstore") for suffix in ("", "Binding")},
+        )
+
     def test_mistakes_in_values_are_named(self):
         mistakes = {
             "replica": {"replica": 5},

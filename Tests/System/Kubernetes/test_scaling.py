@@ -1,5 +1,6 @@
 """`kv bootstrap`, `kv scale` and the rollout probe on loopback, in the order in which the chart uses them."""
 
+import concurrent.futures
 import json
 import pathlib
 import shutil
@@ -10,6 +11,7 @@ from unittest import mock
 from harness import configuration
 from harness.embedded import EmbeddedCluster
 from harness.http import request
+from harness.ports import host_port
 from harness.program import executable
 from harness.waiting import eventually, problem_of
 
@@ -54,17 +56,31 @@ class Scaling(unittest.TestCase):
             self.kv("put", key, key)
         return identity
 
+    def shrink_during_failover(self):
+        """The controller's node is killed while the surplus node is being drained."""
+        urls = ",".join(f"http://{host_port(self.cluster.control[name])}" for name in NAMES[:3])
+        active = self.cluster.await_active()
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            scaling = pool.submit(self.kv, "scale", "kv", "3", "--url", urls, "--wait", "120")
+            eventually(
+                lambda: scaling.done() or '"removing": true' in json.dumps(self.cluster.ask("/nodes")), "a drain"
+            )
+            self.cluster.servers[active].kill()
+            self.cluster.await_active()
+            self.cluster.servers[active].start()
+            scaling.result()
+
     def test_a_cluster_grows_and_shrinks_without_restarts(self):
         identity = self.bootstrap()
         self.cluster.edit(lambda content: content.update(nodes=self.all_nodes))
         # The second time, the node returns with the directory that it had when it was removed.
-        for _ in range(2):
+        for shrink in (lambda: self.kv("scale", "kv", "3"), self.shrink_during_failover):
             self.kv("scale", "kv", "4")
             self.cluster.servers["kv-3"].start()
             self.await_cluster(4)
             self.assertIn("replication factor is 3", self.kv("scale", "kv", "2", fails=True))
             self.assertFalse([node for node in self.cluster.ask("/nodes")["nodes"] if "removing" in node])
-            self.kv("scale", "kv", "3")
+            shrink()
             self.cluster.servers["kv-3"].stop()
             self.await_cluster(3)
 

@@ -8,8 +8,10 @@ image:
   # The names of Secrets.
   pullSecrets: []
 
-# The number of nodes. Change it with `helm upgrade`, which drains surplus nodes first. `kubectl scale` does not.
+# The number of nodes. Change it with `helm upgrade`, which drains surplus nodes first.
 replicas: 3
+# Rejects `kubectl scale` and autoscalers, on Kubernetes 1.30 or later. Needs the permission to create admission policies.
+guardScaling: true
 
 # The sections of the configuration file, with the same settings. See docs/configuration.md.
 backend:
