@@ -29,7 +29,9 @@ struct NodeSet {
         }
         let surplus: [NodeDocument] = members.filter { $0.key >= count }.sorted { $0.key > $1.key }.map(\.value)
         let missing: [Int] = (0..<count).filter { members[$0] == nil }
-        if !surplus.isEmpty { try await requireReplicationFactor(nodes: nodes.count - surplus.count + missing.count) }
+        let remaining: [NodeDocument] = nodes.filter { number(of: $0.name) ?? 0 < count }
+        let factor: Int = try await client.document("/policy", as: PolicyDocument.self).replicas
+        if !surplus.isEmpty { try requireReplicationFactor(factor, nodes: remaining.count + missing.count) }
         try await withdrawInvitations(sparing: Set(members.keys))
         for node in (0..<count).compactMap({ members[$0] }) where node.removing == true {
             // The removal may just have finished. The next attempt then invites the node.
@@ -37,10 +39,7 @@ struct NodeSet {
                 throw waiting("\(node.name) has left")
             }
         }
-        for node in surplus where node.removing != true { _ = try await client.request(.delete, "/nodes/\(node.name)") }
-        guard surplus.isEmpty else {
-            throw waiting("draining \(surplus.map(\.name).joined(separator: ", ")); `kv moves` shows the progress")
-        }
+        if !surplus.isEmpty { try await drain(surplus, to: remaining, factor: factor) }
         for number in missing {
             _ = try await client.request(
                 .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationSeconds)")
@@ -56,9 +55,20 @@ struct NodeSet {
         return number
     }
 
-    /// The controller would reject only the last removal, after it has begun the others.
-    private func requireReplicationFactor(nodes: Int) async throws {
-        let factor: Int = try await client.document("/policy", as: PolicyDocument.self).replicas
+    /// Checks the whole change first, because the controller would reject only the last removal.
+    private func drain(_ surplus: [NodeDocument], to remaining: [NodeDocument], factor: Int) async throws -> Never {
+        let names: String = surplus.map(\.name).joined(separator: ", ")
+        let unfit: [NodeDocument] = remaining.filter { [.failed, .down, .degraded, .draining].contains($0.state) }
+        let problems: String = unfit.map { "; \($0.name) is \($0.state.rawValue)" }.joined()
+        guard remaining.count - unfit.count >= factor else {
+            throw waiting(
+                "cannot drain \(names) to fewer than \(counted(factor, "healthy node"))\(problems); see `kv status`")
+        }
+        for node in surplus where node.removing != true { _ = try await client.request(.delete, "/nodes/\(node.name)") }
+        throw waiting("draining \(names), which continues without this command\(problems); see `kv moves`")
+    }
+
+    private func requireReplicationFactor(_ factor: Int, nodes: Int) throws {
         guard nodes < factor else { return }
         throw CommandFailure(
             .error,

@@ -70,6 +70,18 @@ class Scaling(unittest.TestCase):
             self.cluster.servers[active].start()
             scaling.result()
 
+    def test_no_node_is_removed_unless_all_surplus_ones_can_be(self):
+        self.cluster.edit(lambda content: content["cluster"].update(replication={"replicas": 2}, allow_bootstrap=True))
+        for name in NAMES:
+            self.cluster.servers[name].start()
+        self.await_cluster(4)
+        self.cluster.servers["kv-1"].kill()
+        eventually(lambda: "kv-1 is down" in self.cluster.kv("status").stdout, "the failure's detection")
+        self.assertIn("2 healthy nodes; kv-1 is down", self.kv("scale", "kv", "2", "--wait", "0", fails=True))
+        self.assertFalse([node for node in self.cluster.ask("/nodes")["nodes"] if "removing" in node])
+        self.kv("drain", "kv-3")
+        self.assertIn("repair kv-1", self.kv("drain", "kv-2", fails=True))
+
     def test_a_cluster_grows_and_shrinks_without_restarts(self):
         identity = self.bootstrap()
         self.cluster.edit(lambda content: content.update(nodes=self.all_nodes))

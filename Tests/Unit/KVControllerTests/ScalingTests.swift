@@ -53,6 +53,8 @@ import Testing
         #expect(try !differs { $0.nodes.removeLast() })
         #expect(try differs { $0.nodes.append("worker5") })
         #expect(try differs { $0.failAfterMilliseconds += 1 })
+        _ = try cluster.core.invite("worker5", seconds: 60, isConfigured: true)
+        #expect(try !differs { $0.nodes.append("worker5") })
     }
 
     @Test(arguments: [false, true]) func aChecksumAloneDiffersOnlyIfNoTextWillFollow(hasControlPort: Bool) {

@@ -50,12 +50,13 @@ struct SharedSettings: Hashable, Sendable, Codable {
         return CRC32C.checksum(Array((numbers.map { String($0) } + nodes + flags).joined(separator: "\n").utf8))
     }
 
-    /// Whether a node's file has other settings than these. Names that have been admitted or removed do not matter.
+    /// Whether a node's file has other settings than these. Invited, admitted and removed names do not matter.
     func differ(from report: Heartbeat, _ view: ClusterView) -> Bool {
         guard report.settingsChecksum ?? checksum != checksum else { return false }
         // A node with a control port sends the text of its settings within seconds.
         guard var other = Self.decoded(report) else { return report.settings != nil || report.controlAddress == nil }
-        let names: Set<String> = Set(nodes).symmetricDifference(other.nodes)
+        let invited: [String] = (view.state.invitations ?? []).map(\.name)
+        let names: Set<String> = Set(nodes).symmetricDifference(other.nodes).subtracting(invited)
         other.nodes = nodes
         return other != self || names.contains { view.state.node(named: $0) == nil }
     }

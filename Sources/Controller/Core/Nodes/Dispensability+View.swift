@@ -31,12 +31,12 @@ extension Dispensability {
         switch obstacle {
         case .tooFewNodes(let remaining, let needed) where view.isolatesZones:
             return "Cannot drain \(node.name): with isolate_zones, each partition needs healthy nodes in \(needed) "
-                + "\(needed == 1 ? "zone" : "zones"), but \(remaining) would remain. Add or start a node first, "
-                + "or lower the replication factor: kv policy --replicas \(max(1, remaining))"
+                + "\(needed == 1 ? "zone" : "zones"), but \(remaining) would remain. "
+                + remedy(toDrain: node, remaining: remaining, view)
         case .tooFewNodes(let remaining, let needed):
             return "Cannot drain \(node.name): each partition needs \(needed) healthy "
-                + "\(needed == 1 ? "node" : "nodes"), but \(remaining) would remain. Add or start a node first, "
-                + "or lower the replication factor: kv policy --replicas \(max(1, remaining))"
+                + "\(needed == 1 ? "node" : "nodes"), but \(remaining) would remain. "
+                + remedy(toDrain: node, remaining: remaining, view)
         case .onlyReplica(let count):
             return "\(node.name) has the only replica of \(Wording.partitions(count)), whose keys are unavailable "
                 + "while it is stopped. Stop it when downtime is acceptable."
@@ -53,6 +53,17 @@ extension Dispensability {
         case .unsynced(let partition): return "the replicas of partition \(partition) are still synchronizing"
         case .lagging(let partition, let peer): return "\(view.name(of: peer)) lags behind in partition \(partition)"
         }
+    }
+
+    /// Fewer replicas are the wrong advice if there are enough nodes, but some are down or have a full disk.
+    private static func remedy(toDrain node: NodeRecord, remaining: Int, _ view: ClusterView) -> String {
+        let unhealthy: [String] = view.state.members.filter {
+            $0.id != node.id && !$0.isDraining && (!view.detector.isLive($0.id) || view.isDegraded($0.id))
+        }.map(\.name)
+        guard unhealthy.isEmpty else {
+            return "First add a node, or repair \(unhealthy.joined(separator: ", ")); kv status shows the problems"
+        }
+        return "Add a node first, or lower the replication factor: kv policy --replicas \(max(1, remaining))"
     }
 
     /// - Throws: `ControllerError`: `.conflict` when the cluster needs the node, `.notReady` before the first map.

@@ -79,7 +79,7 @@ struct Invitations {
 
     static func removal(of name: String) -> String {
         "\(name) was removed from the cluster. Stop the process. To add it as a new node, run kv invite \(name) and "
-            + "start it with an empty data directory."
+            + "start it with an empty data directory, or use kv scale."
     }
 
     /// Whether an administrator has admitted this node, which starts from a configuration file.
