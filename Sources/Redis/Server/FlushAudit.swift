@@ -4,40 +4,58 @@ import KVRedisExecutor
 import KVSecurity
 import Logging
 
-/// Records FLUSHALL and FLUSHDB in the audit trail. It cannot see those that a script calls.
+/// Records FLUSHALL and FLUSHDB in the audit trail.
 struct FlushAudit {
     let trail: AuditTrail
     let database: String
     let logger: Logger
 
-    static func hasFlush(_ request: Request) -> Bool {
+    static func mayFlush(_ request: Request) -> Bool {
         switch request.body {
-        case .call(let call): isFlush(call)
+        case .call(let call): mayFlush(call)
         case .transaction(let steps, _):
-            steps.contains { if case .call(let call) = $0 { isFlush(call) } else { false } }
+            steps.contains { if case .call(let call) = $0 { mayFlush(call) } else { false } }
         default: false
         }
     }
 
-    /// Records the flushes that took effect, or may have.
-    func record(_ requests: [Request], _ completion: Completion, token: String?, client: String) {
-        let applied: [Request] =
+    /// Records the flushes that took effect, or may have. Those of a script are known only from its response.
+    /// - Returns: whether there were any.
+    func record(_ requests: [Request], _ completion: Completion, token: String?, client: String) -> Bool {
+        let flushed: [Int?] =
             switch completion {
-            case .responses(let responses): zip(requests, responses).filter { Self.isApplied($1) }.map(\.0)
-            case .failed(let failure): failure == .uncertain ? requests : []
+            case .responses(let responses): zip(requests, responses).flatMap(Self.flushes)
+            case .failed(let failure): failure == .uncertain ? requests.flatMap(Self.flushes) : []
             }
-        for request in applied {
-            var number = request.database
-            for call in Self.calls(of: request) {
-                let name = call.command.name
-                if name == "select" { number = (try? call.arguments[1].databaseNumber()) ?? number }
-                guard Self.isFlush(call) else { continue }
-                trail.enqueue(
-                    AuditTrail.log(
-                        "redis.\(name)", target: "database=\(database)" + (name == "flushdb" ? " db=\(number)" : ""),
-                        token: token, client: client, isCertain: completion != .failed(.uncertain), to: logger))
-            }
+        for number in flushed {
+            trail.enqueue(
+                AuditTrail.log(
+                    number == nil ? "redis.flushall" : "redis.flushdb",
+                    target: "database=\(database)" + (number.map { " db=\($0)" } ?? ""), token: token, client: client,
+                    isCertain: completion != .failed(.uncertain), to: logger))
         }
+        return !flushed.isEmpty
+    }
+
+    private static func flushes(of request: Request, _ response: Response) -> [Int?] {
+        if case .flushed(let inScripts, let inner) = response {
+            return flushes(of: request, inner) + inScripts.databases
+        }
+        return isApplied(response) ? flushes(of: request) : []
+    }
+
+    /// The number of each database that the request names in a flush, or `nil` for FLUSHALL.
+    private static func flushes(of request: Request) -> [Int?] {
+        var (number, flushed): (Int, [Int?]) = (request.database, [])
+        for call in calls(of: request) {
+            if call.command.name == "select" { number = (try? call.arguments[1].databaseNumber()) ?? number }
+            if isFlush(call) { flushed.append(call.command.name == "flushdb" ? number : nil) }
+        }
+        return flushed
+    }
+
+    private static func mayFlush(_ call: Request.Call) -> Bool {
+        call.command.name == "eval" || call.command.name == "evalsha" || isFlush(call)
     }
 
     private static func calls(of request: Request) -> [Request.Call] {

@@ -147,12 +147,13 @@ final class Pipeline {
         let startedAt = listener.microseconds
         // The connection may have closed by the time of the result.
         let flusher: (token: String?, address: String)? =
-            !isSubmissionRead && requests.contains(where: FlushAudit.hasFlush)
+            !isSubmissionRead && requests.contains(where: FlushAudit.mayFlush)
             ? (listener.access == nil ? nil : session.user, listener.connections[session.id]?.address ?? "") : nil
         handle = listener.client.submit(requests, from: session.identity) { [self] completion in
             listener.note(completion, requests: requests, from: session, startedAt: startedAt)
-            if let flusher {
-                listener.flushes?.record(requests, completion, token: flusher.token, client: flusher.address)
+            if let flusher,
+                listener.flushes?.record(requests, completion, token: flusher.token, client: flusher.address) != false
+            {
                 listener.client.census.invalidate()
             }
             (isWaiting, isBlocked, isSubmissionRead, handle) = (false, false, false, nil)

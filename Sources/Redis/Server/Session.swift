@@ -92,6 +92,8 @@ final class Session {
         case .selected(let reply, let selected):
             database = selected
             return reply
+        case .flushed(_, let response):
+            return complete(request, with: response)
         case .versions, .partial, .blocked:
             return Reply.failure("ERR the leader sent an unexpected response").encoded(as: request.version)
         }

@@ -52,6 +52,12 @@ class SecurityTests(Case):
             return [(each["token"], each["target"]) for each in found if each.get("action") == action]
 
         self.assertEqual(eventually(lambda: flushes("redis.flushdb"), "the event"), [("writer", "database=redis db=5")])
+        self.assertEqual(self.writer.call("EVAL", "if false then redis.call('flushdb') end return 1", 0), 1)
+        self.assertIsInstance(self.login("reader").call("EVAL", "redis.call('flushdb')", 0), Error)
+        script = "redis.call('select', 9) redis.call('flushdb') return 2"
+        self.assertEqual(self.writer.pipeline([["MULTI"], ["EVAL", script, 0], ["EXEC"]])[-1], [2])
+        eventually(lambda: len(flushes("redis.flushdb")) > 1, "the script's event")
+        self.assertCountEqual(flushes("redis.flushdb"), [("writer", f"database=redis db={n}") for n in (5, 9)])
         self.assertIn(("writer", "database=redis"), flushes("redis.flushall"))
 
     def test_nothing_works_without_a_token(self):

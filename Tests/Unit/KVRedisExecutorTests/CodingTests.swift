@@ -10,6 +10,7 @@ import Testing
     private static let responses: [Response] = [
         .reply([1]), .selected([2], database: 15), .versions([nil, version]),
         .partial(count: 3, elements: [4], next: nil), .blocked(session: 5, ticket: 6, timeout: 7, retry: [[8]]),
+        .flushed(Flushes(bits: 9), .selected([10], database: 11)),
     ]
     private static let poll = ListenerMessage(
         database: "d", sender: 1, cancelledWaiters: [2], body: .poll(Poll(session: 3, received: 4, address: "h:1")))
@@ -45,6 +46,7 @@ import Testing
     @Test func responsesHaveAFixedFormat() throws {
         let bytes: [Bytes] = [
             [0, 1, 1], [1, 1, 2, 15], [2, 2, 0, 1, 0xAC, 2, 2, 7], [3, 3, 1, 1, 4, 0], [4, 5, 6, 7, 1, 1, 8],
+            [5, 9, 1, 1, 10, 11],
         ]
         #expect(Self.responses.map { Self.encode([$0]) } == bytes)
         #expect(try Response.list(from: bytes.flatMap { $0 }) == Self.responses)

@@ -69,6 +69,20 @@ import Testing
         #expect((103...110).filter { add($0, mebibyte, isReadOnly: isReadOnly) } == [103, 104])
     }
 
+    /// At some size, the command fits the event loop's budget, but the check of its keys afterwards does not.
+    @Test(arguments: [25, 50, 100, 200]) func aBlockedClientIsNotWokenWithoutCause(keys: Int) {
+        let partition = FakePartition()
+        let listener = partition.addListener()
+        partition.run()
+        let names = (0..<keys).map { "\($0)" + String(repeating: "k", count: 8_000) }
+        let blocked = listener.start("BLPOP \(names.joined(separator: " ")) queue 0")
+        partition.run()
+        #expect(listener.batches.count == 1)
+        listener.run("RPUSH queue a")
+        partition.run()
+        #expect(blocked.text == "*2 $5 queue $1 a")
+    }
+
     @Test func theTurnOfACancelledClientWithManyKeysPassesToTheNext() {
         let partition = FakePartition()
         let (first, second) = (partition.addListener(), partition.addListener())

@@ -46,6 +46,8 @@ package final class CommandContext {
     /// The position that an incremental command passed to `continueLater`.
     package var resumePosition: Bytes?
 
+    /// For the audit trail, because a listener cannot see what a script calls.
+    package internal(set) var scriptFlushes: Flushes = Flushes()
     package private(set) var pendingWait: Wait?
     package private(set) var continuation: Bytes?
     private var publishedBytes = 0

@@ -7,19 +7,24 @@ enum DatabaseCommands {
             try KeyWalk.visitAll(context) { count += $0.count }
             return .count(count)
         },
-        Command("flushdb", -1, .write) { try flush([$1.database], $0, $1) },
-        Command("flushall", -1, .write) { try flush(0..<CommandLimits.databases, $0, $1) },
+        Command("flushdb", -1, .write) { try flush($1.database, $0, $1) },
+        Command("flushall", -1, .write) { try flush(nil, $0, $1) },
         Command("swapdb", 3, .write, swap),
     ]
 
     /// ASYNC and SYNC are the same: the keys disappear immediately, and their space is reclaimed in the background.
-    private static func flush(_ databases: some Sequence<Int>, _ arguments: [Bytes], _ context: CommandContext) throws
+    /// - Parameter database: `nil` for all.
+    private static func flush(_ database: Int?, _ arguments: [Bytes], _ context: CommandContext) throws
         -> Reply
     {
         guard arguments.count == 1 || arguments.count == 2 && ["async", "sync"].contains(arguments[1].keyword) else {
             throw CommandError.syntax
         }
-        for database in databases { try context.keyspace.flush(database) }
+        for number in 0..<CommandLimits.databases where number == database ?? number {
+            try context.keyspace.flush(number)
+        }
+        // Only scripts receive replies that are not encoded.
+        if !context.encodesReplies { context.scriptFlushes.insert(database) }
         return .ok
     }
 

@@ -48,6 +48,9 @@ final class Executor {
     private var incompleteSince: UInt64?
     private var isBarrierPending = false
     private var needsWorker = false
+    /// The lines that an interrupted group commit has changed. Waking their clients could repeat the interruption
+    /// forever, so the next group commit checks their keys.
+    private var uncheckedTargets: [WaitList.Target] = []
     private var pausedUntil: UInt64 = 0
     private var writesExpectedUntil: UInt64
     private var nextTick: UInt64 = 0
@@ -201,6 +204,7 @@ final class Executor {
         let (keyspace, source) = makeKeyspace()
         let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
         group.limitsReadOnlyTokens = host.now < writesExpectedUntil
+        group.changedTargets = exchange(&uncheckedTargets, with: [])
         running = group
         if group.isRetry { longWorkHost?.holdExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
@@ -248,10 +252,11 @@ final class Executor {
             case .needsWriteSet: writeSets.noteMarker(now: host.now)
             }
             queue.restore(group.batches)
+            uncheckedTargets = group.changedTargets
         case .success(nil), .failure:
             for pending in group.batches { pending.reply(.refused(.failed)) }
+            wake(group.changedTargets.map { ($0, 1) })
         }
-        wake(group.changedTargets.map { ($0, 1) })
         running = nil
     }
 

@@ -45,7 +45,10 @@ final class GroupCommit {
     var isHeavy: Bool {
         keyspace.records.namedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
     }
-    var changedTargets: [WaitList.Target] { runner.targets }
+    var changedTargets: [WaitList.Target] {
+        get { runner.targets }
+        set { runner.targets = newValue }
+    }
 
     /// Loads the records that the commands name, to save the worker thread a round trip for each.
     func prefetch() throws {

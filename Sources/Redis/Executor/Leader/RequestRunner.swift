@@ -2,6 +2,11 @@ import KVOperations
 import KVProtocols
 package import KVRedisCommands
 
+extension ClusterLevel {
+    /// The first level at which listeners understand `Response.flushed`.
+    fileprivate static let scriptFlushes: Int = 9
+}
+
 /// Runs one request, and applies all of its writes or none.
 struct RequestRunner {
     /// Divides the memory budget of a request under which a leader has failed, perhaps for lack of memory.
@@ -15,7 +20,7 @@ struct RequestRunner {
     /// Monotonic milliseconds.
     let now: UInt64
     /// The keys whose line of waiters has changed.
-    private(set) var targets: [WaitList.Target] = []
+    var targets: [WaitList.Target] = []
 
     init(keyspace: Keyspace, environment: Environment, now: UInt64) {
         (self.keyspace, self.environment, self.now) = (keyspace, environment, now)
@@ -41,7 +46,9 @@ struct RequestRunner {
             let hasEffect = records.hasUnitWritten || context.hasPublished
             try check(response, hasEffect: hasEffect, mode: batch.mode)
             keyspace.unrecordedGarbage.add(garbage)
-            return (response, hasEffect)
+            let reportsFlushes: Bool =
+                context.scriptFlushes != Flushes() && keyspace.level >= ClusterLevel.scriptFlushes
+            return (reportsFlushes ? .flushed(context.scriptFlushes, response) : response, hasEffect)
         } catch let abort as CommandAbort {
             failure = abort == memory.map(CommandAbort.tooMuchMemory) ? .suspected : abort.error
         } catch let error as CommandError {
@@ -166,6 +173,7 @@ extension Response {
         switch self {
         case .reply(let reply), .selected(let reply, _): reply.count
         case .partial(_, let elements, _): elements?.count ?? 0
+        case .flushed(_, let response): response.bytes
         case .versions, .blocked: 0
         }
     }

@@ -23,7 +23,7 @@ struct WaitQuota {
         guard used[isReadOnly, default: 0] + bytes <= limit else {
             throw CommandAbort(
                 CommandError(
-                    "the keys that blocked clients wait for would exceed the database's limit of \(limit) bytes; nothing was changed. Wait for fewer keys"
+                    "the keys that all blocked clients wait for would exceed the database's limit of \(limit) bytes; nothing was changed. Retry later, or make the clients wait for fewer keys"
                 ))
         }
         used[isReadOnly, default: 0] += bytes

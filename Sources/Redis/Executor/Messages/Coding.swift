@@ -226,6 +226,10 @@ extension Response {
             bytes.append(4)
             for number in [session, ticket, timeout] { bytes.appendVarint(number) }
             bytes.append(list: retry ?? [])
+        case .flushed(let flushes, let response):
+            bytes.append(5)
+            bytes.appendVarint(flushes.bits)
+            response.write(to: &bytes)
         }
     }
 
@@ -236,7 +240,7 @@ extension Response {
         return responses
     }
 
-    private init(from reader: inout ByteReader) throws {
+    private init(from reader: inout ByteReader, isNested: Bool = false) throws {
         switch try reader.byte() {
         case 0: self = .reply(try reader.sized())
         case 1: self = try .selected(reader.sized(), database: reader.database())
@@ -246,6 +250,8 @@ extension Response {
             let (session, ticket, timeout) = (try reader.varint(), try reader.varint(), try reader.varint())
             let retry = try reader.arguments()
             self = .blocked(session: session, ticket: ticket, timeout: timeout, retry: retry.isEmpty ? nil : retry)
+        case 5 where !isNested:
+            self = try .flushed(Flushes(bits: reader.varint()), Response(from: &reader, isNested: true))
         default: throw MalformedBytes()
         }
     }

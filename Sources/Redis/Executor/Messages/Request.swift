@@ -137,4 +137,6 @@ package enum Response: Hashable, Sendable {
     case partial(count: Int, elements: Bytes?, next: Bytes?)
     /// The request was queued in this session. The timeout is in milliseconds; 0 means forever.
     case blocked(session: UInt64, ticket: UInt64, timeout: UInt64, retry: [Bytes]?)
+    /// The response to a request whose scripts have flushed databases.
+    indirect case flushed(Flushes, Response)
 }

@@ -1,0 +1,14 @@
+/// A set of FLUSHALL and FLUSHDB commands.
+package struct Flushes: Hashable, Sendable {
+    /// One for the FLUSHDB of each database number, followed by one for FLUSHALL.
+    package private(set) var bits: UInt64
+
+    package init(bits: UInt64 = 0) { self.bits = bits }
+
+    /// The number of each flushed database, or `nil` for FLUSHALL.
+    package var databases: [Int?] {
+        (0...CommandLimits.databases).filter { bits >> $0 & 1 == 1 }.map { $0 < CommandLimits.databases ? $0 : nil }
+    }
+
+    mutating func insert(_ database: Int?) { bits |= 1 << (database ?? CommandLimits.databases) }
+}
