@@ -12,6 +12,9 @@ package protocol LongWorkHost: ApplicationHost {
     /// Whether a full disk accepts a transaction that stores only `ReclaimNote`s.
     var acceptsReclaimNotes: Bool { get }
 
+    /// Whether the write buffer is full and the backend is emptying it, so that rejected writes will fit later.
+    var isFlushingBacklog: Bool { get }
+
     /// Like `offload`. After the returned function is called, the reads of `work` throw. Reading no keys is a cheap
     /// way to check that. If no thread can be started, `completion` is called without `work`.
     func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)

@@ -76,7 +76,9 @@ import Testing
             #expect(node.outcome(of: .put("a", bytes: 110 << 10))?.isApplied == true)
             #expect(node.outcome(of: .put("b", bytes: 30 << 10))?.isApplied == true)
             #expect(node.outcome(of: .put("c", bytes: 30 << 10)) == .refused(.overloaded))
+            #expect(node.makeHost().isFlushingBacklog)
             node.flush()
+            #expect(!node.makeHost().isFlushingBacklog)
         }
     }
 
@@ -96,6 +98,7 @@ import Testing
         for _ in 0..<5 { #expect(node.outcome(of: .put("e", bytes: 2 << 10))?.isApplied == true) }
         #expect(node.outcome(of: delete) == .refused(.overloaded))
         node.core.turn([.storage(Self.full)])
+        #expect(!node.makeHost().isFlushingBacklog)
         #expect(node.outcome(of: .put("c", bytes: 1)) == .refused(.full))
         #expect(node.outcome(of: delete)?.isApplied == true)
     }

@@ -12,6 +12,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     var level = ClusterLevel.newest
     var isFull = false
     var acceptsReclaimNotes = false
+    var isFlushingBacklog = false
     /// Offloaded work is skipped, as if no thread could be started.
     var hasWorker = true
     /// The replica lacks keys, as after an election: listings are empty, and barriers do not pass.

@@ -261,6 +261,22 @@ import Testing
         #expect(result == [":1", ":2", ":2"])
     }
 
+    @Test(arguments: [2, firstStep]) func aClientWaitsForMinutesWhileTheBackendFlushes(before transaction: Int) {
+        var count = 0
+        let end = partition.now + 330_000
+        partition.isFlushingBacklog = true
+        partition.intercept = { [partition] _ in
+            count += 1
+            return count >= transaction && partition.now < end ? .refused(.overloaded) : nil
+        }
+        let result = listener.start(command)
+        while result.text == nil, partition.now < end + 10_000 {
+            partition.run(for: 20)
+            partition.skip(80)
+        }
+        #expect(result.text == ":1" && partition.now >= end)
+    }
+
     @Test func clientsStopWaitingWhenItMakesNone() {
         var count = 0
         partition.intercept = { _ in

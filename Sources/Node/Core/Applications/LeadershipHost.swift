@@ -77,6 +77,7 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
     // MARK: LongWorkHost
 
     var acceptsReclaimNotes: Bool { operations.acceptsReclaimNotes }
+    var isFlushingBacklog: Bool { context.storage.isOverLimit && context.storage.degradation == nil }
 
     func holdExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wall) }
     func releaseExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }

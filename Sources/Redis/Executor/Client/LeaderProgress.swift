@@ -4,8 +4,8 @@ import KVProtocols
 /// Asks the executor whether it is making progress with long work, so that its clients can wait beyond their timeout.
 /// Times are in milliseconds.
 final class LeaderProgress {
-    /// How long a request waits beyond its timeout, at most.
-    private static let longestExtension: UInt64 = 300_000
+    /// How long a request waits beyond its timeout, at most. The largest ones take minutes on the file backend.
+    private static let longestExtension: UInt64 = 1_800_000
 
     /// When the executor last reported that it was committing a write set.
     private(set) var committingAt: UInt64?

@@ -341,6 +341,9 @@ final class Executor {
 
     private func finishStep(_ outcome: Outcome?) {
         if case .unknown = outcome { incompleteSince = host.now }
+        if outcome == .refused(.overloaded), longWorkHost?.isFlushingBacklog == true {
+            writeSets.noteFlush(now: host.now)
+        }
         writeSets.finish(outcome, now: host.now, wall: host.wall)
         if let outcome = writeSets.takeOutcome(), let group = running {
             (running, isDivided) = (nil, false)

@@ -74,6 +74,9 @@ final class WriteSetDriver {
         }
     }
 
+    /// A slow backend can take longer than `patience` to make room for the next transaction.
+    func noteFlush(now: UInt64) { progressedAt = now }
+
     /// - Parameter result: `nil` if there was no transaction.
     func finish(_ result: Outcome?, now: UInt64, wall: UInt64) {
         var isSuccess: Bool = false
