@@ -113,6 +113,10 @@ public actor Controller {
     /// - Throws: as `drain`.
     public func remove(_ name: String) throws(ControllerError) { try core.remove(name) }
 
+    package func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
+        try core.remove(name, afterStop: afterStop)
+    }
+
     /// Records a person's statement that nodes lost at once will not return soon: their replicas are to be replaced, as
     /// far as partitions have a quorum left. Until these nodes have been up again they raise no alarm, even after a
     /// restart.

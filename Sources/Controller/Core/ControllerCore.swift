@@ -181,8 +181,8 @@ package final class ControllerCore {
     @discardableResult
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
 
-    package func remove(_ name: String) throws(ControllerError) {
-        if try !monitor.invitations.withdraw(name) { try drains.remove(name) }
+    package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
+        if try !monitor.invitations.withdraw(name) { try drains.remove(name, afterStop: afterStop) }
     }
 
     package func checkJoin(_ name: String, ticket: JoinTicket?) throws(ControllerError) -> JoinDocument {

@@ -58,7 +58,8 @@ package protocol ControllerService: Sendable {
     func drain(_ name: String) async throws
     func undrain(_ name: String) async throws
     func compact(_ name: String) async throws
-    func remove(_ name: String) async throws
+    /// - Parameter afterStop: whether the drained node stays a member, and serves its clients, until it stops.
+    func remove(_ name: String, afterStop: Bool) async throws
     /// Hands over the node's leads to other nodes, so that it can be stopped.
     func handOver(_ name: String) async throws
     /// Confirms that nodes that were lost at once are to be replaced; returns their names.

@@ -155,7 +155,9 @@ package struct EmbeddedService: ControllerService {
     package func drain(_ name: String) async throws { try await active().drain(name) }
     package func undrain(_ name: String) async throws { try await active().undrain(name) }
     package func compact(_ name: String) async throws { try await active().compact(name) }
-    package func remove(_ name: String) async throws { try await active().remove(name) }
+    package func remove(_ name: String, afterStop: Bool) async throws {
+        try await active().remove(name, afterStop: afterStop)
+    }
     package func handOver(_ name: String) async throws { try await active().handOver(name) }
     package func acknowledgeAlarm() async throws -> [String] { try await active().acknowledgeAlarm() }
     package func setPolicy(_ policy: ReplicationPolicy) async throws { try await active().setPolicy(policy) }

@@ -15,14 +15,16 @@ struct NodeEndpoints {
 
     func respond(_ request: RequestContext) async throws -> Response {
         let parts = request.path.dropFirst("/nodes/".count).split(separator: "/", omittingEmptySubsequences: false)
-        let query = try QueryParameters(request.query, known: parts.count == 2 && parts.last == "drain" ? ["plan"] : [])
+        let isRemoval: Bool = parts.count == 1 && request.method == .delete
+        let isDrain: Bool = parts.count == 2 && parts.last == "drain"
+        let query = try QueryParameters(request.query, known: isRemoval ? ["after_stop"] : isDrain ? ["plan"] : [])
         guard let first = parts.first, let bytes = percentDecoded(first.utf8), !bytes.isEmpty,
             let name = String(validating: bytes, as: UTF8.self)
         else { throw Problem.notFound(path: request.path) }
         switch (parts.count, parts.last) {
         case (1, _):
-            if request.method == .delete {
-                try await service.remove(name)
+            if isRemoval {
+                try await service.remove(name, afterStop: query.boolean("after_stop") ?? false)
                 return try accepted("remove", name)
             }
             try request.allow(.get, .head, .delete)

@@ -13,10 +13,11 @@ struct Scale: AsyncParsableCommand {
             controller, and ignores nodes with other names.
 
             Missing nodes are invited for 30 days. They start from a configuration file that lists them, and may \
-            reuse the data directory of a removed node. Surplus nodes are drained and removed. Unless nodes are \
-            missing, the command then waits until the last node may be stopped for a rolling restart.
+            reuse the data directory of a removed node. Surplus nodes are drained. They serve their clients until \
+            you stop them, and are then removed. Unless nodes are missing, the command also waits until the last \
+            node may be stopped for a rolling restart.
 
-            If it fails or is interrupted, removals continue. Run it again to wait for them, or with the previous \
+            If it fails or is interrupted, the drains continue. Run it again to wait for them, or with the previous \
             count to cancel them.
             """)
 

@@ -39,7 +39,8 @@ struct NodeSet {
                 throw waiting("\(node.name) has left")
             }
         }
-        if !surplus.isEmpty { try await drain(surplus, to: remaining, factor: factor) }
+        let undrained: [NodeDocument] = surplus.filter { $0.removing != true || $0.drained != true }
+        if !undrained.isEmpty { try await drain(undrained, to: remaining, factor: factor) }
         for number in missing {
             _ = try await client.request(
                 .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationSeconds)")
@@ -64,7 +65,10 @@ struct NodeSet {
             throw waiting(
                 "cannot drain \(names) to fewer than \(counted(factor, "healthy node"))\(problems); see `kv status`")
         }
-        for node in surplus where node.removing != true { _ = try await client.request(.delete, "/nodes/\(node.name)") }
+        for node in surplus where node.removing != true {
+            // A removed node fails every request, and clients stay connected to it until its pod stops.
+            _ = try await client.request(.delete, "/nodes/\(node.name)?after_stop=true")
+        }
         throw waiting("draining \(names), which continues without this command\(problems); see `kv moves`")
     }
 

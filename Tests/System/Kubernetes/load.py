@@ -13,6 +13,7 @@ from harness.waiting import eventually
 
 SERVICE = f"kv.{NAMESPACE}.svc.cluster.local"
 VALUE = "x" * 1_000
+POOL = 8
 
 
 def fill(count):
@@ -51,11 +52,13 @@ class Load:
     def __init__(self):
         self.numbers, self.keys, self.items = itertools.count(), [], []
         self.errors, self.stopping, self.threads = collections.Counter(), threading.Event(), []
+        self.pool = collections.deque()
 
     def __enter__(self):
         self.errors.clear()
         self.stopping.clear()
-        self.threads = [threading.Thread(target=self._repeat, args=[step]) for step in (self._put, self._push)]
+        steps = (self._put, self._put_pooled, self._push)
+        self.threads = [threading.Thread(target=self._repeat, args=[step]) for step in steps]
         for thread in self.threads:
             thread.start()
         return self
@@ -64,9 +67,10 @@ class Load:
         self.stopping.set()
         for thread in self.threads:
             thread.join()
+        while self.pool:
+            self.pool.pop().close()
 
     def _repeat(self, step):
-        """Reconnects regularly, so that the requests follow the Service's endpoints."""
         while not self.stopping.wait(0.05):
             try:
                 step(itertools.islice(self.numbers, 10))
@@ -76,13 +80,27 @@ class Load:
                 self.errors["connection"] += 1
 
     def _put(self, numbers):
+        """Reconnects regularly, so that the requests follow the Service's endpoints."""
         with contextlib.closing(Connection((SERVICE, 8000))) as connection:
-            for key in (f"load/{number}" for number in numbers):
-                status, _, body = connection.ask("PUT", f"/kv/{key}", {"Content-Type": "text/plain"}, key.encode())
-                if status == 200:
-                    self.keys.append(key)
-                else:
-                    self.errors[json.loads(body)["code"]] += 1
+            self._put_on(connection, numbers)
+
+    def _put_pooled(self, numbers):
+        """Keeps each connection until it fails, also to a pod that has left the Service."""
+        connection = self.pool.popleft() if len(self.pool) == POOL else Connection((SERVICE, 8000))
+        try:
+            self._put_on(connection, numbers)
+        except OSError:
+            connection.close()
+            raise
+        self.pool.append(connection)
+
+    def _put_on(self, connection, numbers):
+        for key in (f"load/{number}" for number in numbers):
+            status, _, body = connection.ask("PUT", f"/kv/{key}", {"Content-Type": "text/plain"}, key.encode())
+            if status == 200:
+                self.keys.append(key)
+            else:
+                self.errors[json.loads(body)["code"]] += 1
 
     def _push(self, numbers):
         with redis() as connection:

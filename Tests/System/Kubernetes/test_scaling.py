@@ -38,6 +38,7 @@ class Scaling(unittest.TestCase):
 
     def await_cluster(self, count):
         eventually(lambda: all(map(self.is_ready, NAMES[:count])), "the rollout probes")
+        eventually(lambda: self.cluster.ask("/health")["nodes"]["total"] == count, "the removal of stopped nodes")
         health = json.loads(self.kv("status", "--wait", "120", "-o", "json"))
         self.assertEqual(health["nodes"]["total"], count)
         return health
@@ -93,6 +94,9 @@ class Scaling(unittest.TestCase):
             self.assertIn("replication factor is 3", self.kv("scale", "kv", "2", fails=True))
             self.assertFalse([node for node in self.cluster.ask("/nodes")["nodes"] if "removing" in node])
             shrink()
+            # Clients can still be connected to the drained node.
+            self.assertEqual(request(self.cluster.http["kv-3"], "PUT", "/kv/last", body=b"value")[0], 200)
+            self.assertEqual(self.cluster.ask("/nodes/kv-3")["replicas"], 0)
             self.cluster.servers["kv-3"].stop()
             self.await_cluster(3)
 

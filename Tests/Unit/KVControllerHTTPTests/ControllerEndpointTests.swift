@@ -38,9 +38,11 @@ import Testing
             #expect(try await cluster.request(.post, "/nodes/worker2/drain").status == 202)
             #expect(try await cluster.request(.post, "/nodes/worker2/undrain").status == 202)
             #expect(try await cluster.request(.delete, "/nodes/worker%202").status == 202)
+            #expect(try await cluster.request(.delete, "/nodes/worker3?after_stop=true").status == 202)
+            #expect(try await cluster.request(.delete, "/nodes/worker3?after_stop=soon").status == 400)
             #expect(
                 cluster.controller.script.withLock { $0.asked } == [
-                    "drain worker2", "undrain worker2", "remove worker 2",
+                    "drain worker2", "undrain worker2", "remove worker 2", "remove worker3 after its stop",
                 ])
             cluster.controller.script.withLock { $0.error = ControllerError(.conflict, "too few") }
             #expect(try await cluster.request(.post, "/nodes/worker2/drain").status == 409)

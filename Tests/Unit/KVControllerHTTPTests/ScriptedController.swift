@@ -130,7 +130,9 @@ final class ScriptedController: ControllerService {
 
     func compact(_ name: String) async throws { try ask("compact \(name)") }
     func undrain(_ name: String) async throws { try ask("undrain \(name)") }
-    func remove(_ name: String) async throws { try ask("remove \(name)") }
+    func remove(_ name: String, afterStop: Bool) async throws {
+        try ask("remove \(name)" + (afterStop ? " after its stop" : ""))
+    }
     func handOver(_ name: String) async throws { try ask("hand over \(name)") }
 
     func acknowledgeAlarm() async throws -> [String] {

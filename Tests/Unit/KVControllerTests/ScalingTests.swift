@@ -39,6 +39,32 @@ import Testing
         #expect(try cluster.core.heartbeat(old).verdict != .welcome)
     }
 
+    @Test(arguments: ["stop", "remove", "undrain"]) mutating func aDeferredRemovalWaits(for action: String) throws {
+        let id = cluster.fake.nodes[1].id
+        try cluster.core.remove("worker2", afterStop: true)
+        try cluster.run(30_000)
+        #expect(try verdict(1) == .welcome)
+        #expect(cluster.core.view.state.node(named: "worker2")?.isDrained == true)
+        #expect(try cluster.core.heartbeat(cluster.heartbeat(1)).rollout?.obstacle == "this node is being removed")
+        switch action {
+        case "stop": cluster.fake.nodes[1].isUp = false
+        case "remove": try cluster.core.remove("worker2")
+        default: try cluster.core.undrain("worker2")
+        }
+        try cluster.run(10_000)
+        let stays = action == "undrain"
+        #expect((cluster.core.clusterMap?.node(id) != nil) == stays)
+        #expect(cluster.core.clusterMap?.partitions.contains { $0.contains(id) } == stays)
+        #expect(try verdict(1) == (stays ? .welcome : .refused))
+    }
+
+    @Test mutating func aRemovalCannotBeDeferredLater() throws {
+        try cluster.core.remove("worker2")
+        try cluster.core.remove("worker2", afterStop: true)
+        try cluster.run(10_000)
+        #expect(try verdict(1) == .refused)
+    }
+
     @Test func aMemberCannotBeInvited() {
         #expect(throws: ControllerError.self) { try cluster.core.invite("worker2", seconds: 60, isConfigured: true) }
     }

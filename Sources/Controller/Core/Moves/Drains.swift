@@ -28,6 +28,7 @@ struct Drains {
             state.nodes[index].isDraining = false
             state.nodes[index].isDrained = false
             state.nodes[index].isRemoving = false
+            state.nodes[index].isRemovalDeferred = nil
             guard let position = map?.nodes.firstIndex(where: { $0.id == node.id }) else { return }
             map?.nodes[position].isDraining = false
         }
@@ -39,24 +40,30 @@ struct Drains {
             node: name, figures ?? ClusterEvent.Figures(partitions: 0))
     }
 
-    func remove(_ name: String) throws(ControllerError) {
+    /// - Parameter afterStop: whether the drained node stays a member while it runs. A later request can hasten a
+    ///   removal, but not defer it.
+    func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
         let node = try monitor.view.member(name)
-        guard !node.isRemoving else { return }
+        if node.isRemoving {
+            if node.isRemovalDeferred == true, !afterStop { try setDraining(node, removing: true) }
+            return
+        }
         if store.clusterMap.map({ $0.partitions.contains { $0.contains(node.id) } }) ?? true {
             try Dispensability.require(.drain, node, monitor.view)
         }
-        try setDraining(node, removing: true)
+        try setDraining(node, removing: true, afterStop: afterStop)
         let held = tracker.beginDrain(of: node)
         store.events.log(
             .nodeDraining, .info, "Draining \(name) before removing it from the cluster", node: name,
             ClusterEvent.Figures(partitions: held))
     }
 
-    private func setDraining(_ node: NodeRecord, removing: Bool) throws(ControllerError) {
+    private func setDraining(_ node: NodeRecord, removing: Bool, afterStop: Bool = false) throws(ControllerError) {
         try store.commit { state, map in
             guard let index = state.nodes.firstIndex(where: { $0.name == node.name }) else { return }
             state.nodes[index].isDraining = true
             state.nodes[index].isRemoving = removing
+            state.nodes[index].isRemovalDeferred = afterStop ? true : nil
             guard let position = map?.nodes.firstIndex(where: { $0.id == node.id }) else { return }
             map?.nodes[position].isDraining = true
         }
@@ -66,23 +73,25 @@ struct Drains {
         for record in store.state.members where record.isDraining {
             // The end of the task is saved after `isDrained`, so a controller that stops in between leaves the task.
             let hasTask = store.state.work.contains { $0.kind == .drain && $0.node == record.id }
-            guard !record.isDrained || record.isRemoving || hasTask else { continue }
+            let removes: Bool =
+                record.isRemoving && !(record.isRemovalDeferred == true && monitor.detector.isLive(record.id))
+            guard !record.isDrained || removes || hasTask else { continue }
             guard !map.partitions.contains(where: { $0.contains(record.id) }), map.system?.contains(record.id) != true
             else { continue }
             do {
-                try endDrain(of: record, now: now)
-                if record.isRemoving { onRemoval(record.name) }
+                try endDrain(of: record, removes: removes, now: now)
+                if removes { onRemoval(record.name) }
             } catch {
                 store.events.logger.debug("drain completion postponed", metadata: ["reason": "\(error)"])
             }
         }
     }
 
-    private func endDrain(of node: NodeRecord, now: Int) throws(ControllerError) {
+    private func endDrain(of node: NodeRecord, removes: Bool, now: Int) throws(ControllerError) {
         try store.commit { state, map in
             guard let index = state.nodes.firstIndex(where: { $0.name == node.name }) else { return }
             state.nodes[index].isDrained = true
-            guard node.isRemoving else { return }
+            guard removes else { return }
             state.nodes[index].isRemoved = true
             state.nodes[index].retired.append(node.incarnation)
             map?.nodes.removeAll { $0.id == node.id }
@@ -95,7 +104,7 @@ struct Drains {
             store.events.log(
                 .nodeDrained, .info, "\(node.name) is drained\(took) and is safe to stop", node: node.name, figures)
         }
-        guard node.isRemoving else { return }
+        guard removes else { return }
         monitor.forget(node.id)
         store.events.log(.nodeRemoved, .info, "\(node.name) was removed from the cluster", node: node.name)
     }

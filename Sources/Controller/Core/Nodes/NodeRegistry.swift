@@ -25,6 +25,7 @@ struct NodeRegistry {
             record.retired.removeFirst(max(0, record.retired.count - NodeRecord.maximumRetired))
             record.isDraining = old.isDraining && !old.isRemoved
             record.isRemoving = old.isRemoving && !old.isRemoved
+            record.isRemovalDeferred = record.isRemoving ? old.isRemovalDeferred : nil
         }
         if let old, !old.isRemoved {
             record.certifiedSince = old.certifiedSince

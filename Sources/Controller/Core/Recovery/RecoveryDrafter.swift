@@ -124,6 +124,7 @@ struct RecoveryDrafter {
         let known = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
         if let known, known.id == heartbeat.node {
             (record.retired, record.isRemoving) = (known.retired, known.isRemoving)
+            record.isRemovalDeferred = known.isRemovalDeferred
         }
         record.isDraining = map.node(heartbeat.node)?.isDraining ?? false
         record.certifiedSince = map.node(heartbeat.node)?.certifiedSince

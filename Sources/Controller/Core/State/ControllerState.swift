@@ -83,6 +83,8 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var isDrained = false
     /// Whether a person wants the node removed once it holds nothing.
     var isRemoving = false
+    /// `true` if the removal waits until the node has stopped, so that the node serves its clients until then.
+    var isRemovalDeferred: Bool?
     var isRemoved = false
     /// The ID of the invitation with which the node joined.
     var invitation: UInt64?
