@@ -251,6 +251,9 @@ def departures(controller, leaving, staying):
     for action in ("drain", "undrain"):
         controller("POST", f"/nodes/{leaving.name}/{action}", 202)
         controller("GET", "/partitions", 200)
+    controller("DELETE", f"/nodes/{leaving.name}?after_stop=true", 202)
+    eventually(lambda: controller.look(f"/nodes/{leaving.name}").content.get("drained"), f"{leaving.name} is drained")
+    leaving("PUT", "/kv/drained", 200, body={"value": "one"})
     controller("DELETE", f"/nodes/{leaving.name}", 202)
     controller("DELETE", f"/nodes/{staying.name}", 409, "conflict")
     eventually(lambda: leaving.look("/readyz").status == 503, f"{leaving.name} knows that it was removed")
