@@ -61,6 +61,7 @@ public struct FailureDetector: Sendable {
     /// Live nodes whose heartbeats cannot arrive. Silence makes them suspect, but not down.
     package var exempt: Set<NodeID> = []
     private var entries: [NodeID: Status] = [:]
+    private var expectedStops: [NodeID: Int] = [:]
     private var lastStep: Int?
 
     public init(limits: Limits = Limits()) {
@@ -84,7 +85,13 @@ public struct FailureDetector: Sendable {
         entries[node] = Status(condition: .up, lastHeard: now, since: now, isFailing: false)
     }
 
+    /// Assumes that the node may be stopping, until it sends a heartbeat at least `settleAfter` later.
+    package mutating func expectStop(of node: NodeID, now: Int) { expectedStops[node] = now }
+
+    package func expectsStop(of node: NodeID) -> Bool { expectedStops[node] != nil }
+
     public mutating func forget(_ node: NodeID) {
+        expectedStops[node] = nil
         entries[node] = nil
     }
 
@@ -95,6 +102,7 @@ public struct FailureDetector: Sendable {
         defer { entries[node] = entry }
         entry.lastHeard = max(entry.lastHeard, now)
         entry.isFailing = !healthy
+        if let since = expectedStops[node], now - since >= limits.settleAfter { expectedStops[node] = nil }
         switch (entry.condition.isLive, healthy) {
         case (true, true):
             entry.condition = .up

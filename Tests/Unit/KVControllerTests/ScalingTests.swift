@@ -58,6 +58,23 @@ import Testing
         #expect(try verdict(1) == (stays ? .welcome : .refused))
     }
 
+    /// A pod that is being deleted still runs for a moment.
+    @Test(arguments: [0, 2_000]) mutating func anUndrainedNodeThatStopsGetsNoReplicas(after delay: Int) throws {
+        let id = cluster.fake.nodes[1].id
+        try cluster.core.remove("worker2", afterStop: true)
+        try cluster.run(30_000)
+        try cluster.core.undrain("worker2")
+        if delay > 0 { try cluster.run(delay) }
+        cluster.fake.nodes[1].isUp = false
+        for _ in 0..<10 {
+            try cluster.run(1_000)
+            #expect(cluster.core.clusterMap?.partitions.contains { $0.contains(id) } == false)
+        }
+        cluster.fake.nodes[1].isUp = true
+        try cluster.run(30_000)
+        #expect(cluster.core.clusterMap?.partitions.contains { $0.contains(id) } == true)
+    }
+
     @Test mutating func aRemovalCannotBeDeferredLater() throws {
         try cluster.core.remove("worker2")
         try cluster.core.remove("worker2", afterStop: true)

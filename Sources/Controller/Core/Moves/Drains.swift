@@ -32,6 +32,8 @@ struct Drains {
             guard let position = map?.nodes.firstIndex(where: { $0.id == node.id }) else { return }
             map?.nodes[position].isDraining = false
         }
+        // It was reported as safe to stop, and its stop may not have been noticed yet.
+        if node.isDrained { monitor.expectStop(of: node.id) }
         let held = monitor.view.holding(node.id)
         let work = store.state.work.first { $0.kind == .drain && $0.node == node.id }
         let figures = work.map { tracker.end($0, partitions: max(0, $0.partitions - held), now: monitor.view.now) }

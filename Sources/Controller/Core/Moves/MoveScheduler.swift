@@ -67,6 +67,8 @@ struct MoveScheduler {
             if condition.isLive, view.reports[record.id] == nil { condition = .down }
             // A node without disk space keeps its replicas and gets no more, like a suspect one.
             if condition == .up, view.isDegraded(record.id) { condition = .suspect }
+            // Moving two replicas of a partition to nodes that have just stopped would cost it its quorum.
+            if condition == .up, view.detector.expectsStop(of: record.id) { condition = .suspect }
             var node = MovePlanner.Node(
                 id: record.id, zone: record.zone, condition: condition,
                 isSettled: view.detector.isSettled(record.id, now: now), isDraining: record.isDraining,

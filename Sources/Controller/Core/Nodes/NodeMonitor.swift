@@ -111,6 +111,8 @@ final class NodeMonitor {
         clocks.tellOfClocks(view, events: store.events)
     }
 
+    func expectStop(of node: NodeID) { detector.expectStop(of: node, now: view.now) }
+
     /// Drops the data about a node that is no longer a member.
     func forget(_ node: NodeID) {
         detector.forget(node)
