@@ -112,7 +112,8 @@ enum StatusMapping {
         case .failed:
             problem = .serviceUnavailable(
                 "storage_failed",
-                "storage failed on the key's leader, or its record of the key is unreadable; retry, and check the leader's log"
+                "storage failed on the key's leader, its record of the key is unreadable, or the cluster has removed or "
+                    + "rejected this node; retry on another node, and see `kv status`"
             )
         }
         if !isWrite { problem.outcome = nil }

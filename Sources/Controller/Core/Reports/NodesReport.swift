@@ -87,9 +87,10 @@ struct NodesReport {
         }
         let left = replicas + (view.clusterMap?.system?.contains(record.id) == true ? 1 : 0)
         if record.isDraining, status?.condition == .up {
+            let removal: String = record.isRemovalDeferred == true ? " Stopping it removes it from the cluster." : ""
             reasons.append(
                 left == 0
-                    ? Reason(.drained, "Drained: safe to stop.")
+                    ? Reason(.drained, "Drained: safe to stop." + removal)
                     : Reason(.draining, "Draining: \(left) \(left == 1 ? "replica" : "replicas") left to move.")
             )
         }
