@@ -4,23 +4,42 @@ import KVRedisExecutor
 /// The report of one (P)SUBSCRIBE or (P)UNSUBSCRIBE to the executor. The confirmations wait for it, so that a later
 /// PUBLISH at any node sees the change.
 final class Announcement {
-    let confirmations: Bytes
+    enum Kind {
+        /// - Parameter precedesWrites: whether the listener's later writes wait for it too.
+        case addition(precedesWrites: Bool)
+        case removal
+    }
+
+    private(set) var confirmations: Bytes
     private(set) var isStarted: Bool = false
     private(set) var isDone: Bool = false
+    private let kind: Kind
     private let topics: [Topic]
-    private let precedesWrites: Bool
+    private let quota: SubscriptionQuota
+    /// Its part of the quota's total.
+    private var abandonedBytes: Int = 0
 
-    /// - Parameter precedesWrites: whether the listener's later writes wait for it too.
-    init(_ topics: [Topic], confirmations: Bytes, precedesWrites: Bool) {
-        (self.topics, self.confirmations, self.precedesWrites) = (topics, confirmations, precedesWrites)
+    init(_ kind: Kind, of topics: [Topic], quota: SubscriptionQuota, confirmations: Bytes) {
+        (self.kind, self.topics, self.quota, self.confirmations) = (kind, topics, quota, confirmations)
     }
 
     /// - Parameter onDone: not called if it is done when this returns.
     func start(with client: DatabaseClient, onDone: @escaping () -> Void) {
+        let precedesWrites: Bool = if case .addition(let precedesWrites) = kind { precedesWrites } else { false }
         client.announce(topics, precedesWrites: precedesWrites) { [self] in
             isDone = true
+            quota.abandonedBytes -= abandonedBytes
             if isStarted { onDone() }
         }
         isStarted = true
+    }
+
+    /// Continues with no client waiting, at the quota's expense. A removal starts now, or the executor would keep counting
+    /// the subscriber.
+    func detach(with client: DatabaseClient) {
+        if case .removal = kind, !isStarted { start(with: client) {} }
+        guard isStarted, !isDone else { return }
+        (confirmations, abandonedBytes) = ([], topics.reduce(0) { $0 + $1.bytes })
+        quota.abandonedBytes += abandonedBytes
     }
 }

@@ -21,6 +21,8 @@ final class Listener: ClientHost {
     var master: NamedMaster
     var statistics: ListenerStatistics = ListenerStatistics()
     var slowLog: SlowLog = SlowLog()
+    /// The size of the queued writes whose connections have closed.
+    var abandonedBytes: Int = 0
     let settings: ListenerSettings
     let layout: KeyLayout
     let access: AccessControl?

@@ -15,6 +15,9 @@ enum Action {
 
 /// Runs a connection's commands in program order, and keeps their replies in that order.
 final class Pipeline {
+    /// About the memory of a closed connection's session, in bytes.
+    private static let sessionBytes: Int = 4 << 10
+
     private let listener: Listener
     private let session: Session
     private var onProgress: (() -> Void)?
@@ -35,6 +38,8 @@ final class Pipeline {
     private var rejection: Bytes?
     private var hasNewRejection = false
     private var isSubmissionRead = false
+    /// Its part of the listener's total.
+    private var abandonedBytes: Int = 0
 
     /// - Parameter onProgress: called when a result has arrived.
     init(listener: Listener, session: Session, onProgress: @escaping () -> Void) {
@@ -45,6 +50,7 @@ final class Pipeline {
     var bufferBytes: Int { actionBytes + output.count }
 
     var outputBytes: Int { output.count }
+    private var isAbandoned: Bool { onProgress == nil }
 
     /// Whether a read is in progress, and no write waits behind it.
     var isOnlyReading: Bool {
@@ -72,11 +78,21 @@ final class Pipeline {
     /// Whether a request has failed since the last call.
     func takeNewRejection() -> Bool { exchange(&hasNewRejection, with: false) }
 
-    /// Writes that were submitted still run, as they do when a Redis client disconnects without reading.
+    /// Writes that were submitted still run, as they do when a Redis client disconnects without reading. They no longer
+    /// count as a connection's buffers, so they have their own limit: clients could otherwise reconnect and queue more.
     func abandon() {
-        onProgress = nil
-        if isBlocked || isSubmissionRead { handle?.cancel() }
-        handle = nil
+        let size: Int = actionBytes + Self.sessionBytes
+        for case .announcement(let announcement) in actions { announcement.detach(with: listener.client) }
+        (onProgress, actions, actionBytes, output) = (nil, [], 0, OutputQueue())
+        guard let handle = handle.take() else { return }
+        if isBlocked || isSubmissionRead { return handle.cancel() }
+        guard handle.isUnsent() else { return }
+        guard listener.abandonedBytes + size <= ListenerLimits.abandonedBytes else {
+            listener.metrics.notApplied.count()
+            return handle.cancel()
+        }
+        abandonedBytes = size
+        listener.abandonedBytes += size
     }
 
     /// Ends a blocking command as its timeout would. Returns whether there is one.
@@ -157,6 +173,7 @@ final class Pipeline {
                 listener.client.census.invalidate()
             }
             (isWaiting, isBlocked, isSubmissionRead, handle) = (false, false, false, nil)
+            guard !isAbandoned else { return listener.abandonedBytes -= abandonedBytes }
             complete(requests, completion)
             onProgress?()
         }
@@ -198,6 +215,7 @@ final class Pipeline {
     }
 
     private func finishFirst(with reply: Bytes) {
+        guard !isAbandoned else { return }
         output.append(reply)
         actionBytes -= Self.bytes(of: actions[actions.startIndex])
         // A slice keeps removed elements alive.

@@ -42,6 +42,8 @@ final class Session {
     var bufferBytes: Int { transaction.bytes + topics.bytes }
 
     func end() {
+        // A write in progress keeps the session alive.
+        transaction = TransactionState()
         topics.removeAll()
         credentials.end()
     }
@@ -146,10 +148,10 @@ final class Session {
                     guard call.command.name.hasSuffix("unsubscribe") else {
                         return .answered(try answer(call).encoded(as: version))
                     }
-                    let (confirmations, changed) = try topics.change(
+                    let removal: Announcement = try topics.change(
                         call.arguments, version: version, readOnlyToken: readOnlyToken)
-                    listener.client.announce(changed)
-                    return .answered(confirmations)
+                    defer { removal.detach(with: listener.client) }
+                    return .answered(removal.confirmations)
                 } catch { return .answered(Self.reply(for: error).encoded(as: version)) }
             }
             return body.map(request) ?? reply(.nullArray)
@@ -191,10 +193,7 @@ final class Session {
         case "echo": return reply(.bulk(arguments[1]))
         case "ping": return reply(try ping(arguments))
         case "subscribe", "psubscribe", "unsubscribe", "punsubscribe":
-            let (confirmations, changed) = try topics.change(arguments, version: version, readOnlyToken: readOnlyToken)
-            // A read-only token must not be able to delay writes.
-            let precedesWrites: Bool = readOnlyToken == nil && !name.hasSuffix("unsubscribe")
-            return .announcement(Announcement(changed, confirmations: confirmations, precedesWrites: precedesWrites))
+            return .announcement(try topics.change(arguments, version: version, readOnlyToken: readOnlyToken))
         case "wait", "waitaof": return try ServerCommands.wait(arguments, listener, version: version)
         default: return call.command.handler == nil ? reply(try answer(call)) : request(.call(call))
         }

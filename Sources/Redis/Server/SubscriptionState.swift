@@ -3,6 +3,10 @@ import KVRedisExecutor
 
 /// The channels and patterns of one connection.
 struct SubscriptionState {
+    private static let backlogged: CommandError = CommandError(
+        "more than \(ListenerLimits.abandonedBytes) bytes of subscription changes are waiting for the leader; retry later"
+    )
+
     private let client: DatabaseClient
     private unowned let subscriber: Connection
     /// A client can change its token while it is subscribed, so each topic remembers its quota.
@@ -15,15 +19,17 @@ struct SubscriptionState {
 
     var count: Int { topics.count }
 
-    /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE. Returns the encoded confirmations, and the topics to announce.
-    mutating func change(_ arguments: [Bytes], version: ProtocolVersion, readOnlyToken: String?) throws -> (
-        Bytes, [Topic]
-    ) {
+    /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE.
+    mutating func change(_ arguments: [Bytes], version: ProtocolVersion, readOnlyToken: String?) throws -> Announcement
+    {
         let name = arguments[0].keyword
         let (isPattern, isAdding) = (name.hasPrefix("p"), !name.hasSuffix("unsubscribe"))
         var names: ArraySlice<Bytes> = arguments.dropFirst()
         let quota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
         if isAdding {
+            guard quota.abandonedBytes + client.unannouncedBytes <= ListenerLimits.abandonedBytes else {
+                throw Self.backlogged
+            }
             // Lazily, so that a command far beyond the quota ends early.
             try quota.check(names.lazy.map { Topic($0, isPattern: isPattern) }.filter { [topics] in topics[$0] == nil })
         }
@@ -33,7 +39,8 @@ struct SubscriptionState {
                 .map(\.key.name)[...]
         }
         guard !names.isEmpty else {
-            return (Reply.push([.text(name), .null, .count(count)]).encoded(as: version), [])
+            let confirmation: Bytes = Reply.push([.text(name), .null, .count(count)]).encoded(as: version)
+            return Announcement(.removal, of: [], quota: quota, confirmations: confirmation)
         }
         // There may be a million confirmations, so they are written without allocating a reply for each.
         var (head, confirmations, changed): (Bytes, Bytes, [Topic]) = ([], [], [])
@@ -50,13 +57,16 @@ struct SubscriptionState {
             Reply.bulk(name).write(to: &confirmations, as: version)
             confirmations.appendHeader(":", Int64(count))
         }
-        return (confirmations, changed)
+        // A read-only token must not be able to delay writes.
+        let kind: Announcement.Kind = isAdding ? .addition(precedesWrites: readOnlyToken == nil) : .removal
+        return Announcement(kind, of: changed, quota: quota, confirmations: confirmations)
     }
 
     mutating func removeAll() {
+        guard let quota = topics.first?.value.quota else { return }
         let all = Array(topics.keys)
         for topic in all { _ = remove(topic) }
-        client.announce(all)
+        Announcement(.removal, of: all, quota: quota, confirmations: []).detach(with: client)
     }
 
     private mutating func add(_ topic: Topic, to quota: SubscriptionQuota) -> Bool {
@@ -65,7 +75,7 @@ struct SubscriptionState {
         topics[topic] = (sequence, quota)
         quota.add(topic)
         if topic.isPattern { patternCount += 1 }
-        bytes += topic.name.count + 128
+        bytes += topic.bytes
         client.subscriptions.add(subscriber, to: topic)
         return true
     }
@@ -74,7 +84,7 @@ struct SubscriptionState {
         guard let removed = topics.removeValue(forKey: topic) else { return false }
         removed.quota.remove(topic)
         if topic.isPattern { patternCount -= 1 }
-        bytes -= topic.name.count + 128
+        bytes -= topic.bytes
         client.subscriptions.remove(subscriber, from: topic)
         return true
     }

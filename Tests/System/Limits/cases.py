@@ -1,7 +1,11 @@
 """What the Redis and HTTP cases share: their sizes, and the outcomes that a request may have."""
 
 import concurrent.futures
+import contextlib
 import enum
+import socket
+import struct
+import time
 from dataclasses import dataclass
 
 MIB = 1 << 20
@@ -37,6 +41,8 @@ SIZES = {
     "clients": (6, 3),
     "crowd": (48, 12),
     "blocked_seconds": (20, 2),
+    "departing_clients": (24, 6),
+    "departure_seconds": (10, 1),
     "watches": (400, 400),
     "too_many_reads": (300_001, 300_001),
     "too_many_writes": (300_001, 300_001),
@@ -87,6 +93,19 @@ class Step:
         if all(result.outcome is Outcome.OVERLOADED for result in self.results):
             return f"no client was served: {self.results[0].detail}"
         return None
+
+
+def depart_repeatedly(address, request, seconds):
+    """Sends the bytes and resets the connection, again and again, which leaves the server with work for nobody."""
+    deadline, count = time.monotonic() + seconds, 0
+    while time.monotonic() < deadline:
+        with socket.create_connection(address, PATIENCE) as connection, contextlib.suppress(ConnectionError):
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            connection.sendall(request)
+            count += 1
+            # A reset discards what the server has not read.
+            time.sleep(0.2)
+    return Result(Outcome.SERVED) if count else Result(Outcome.OVERLOADED, "the server closed every connection")
 
 
 def concurrently(count, send):

@@ -32,6 +32,8 @@ class Request:
     needs: str = ""
     """The name of its data."""
     is_stream: bool = False
+    departs: bool = False
+    """Many clients send it and reset their connections without waiting, repeatedly."""
 
 
 def beyond(status, code, target, body=None, headers=None, needs=""):
@@ -83,6 +85,7 @@ def key_cases(sizes):
         "HEAD /kv/{key}": [Request(large, needs="large"), long_key],
         "PUT /kv/{key}": [
             Request("/kv/written/#", value, RAW),
+            Request("/kv/written/#", value, RAW, departs=True),
             Request(f"/kv/{LONGEST_KEY}", padded({"value": value.decode()}, BODY_BYTES), JSON),
             beyond(413, "value_too_large", "/kv/written", {"value": "v" * (VALUE_BYTES + 1)}),
             beyond(413, "too_large", "/kv/written", b"v" * (BODY_BYTES + 1), RAW),
@@ -132,6 +135,7 @@ def bulk_cases(sizes):
         "POST /batch": [
             Request("/batch", {"operations": gets("{large}", 4) * 250}, needs="large"),
             Request("/batch", padded({"operations": many}, BODY_BYTES), JSON),
+            Request("/batch", {"operations": many}, departs=True),
             Request("/batch?stream=true", {"operations": gets("{large}", 4) * 250}, needs="large"),
             Request("/batch?stream=true", padded({"operations": many}, BODY_BYTES), JSON),
             beyond(400, "malformed_json", "/batch", {"operations": gets("page/", 1_001)}),
@@ -139,6 +143,7 @@ def bulk_cases(sizes):
         ],
         "POST /txn": [
             Request("/txn", transaction(sizes["value_bytes"])),
+            Request("/txn", transaction(sizes["value_bytes"]), departs=True),
             Request("/txn", {"then": gets("{large}", 4)}, needs="large"),
             beyond(413, "transaction_too_large", "/txn", {"then": gets("{large}", 5)}, needs="large"),
             beyond(413, "transaction_too_large", "/txn", transaction(MIB + 128)),

@@ -6,9 +6,10 @@ import http.client
 import json
 
 import http_cases
-from cases import BEYOND, IN_A_CROWD, LEGAL, PATIENCE, Outcome, Result, Step, concurrently
+from cases import BEYOND, IN_A_CROWD, LEGAL, PATIENCE, Outcome, Result, Step, concurrently, depart_repeatedly
 from harness.configuration import CONTROLLER
 from harness.http import get_json
+from harness.waiting import eventually
 
 MAXIMUM_RESPONSE_MIB = 256
 OVERLOAD = {"overloaded", "too_many_streams", "timeout", "outcome_unknown", "conflict"}
@@ -72,8 +73,29 @@ class HTTPDriver:
         """Yields the steps of an operation's case."""
         requests = self._cases[name]
         for request in requests:
-            yield self._step(name, request, BEYOND if request.code else LEGAL, 1)
+            if not request.departs:
+                yield self._step(name, request, BEYOND if request.code else LEGAL, 1)
         yield self._step(name, requests[0], IN_A_CROWD, self._sizes["watches" if name == "GET /watch" else "crowd"])
+        for request in requests:
+            if request.departs:
+                yield self._departures(name.split()[0], encoded(request))
+
+    def _departures(self, method, request):
+        address, clients = self._cluster.http[self._cluster.nodes[0]], self._sizes["departing_clients"]
+        headers = request.headers | {"Host": "localhost", "Content-Length": len(request.body)}
+        head = "".join(f"{field}: {value}\r\n" for field, value in headers.items())
+
+        def depart(number):
+            text = f"{method} {request.target.replace('#', str(number))} HTTP/1.1\r\n{head}\r\n"
+            return depart_repeatedly(address, text.encode() + request.body, self._sizes["departure_seconds"])
+
+        def is_served():
+            with contextlib.ExitStack() as stack:
+                return send(address, method, request, 0, stack).outcome is Outcome.SERVED
+
+        results = concurrently(clients, depart)
+        eventually(is_served, "the request is served after the clients have left", PATIENCE)
+        return Step(f"{clients} clients that leave: {method} {request.target}", IN_A_CROWD, results)
 
     def _step(self, name, request, allowed, clients):
         method, request = name.split()[0], encoded(request)

@@ -6,6 +6,7 @@ one with an oversized key, or else with too many arguments. The notation is:
     ! ...         must be rejected with an error that names a limit
     ? ...         may be served or rejected, because the limit is an estimate or only the full form reaches it
     ^ ...         blocks; many clients send it, and disconnect together
+    < ...         many clients send it and reset their connections without waiting, repeatedly
     A; B          a pipeline
     N* A          a command N times; N is a number or the name of one of `cases.SIZES`
     {a b}*N       arguments N times
@@ -196,7 +197,7 @@ STRINGS = {
     "mset": ("MSET {out# $value}*written_values", "MSET {out# #}*written_keys", "! MSET {out# #}*too_many_writes"),
     "msetnx": ("MSETNX {new# #}*written_keys", "! MSETNX {newer# $value}*145"),
     "psetex": sets_value("PSETEX out 1 $value"),
-    "set": (*sets_value("SET string $value GET"), "SET $key 1", "! SET $long_key 1"),
+    "set": (*sets_value("SET string $value GET"), "SET $key 1", "! SET $long_key 1", "< SET out $largest"),
     "setex": sets_value("SETEX out 1000 $value"),
     "setnx": sets_value("DEL out; SETNX out $value"),
     "setrange": ("SETRANGE ~string $last_byte v", "! SETRANGE ~string $last_byte vv"),
@@ -260,6 +261,7 @@ LISTS = {
     "blpop": (
         "BLPOP {absent#}*read_keys 0.01",
         "^ BLPOP {absent#}*read_keys 0",
+        "< BLPOP {absent#}*read_keys 0",
         "! BLPOP {absent#}*too_many_reads 0.01",
     ),
     "brpop": ("BRPOP {absent#}*read_keys ~list 0.01", "! BRPOP {absent#}*too_many_reads 0.01"),
@@ -403,8 +405,17 @@ SESSIONS = {
     "discard": ("MULTI; read_values* ECHO $half; DISCARD", "! MULTI; 145* ECHO $value; DISCARD"),
     "watch": ("+keys WATCH {key:#}*watched; MULTI; INCR counter; EXEC", "! WATCH {key:#}*too_many_reads"),
     "unwatch": "WATCH {key:#}*watched; UNWATCH",
-    "subscribe": ("SUBSCRIBE {$channel#}*read_keys", "! SUBSCRIBE {#}*100001", "! SUBSCRIBE $channel##"),
-    "unsubscribe": ("SUBSCRIBE {#}*read_keys; UNSUBSCRIBE", "? UNSUBSCRIBE {#}*arguments"),
+    "subscribe": (
+        "SUBSCRIBE {$channel#}*read_keys",
+        "! SUBSCRIBE {#}*100001",
+        "! SUBSCRIBE $channel##",
+        "< SUBSCRIBE {$channel#}*read_keys",
+    ),
+    "unsubscribe": (
+        "SUBSCRIBE {#}*read_keys; UNSUBSCRIBE",
+        "? UNSUBSCRIBE {#}*arguments",
+        "< SUBSCRIBE {$channel#}*900; UNSUBSCRIBE",
+    ),
     "psubscribe": (f"{PATTERNS}; PUNSUBSCRIBE", "! PSUBSCRIBE {#}*5001", "! PSUBSCRIBE $channel"),
     "punsubscribe": (f"{PATTERNS}; PUNSUBSCRIBE", "? PUNSUBSCRIBE {#}*arguments"),
     "publish": (

@@ -6,7 +6,7 @@ import re
 import select
 import time
 
-from cases import BEYOND, EITHER, IN_A_CROWD, LEGAL, PATIENCE, Outcome, Result, Step, concurrently
+from cases import BEYOND, EITHER, IN_A_CROWD, LEGAL, PATIENCE, Outcome, Result, Step, concurrently, depart_repeatedly
 from harness import http, resp
 from harness.waiting import eventually
 from redis_cases import CASES, CROWDED, DATA, constants
@@ -129,6 +129,9 @@ class RedisDriver:
             if request[0] == "^":
                 yield self._step(request, IN_A_CROWD, self._sizes["crowd"])
                 continue
+            if request[0] == "<":
+                yield self._departures(request)
+                continue
             allowed = {"!": BEYOND, "?": EITHER}.get(request[0], LEGAL)
             yield self._step(request, allowed, 1)
         yield self._step(CASES[name][0], IN_A_CROWD, self._sizes["crowd" if name in CROWDED else "clients"])
@@ -149,6 +152,15 @@ class RedisDriver:
             # Only the rejection would have kept the data unchanged.
             self._loaded -= needed
         return Step(request if clients == 1 else f"{clients} clients: {request}", allowed, results)
+
+    def _departures(self, request):
+        encoded, clients = self._encoder.encode(request.lstrip("< ")), self._sizes["departing_clients"]
+        address, seconds = self._addresses[0], self._sizes["departure_seconds"]
+        results = concurrently(clients, lambda _: depart_repeatedly(address, encoded, seconds))
+        # The next step must not wait behind what is left of this one.
+        probe = self._pipeline(self._encoder.encode("SET out 1; SUBSCRIBE news"))
+        eventually(lambda: send(address, probe).outcome is Outcome.SERVED, "the database serves again", PATIENCE)
+        return Step(f"{clients} clients: {request}", IN_A_CROWD, results)
 
     def _has_room(self):
         """A legal request must be served, but not while earlier cases have filled a slow backend's write buffer.

@@ -33,6 +33,8 @@ package final class DatabaseClient {
         package let cancel: () -> Void
         /// Makes a blocking command time out now.
         package var interrupt: () -> Void = {}
+        /// Whether the requests still wait for their first batch, so that `cancel` keeps them from running.
+        package var isUnsent: () -> Bool = { false }
     }
 
     /// In milliseconds. Repeating a read is harmless, so a slow one need not end before the client's own timeout.
@@ -61,6 +63,8 @@ package final class DatabaseClient {
     private var nextPoll: UInt64? = 0
     /// Topics to report after the next successful poll.
     private var unannounced: Set<Topic> = []
+    /// The size of those topics.
+    package private(set) var unannouncedBytes: Int = 0
     private var isStopped = false
 
     /// - Parameter host: must outlive the client.
@@ -98,7 +102,8 @@ package final class DatabaseClient {
                 return Handle(cancel: command.cancel)
             }
         }
-        return Handle(cancel: enqueue(requests, from: client, completion).cancel)
+        let submission: Submission = enqueue(requests, from: client, completion)
+        return Handle(cancel: submission.cancel, isUnsent: { !submission.isSent })
     }
 
     /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.
@@ -119,7 +124,7 @@ package final class DatabaseClient {
         let first: [Topic] = Array(topics.prefix(1_000))
         _ = enqueue([subscriptions.request(for: first)], from: ClientIdentity()) { [self] result in
             guard case .failed = result else { return report(topics.dropFirst(first.count), completion: completion) }
-            unannounced.formUnion(topics)
+            for topic in topics where unannounced.insert(topic).inserted { unannouncedBytes += topic.bytes }
             completion()
         }
     }
@@ -187,6 +192,7 @@ package final class DatabaseClient {
             blocked.begin(session: session)
             unannounced = Set(subscriptions.topics)
         }
+        unannouncedBytes = 0
         announce(Array(exchange(&unannounced, with: [])))
         let known = Int(clamping: receivedEvents - min(receivedEvents, news.offset))
         receivedEvents = max(receivedEvents, news.offset + UInt64(news.events.count))

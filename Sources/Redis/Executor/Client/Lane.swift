@@ -154,6 +154,7 @@ final class Lane {
     private func flight(of submissions: [Submission]) -> Flight {
         lastNumber += 1
         batches += 1
+        for submission in submissions { submission.isSent = true }
         let mode: Batch.Mode = isForWrites ? hasAbandonedBatch ? .fencing : .writes : .reads
         return Flight(submissions: submissions, number: lastNumber, sentAt: courier.host.wall, mode: mode)
     }

@@ -26,11 +26,13 @@ final class Submission {
     ]
     private static let plainArguments = 64
 
-    let requests: [Request]
+    private(set) var requests: [Request]
     let client: ClientIdentity
     /// When it fails if it is known to have had no effect, and when it fails in any case.
     let deadline: UInt64
     let finalDeadline: UInt64
+    /// Whether it has been part of a batch, so that it may have taken effect.
+    var isSent: Bool = false
     /// It must not run again.
     private(set) var isSuspected = false
     private var lostLeaders = 0
@@ -74,7 +76,12 @@ final class Submission {
     }
 
     func finish(_ result: Completion) { completion.take()?(result) }
-    func cancel() { completion = nil }
+
+    /// A queue may keep it for a while, so it releases the requests that no batch needs.
+    func cancel() {
+        completion = nil
+        if !isSent { requests = [] }
+    }
 
     /// Notes that a leader vanished while it had this submission.
     /// - Parameter wasStuck: whether the leader had been alive for a while without finishing the batch. An ordinary

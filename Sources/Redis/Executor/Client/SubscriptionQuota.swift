@@ -16,6 +16,8 @@ package final class SubscriptionQuota {
         package static let readOnly = Limits(wildcardBytes: 4 << 10, patternSubscriptions: 32_768)
     }
 
+    /// The size of the changes that are still being reported to the executor although no client waits for them.
+    package var abandonedBytes: Int = 0
     private let limits: Limits
     private var subscribers: [Topic: Int] = [:]
     private var used = Limits(topics: 0, patterns: 0, wildcardBytes: 0, patternSubscriptions: 0)
@@ -56,6 +58,11 @@ package final class SubscriptionQuota {
         used.count(topic, -1, isDistinct: count == 1)
         subscribers[topic] = count == 1 ? nil : count - 1
     }
+}
+
+extension Topic {
+    /// About its size in memory, with its entries in a listener's tables.
+    package var bytes: Int { name.count + 128 }
 }
 
 extension SubscriptionQuota.Limits {

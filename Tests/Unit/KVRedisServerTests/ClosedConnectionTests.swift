@@ -1,0 +1,97 @@
+import KVOperations
+import NIOCore
+import NIOEmbedded
+import Testing
+
+@testable import KVRedisExecutor
+@testable import KVRedisServer
+
+@Suite struct ClosedConnectionTests {
+    private static func command(_ arguments: [String]) -> String {
+        "*\(arguments.count)\r\n" + arguments.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
+    }
+
+    /// Answers batches until none is left, and returns their requests.
+    private func serve(_ fixture: ListenerFixture) -> [Request] {
+        var requests: [Request] = []
+        while true {
+            fixture.run(for: 5)
+            let calls = fixture.node.take(polls: false)
+            guard !calls.isEmpty else { return requests }
+            for call in calls {
+                requests += call.requests
+                call.answer("+OK\r\n")
+            }
+        }
+    }
+
+    private func sendAndClose(_ text: String, as token: String = "writer", _ fixture: ListenerFixture) throws {
+        let channel = try fixture.connect(as: token)
+        try fixture.send(text, to: channel)
+        channel.close(promise: nil)
+    }
+
+    @Test func `their queued writes run up to a limit, which is free again afterwards`() throws {
+        let fixture = try ListenerFixture(bufferBytes: 256 << 20)
+        defer { fixture.end() }
+        let value = String(repeating: "v", count: 10 << 20)
+        for _ in 0..<2 {
+            for key in ["sent", "a", "b", "c", "d", "e"] {
+                try sendAndClose(Self.command(["RPUSH", key, value]), fixture)
+            }
+            try sendAndClose("SET small 1\r\n", fixture)
+            let keys = serve(fixture).flatMap(\.calls).map { String(decoding: $0.arguments[1], as: UTF8.self) }
+            #expect(keys == ["sent", "a", "b", "c", "small"])
+        }
+    }
+
+    @Test(arguments: ["", "UNSUBSCRIBE\r\n"])
+    func `a backlog of their subscriptions rejects new ones of the same quota`(ending: String) throws {
+        let fixture = try ListenerFixture(bufferBytes: 256 << 20)
+        defer { fixture.end() }
+        let padding = String(repeating: "c", count: 1_000)
+        let pipeline = Self.command(["SUBSCRIBE"] + (0..<900).map { "\($0)\(padding)" }) + ending
+        for _ in 0..<20 { try sendAndClose(pipeline, as: "reader", fixture) }
+        let (reader, writer) = (try fixture.connect(as: "reader"), try fixture.connect(as: "writer"))
+        #expect(try fixture.send("SUBSCRIBE news\r\n", to: reader).hasPrefix("-ERR more than 33554432 bytes"))
+        #expect(try fixture.send("SUBSCRIBE news\r\n", to: writer) == "")
+        _ = serve(fixture)
+        try fixture.send("SUBSCRIBE news\r\n", to: reader)
+        _ = serve(fixture)
+        for channel in [reader, writer] {
+            #expect(try fixture.send("", to: channel) == "*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n")
+        }
+    }
+
+    @Test func `subscription changes do not pile up while the leader is unavailable`() throws {
+        let fixture = try ListenerFixture(bufferBytes: 256 << 20)
+        defer { fixture.end() }
+        let padding = String(repeating: "c", count: 1_000)
+        try sendAndClose(Self.command(["SUBSCRIBE"] + (0..<31_000).map { "\($0)\(padding)" }), fixture)
+        for _ in 0..<5 {
+            for call in fixture.node.take(polls: false) { call.completion(.refused(.electing)) }
+            fixture.run(for: 500)
+        }
+        let channel = try fixture.connect(as: "reader")
+        #expect(try fixture.send("SUBSCRIBE news\r\n", to: channel).hasPrefix("-ERR more than 33554432 bytes"))
+        let news = PollReply(session: 1, offset: 0, events: [], listeners: [])
+        for call in fixture.node.take(polls: true) { call.completion(.response(news.encoded)) }
+        _ = serve(fixture)
+        try fixture.send("SUBSCRIBE news\r\n", to: channel)
+        _ = serve(fixture)
+        #expect(try fixture.send("", to: channel).hasPrefix("*3\r\n$9\r\nsubscribe"))
+    }
+
+    @Test func `an UNSUBSCRIBE behind an unfinished command still reaches the leader`() throws {
+        let fixture = try ListenerFixture()
+        defer { fixture.end() }
+        let channel = try fixture.connect(as: "writer")
+        try fixture.send("HELLO 3\r\nSUBSCRIBE news\r\n", to: channel)
+        _ = serve(fixture)
+        try fixture.send("SET key 1\r\nUNSUBSCRIBE news\r\n", to: channel)
+        channel.close(promise: nil)
+        var counts: [Int] = []
+        for case .subscribe(let changes) in serve(fixture).map(\.body) { counts += changes.map(\.clients) }
+        #expect(counts == [0])
+    }
+}
