@@ -86,7 +86,7 @@ final class Pipeline {
         (onProgress, actions, actionBytes, output) = (nil, [], 0, OutputQueue())
         guard let handle = handle.take() else { return }
         if isBlocked || isSubmissionRead { return handle.cancel() }
-        guard handle.isUnsent() else { return }
+        guard handle.isQueued() else { return }
         guard listener.abandonedBytes + size <= ListenerLimits.abandonedBytes else {
             listener.metrics.notApplied.count()
             return handle.cancel()

@@ -45,6 +45,19 @@ import Testing
         }
     }
 
+    @Test func `a write beyond that limit runs if no other is ahead of it`() throws {
+        let fixture = try ListenerFixture(bufferBytes: 256 << 20)
+        defer { fixture.end() }
+        let channel = try fixture.connect(as: "writer")
+        let values = Array(repeating: String(repeating: "v", count: 1 << 20), count: 33)
+        // Unlike the fixture's `send`, this does not run the loop, which would start the batch.
+        channel.pipeline.fireChannelRead(ByteBuffer(string: Self.command(["RPUSH", "list"] + values)))
+        channel.pipeline.fireChannelReadComplete()
+        #expect(fixture.node.take(polls: false).isEmpty)
+        channel.close(promise: nil)
+        #expect(serve(fixture).flatMap(\.calls).map(\.arguments.count) == [35])
+    }
+
     @Test(arguments: ["", "UNSUBSCRIBE\r\n"])
     func `a backlog of their subscriptions rejects new ones of the same quota`(ending: String) throws {
         let fixture = try ListenerFixture(bufferBytes: 256 << 20)

@@ -33,8 +33,8 @@ package final class DatabaseClient {
         package let cancel: () -> Void
         /// Makes a blocking command time out now.
         package var interrupt: () -> Void = {}
-        /// Whether the requests still wait for their first batch, so that `cancel` keeps them from running.
-        package var isUnsent: () -> Bool = { false }
+        /// Whether the requests have never been sent and wait behind others, so that `cancel` keeps them from running.
+        package var isQueued: () -> Bool = { false }
     }
 
     /// In milliseconds. Repeating a read is harmless, so a slow one need not end before the client's own timeout.
@@ -103,7 +103,8 @@ package final class DatabaseClient {
             }
         }
         let submission: Submission = enqueue(requests, from: client, completion)
-        return Handle(cancel: submission.cancel, isUnsent: { !submission.isSent })
+        return Handle(
+            cancel: submission.cancel, isQueued: { [writes] in !submission.isSent && !writes.isNext(submission) })
     }
 
     /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.

@@ -81,6 +81,8 @@ final class Lane {
         if flight == nil { courier.host.schedule(after: 0) }
     }
 
+    func isNext(_ submission: Submission) -> Bool { flight == nil && queue.first === submission }
+
     func noteLostLeader() { attempt.hasLostLeader = true }
 
     func advance(now: UInt64) {
