@@ -34,8 +34,8 @@ final class Announcement {
         isStarted = true
     }
 
-    /// Continues with no client waiting, at the quota's expense. A removal starts now, or the executor would keep counting
-    /// the subscriber.
+    /// Continues with no client waiting, at the quota's expense. A removal starts now, or the executor would keep
+    /// counting the subscriber.
     func detach(with client: DatabaseClient) {
         if case .removal = kind, !isStarted { start(with: client) {} }
         guard isStarted, !isDone else { return }

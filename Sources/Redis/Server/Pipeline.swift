@@ -79,7 +79,8 @@ final class Pipeline {
     func takeNewRejection() -> Bool { exchange(&hasNewRejection, with: false) }
 
     /// Writes that were submitted still run, as they do when a Redis client disconnects without reading. They are
-    /// outside the connections' buffers, so they have their own limit: clients could otherwise reconnect and queue more.
+    /// outside the connections' buffers, so they have their own limit: clients could otherwise reconnect and queue
+    /// more.
     func abandon() {
         let size: Int = actionBytes + Self.sessionBytes
         for case .announcement(let announcement) in actions { announcement.detach(with: listener.client) }
