@@ -87,9 +87,10 @@ final class Pipeline {
         (onProgress, actions, actionBytes, output) = (nil, [], 0, OutputQueue())
         guard let handle = handle.take() else { return }
         if isBlocked || isSubmissionRead { return handle.cancel() }
-        guard handle.isQueued() else { return }
+        let queued: Int = listener.client.queuedRequests(of: handle)
+        guard queued > 0 else { return }
         guard listener.abandonedBytes + size <= ListenerLimits.abandonedBytes else {
-            listener.metrics.notApplied.count()
+            listener.metrics.notApplied.count(queued)
             return handle.cancel()
         }
         abandonedBytes = size

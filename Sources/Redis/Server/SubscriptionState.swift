@@ -27,7 +27,7 @@ struct SubscriptionState {
         var names: ArraySlice<Bytes> = arguments.dropFirst()
         let quota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
         if isAdding {
-            guard quota.abandonedBytes + client.unannouncedBytes <= ListenerLimits.abandonedBytes else {
+            guard quota.abandonedBytes + client.backlogBytes <= ListenerLimits.abandonedBytes else {
                 throw Self.backlogged
             }
             // Lazily, so that a command far beyond the quota ends early.

@@ -1,6 +1,7 @@
 import KVOperations
 import NIOCore
 import NIOEmbedded
+import Synchronization
 import Testing
 
 @testable import KVRedisExecutor
@@ -35,13 +36,15 @@ import Testing
         let fixture = try ListenerFixture(bufferBytes: 256 << 20)
         defer { fixture.end() }
         let value = String(repeating: "v", count: 10 << 20)
-        for _ in 0..<2 {
-            for key in ["sent", "a", "b", "c", "d", "e"] {
+        for round in 1...2 {
+            for key in ["sent", "a", "b", "c", "d"] {
                 try sendAndClose(Self.command(["RPUSH", key, value]), fixture)
             }
+            try sendAndClose("SET e 1\r\n" + Self.command(["RPUSH", "f", value]), fixture)
             try sendAndClose("SET small 1\r\n", fixture)
             let keys = serve(fixture).flatMap(\.calls).map { String(decoding: $0.arguments[1], as: UTF8.self) }
             #expect(keys == ["sent", "a", "b", "c", "small"])
+            #expect(fixture.metrics.notApplied.load(ordering: .relaxed) == 3 * round)
         }
     }
 
@@ -89,6 +92,35 @@ import Testing
         #expect(try fixture.send("SUBSCRIBE news\r\n", to: channel).hasPrefix("-ERR more than 33554432 bytes"))
         let news = PollReply(session: 1, offset: 0, events: [], listeners: [])
         for call in fixture.node.take(polls: true) { call.completion(.response(news.encoded)) }
+        _ = serve(fixture)
+        try fixture.send("SUBSCRIBE news\r\n", to: channel)
+        _ = serve(fixture)
+        #expect(try fixture.send("", to: channel).hasPrefix("*3\r\n$9\r\nsubscribe"))
+    }
+
+    @Test func `subscription changes stay in the backlog while they are retried`() throws {
+        let fixture = try ListenerFixture(bufferBytes: 256 << 20)
+        defer { fixture.end() }
+        func answerPoll() {
+            fixture.run(for: 5)
+            let polls = fixture.node.take(polls: true)
+            #expect(!polls.isEmpty)
+            let news = PollReply(session: 1, offset: 0, events: [], listeners: [])
+            for call in polls { call.completion(.response(news.encoded)) }
+            fixture.run(for: 5)
+        }
+        answerPoll()
+        let padding = String(repeating: "c", count: 1_000)
+        try sendAndClose(Self.command(["SUBSCRIBE"] + (0..<31_000).map { "\($0)\(padding)" }), fixture)
+        let channel = try fixture.connect(as: "reader")
+        for _ in 0..<2 {
+            for _ in 0..<5 {
+                for call in fixture.node.take(polls: false) { call.completion(.refused(.overloaded)) }
+                fixture.run(for: 500)
+            }
+            answerPoll()
+            #expect(try fixture.send("SUBSCRIBE news\r\n", to: channel).hasPrefix("-ERR more than 33554432 bytes"))
+        }
         _ = serve(fixture)
         try fixture.send("SUBSCRIBE news\r\n", to: channel)
         _ = serve(fixture)

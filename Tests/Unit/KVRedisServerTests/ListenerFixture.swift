@@ -59,6 +59,7 @@ final class ListenerFixture {
     }
 
     let node = Gateway()
+    let metrics: ListenerMetrics
     private let loop = EmbeddedEventLoop()
     private let folder = SecurityFolder(path: NSTemporaryDirectory() + "kv-listener-\(UUID())")
     private var listeners: [Listener] = []
@@ -66,6 +67,7 @@ final class ListenerFixture {
     private var tokens: [String: String] = [:]
 
     init(maximumConnections: Int = 100, bufferBytes: Int = 1 << 20) throws {
+        metrics = ListenerMetrics(maximumConnections: maximumConnections)
         try folder.create()
         var file = TokenFile()
         for (name, rights) in [("reader", Grant.Rights.read), ("other", .read), ("writer", .write)] {
@@ -74,9 +76,7 @@ final class ListenerFixture {
             file.set(.init(token, name: name, rights: rights, prefix: nil))
         }
         try file.write(to: folder.tokens)
-        let (access, metrics) = (
-            try AccessControl(path: folder.tokens), ListenerMetrics(maximumConnections: maximumConnections)
-        )
+        let access = try AccessControl(path: folder.tokens)
         for port in [1, 2] {
             let settings = ListenerSettings(
                 host: "host", port: port, address: "host:\(port)", database: "jobs", timeoutMilliseconds: 1_500,

@@ -33,8 +33,7 @@ package final class DatabaseClient {
         package let cancel: () -> Void
         /// Makes a blocking command time out now.
         package var interrupt: () -> Void = {}
-        /// Whether the requests have never been sent and wait behind others, so that `cancel` keeps them from running.
-        package var isQueued: () -> Bool = { false }
+        fileprivate var submission: Submission?
     }
 
     /// In milliseconds. Repeating a read is harmless, so a slow one need not end before the client's own timeout.
@@ -63,8 +62,9 @@ package final class DatabaseClient {
     private var nextPoll: UInt64? = 0
     /// Topics to report after the next successful poll.
     private var unannounced: Set<Topic> = []
-    /// The size of those topics.
-    package private(set) var unannouncedBytes: Int = 0
+    /// The size of those topics, and of the ones that are being reported again.
+    private var unannouncedBytes: Int = 0
+    private var retriedBytes: Int = 0
     private var isStopped = false
 
     /// - Parameter host: must outlive the client.
@@ -77,6 +77,8 @@ package final class DatabaseClient {
         }
     }
 
+    /// The size of the subscription changes whose report has failed, and has not succeeded since.
+    package var backlogBytes: Int { unannouncedBytes + retriedBytes }
     package var blockedCount: Int { blocked.count }
     package var batches: UInt64 { reads.batches + writes.batches }
     package var resends: UInt64 { writes.resends }
@@ -103,8 +105,14 @@ package final class DatabaseClient {
             }
         }
         let submission: Submission = enqueue(requests, from: client, completion)
-        return Handle(
-            cancel: submission.cancel, isQueued: { [writes] in !submission.isSent && !writes.isNext(submission) })
+        return Handle(cancel: submission.cancel, submission: submission)
+    }
+
+    /// The number of a handle's writes that have never been sent and wait behind others. Cancelling keeps those from
+    /// running.
+    package func queuedRequests(of handle: Handle) -> Int {
+        guard let submission = handle.submission, !submission.isSent, !writes.isNext(submission) else { return 0 }
+        return submission.requests.count
     }
 
     /// Reports the subscribers of these topics to the executor, and keeps trying until that succeeds.
@@ -191,10 +199,12 @@ package final class DatabaseClient {
             session = news.session
             receivedEvents = earlierSessions.last { $0.id == news.session }?.receivedEvents ?? 0
             blocked.begin(session: session)
-            unannounced = Set(subscriptions.topics)
+            // A new session has no subscribers to remove, and the quotas limit the current ones.
+            (unannounced, unannouncedBytes) = (Set(subscriptions.topics), 0)
         }
-        unannouncedBytes = 0
-        announce(Array(exchange(&unannounced, with: [])))
+        let bytes: Int = exchange(&unannouncedBytes, with: 0)
+        retriedBytes += bytes
+        announce(Array(exchange(&unannounced, with: []))) { [self] in retriedBytes -= bytes }
         let known = Int(clamping: receivedEvents - min(receivedEvents, news.offset))
         receivedEvents = max(receivedEvents, news.offset + UInt64(news.events.count))
         for event in news.events.dropFirst(known) {
