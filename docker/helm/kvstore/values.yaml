@@ -25,7 +25,7 @@ cluster:
 limits: {}
 log: {}
 
-# Redis listeners, such as [{database: redis, port: 6379}].
+# Redis listeners, such as [{database: redis, port: 6379}]. Ports 8000, 8001 and 9001 are in use.
 redis: []
 
 security:
@@ -40,7 +40,7 @@ storage:
   # Defaults to the cluster's default storage class.
   className: ""
 
-# A node's memory budget is half of its limit. See docs/deployment.md#memory.
+# A node's memory budget is half of its limit. See docs/deployment.md#memory. If you lower a limit, lower its request too.
 resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {memory: 2Gi}
