@@ -34,6 +34,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private(set) var inputAt: UInt64 = 0
     /// Set after a failure and during a shutdown, which must both apply to whole pipelines.
     private var pipelineEnd: PipelineEnd?
+    /// A (P)SUBSCRIBE that waits for the subscription backlog to shrink. Parsing pauses behind it.
+    private var heldCommand: (arguments: [Bytes], bytes: Int, deadline: UInt64)?
 
     init(_ listener: Listener) { self.listener = listener }
 
@@ -115,6 +117,10 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             listener.drop(self, "its token was revoked")
         } else if !session.hasAuthenticated, now >= session.createdAt + ListenerLimits.authenticationTimeout {
             close()
+        } else if let held = heldCommand, now >= held.deadline || !session.mustWait(held.arguments) {
+            heldCommand = nil
+            pipeline?.add(session.handle(held.arguments))
+            advance()
         }
     }
 
@@ -133,7 +139,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             session.end()
             listener.remove(session.id)
         }
-        (context, parser, backlog) = (nil, RequestParser(), OutputQueue())
+        (context, parser, backlog, heldCommand) = (nil, RequestParser(), OutputQueue(), nil)
         listener.noteBuffers(grewBy: -exchange(&bufferBytes, with: 0))
     }
 
@@ -149,7 +155,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         repeat {
             hadOutputRoom = hasOutputRoom
             parse(into: pipeline, session)
-            pipeline.advance(maySubmit: hadOutputRoom, isInputDrained: parser.isBetweenCommands && pipelineEnd == nil)
+            pipeline.advance(maySubmit: hadOutputRoom, isInputDrained: isBetweenCommands && pipelineEnd == nil)
             let isHolding = !isEnding && !hasInputEnded && pipelineEnd?.holds(replyBytes: pipeline.outputBytes) == true
             write(isHolding ? OutputQueue() : pipeline.takeOutput())
         } while context != nil && (mayParse(pipeline) || !hadOutputRoom && hasOutputRoom)
@@ -160,7 +166,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             isReadWanted = false
             context.read()
         }
-        let total = parser.bufferedBytes + session.bufferBytes + pipeline.bufferBytes + unsentBytes
+        let input: Int = parser.bufferedBytes + (heldCommand?.bytes ?? 0)
+        let total = input + session.bufferBytes + pipeline.bufferBytes + unsentBytes
         let growth = total - exchange(&bufferBytes, with: total)
         if growth != 0 { listener.noteBuffers(grewBy: growth) }
     }
@@ -173,7 +180,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
 
     private func scheduleTick() {
         context?.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(PipelineEnd.tickMilliseconds)) { [self] in
-            let verdict = pipelineEnd?.tick(isBetweenCommands: parser.isBetweenCommands)
+            let verdict = pipelineEnd?.tick(isBetweenCommands: isBetweenCommands)
             if verdict == .pending {
                 scheduleTick()
             } else {
@@ -185,11 +192,12 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         }
     }
 
+    private var isBetweenCommands: Bool { parser.isBetweenCommands && heldCommand == nil }
     private var mayRead: Bool { isStarved || parser.unparsedBytes < ListenerLimits.readAheadBytes }
     private var hasOutputRoom: Bool { unsentBytes < ListenerLimits.outputBytes }
 
     private func mayParse(_ pipeline: Pipeline) -> Bool {
-        !isStarved && !isEnding && hasOutputRoom && pipeline.hasRoom
+        !isStarved && !isEnding && hasOutputRoom && pipeline.hasRoom && heldCommand == nil
     }
 
     private func parse(into pipeline: Pipeline, _ session: Session) {
@@ -202,6 +210,11 @@ final class Connection: ChannelDuplexHandler, Subscriber {
                     break
                 }
                 count += 1
+                if session.mustWait(arguments) {
+                    let bytes: Int = arguments.reduce(0) { $0 + $1.count + 32 }
+                    heldCommand = (arguments, bytes, listener.now + ListenerLimits.subscriptionWait)
+                    break
+                }
                 pipeline.add(session.handle(arguments))
                 isEnding = session.hasQuit
             } catch {

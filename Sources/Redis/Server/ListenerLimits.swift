@@ -23,8 +23,10 @@ package enum ListenerLimits {
     package static let authenticationTimeout: UInt64 = 30_000
 
     /// What closed connections may leave behind for the leader. It applies to the writes of a listener, beyond which
-    /// they are discarded, and to the subscriptions of a quota, beyond which new ones are rejected.
+    /// they are discarded, and to the subscriptions of a quota, beyond which new ones wait.
     static let abandonedBytes: Int = 32 << 20
+    /// How many milliseconds such a subscription waits before it is rejected.
+    static let subscriptionWait: UInt64 = 30_000
 
     /// How far a connection reads and parses ahead of the commands that are running.
     static let readAheadBytes = 1 << 20

@@ -48,6 +48,15 @@ final class Session {
         credentials.end()
     }
 
+    /// Whether this is a (P)SUBSCRIBE that the subscription backlog would reject now. Clients do not retry that error.
+    func mustWait(_ arguments: [Bytes]) -> Bool {
+        // The length spares most commands the comparison.
+        guard 9...10 ~= arguments[0].count, ["subscribe", "psubscribe"].contains(arguments[0].keyword) else {
+            return false
+        }
+        return isAuthenticated && topics.isBacklogged(readOnlyToken: readOnlyToken)
+    }
+
     func handle(_ arguments: [Bytes]) -> Action {
         let isSkipped = replyMode == .skip
         if isSkipped { replyMode = .on }

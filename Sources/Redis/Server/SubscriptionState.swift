@@ -19,6 +19,12 @@ struct SubscriptionState {
 
     var count: Int { topics.count }
 
+    /// Whether so many changes wait for the leader that no topics may be added.
+    func isBacklogged(readOnlyToken: String?) -> Bool {
+        let quota: SubscriptionQuota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
+        return quota.abandonedBytes + client.backlogBytes > ListenerLimits.abandonedBytes
+    }
+
     /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE.
     mutating func change(_ arguments: [Bytes], version: ProtocolVersion, readOnlyToken: String?) throws -> Announcement
     {
@@ -27,9 +33,7 @@ struct SubscriptionState {
         var names: ArraySlice<Bytes> = arguments.dropFirst()
         let quota = client.subscriptions.quota(ofReadOnly: readOnlyToken)
         if isAdding {
-            guard quota.abandonedBytes + client.backlogBytes <= ListenerLimits.abandonedBytes else {
-                throw Self.backlogged
-            }
+            guard !isBacklogged(readOnlyToken: readOnlyToken) else { throw Self.backlogged }
             // Lazily, so that a command far beyond the quota ends early.
             try quota.check(names.lazy.map { Topic($0, isPattern: isPattern) }.filter { [topics] in topics[$0] == nil })
         }

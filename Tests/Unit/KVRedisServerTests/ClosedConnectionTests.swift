@@ -26,6 +26,13 @@ import Testing
         }
     }
 
+    /// Also lets waiting subscriptions continue.
+    private func drain(_ fixture: ListenerFixture) {
+        _ = serve(fixture)
+        fixture.run(for: 500)
+        _ = serve(fixture)
+    }
+
     private func sendAndClose(_ text: String, as token: String = "writer", _ fixture: ListenerFixture) throws {
         let channel = try fixture.connect(as: token)
         try fixture.send(text, to: channel)
@@ -62,21 +69,36 @@ import Testing
     }
 
     @Test(arguments: ["", "UNSUBSCRIBE\r\n"])
-    func `a backlog of their subscriptions rejects new ones of the same quota`(ending: String) throws {
+    func `a backlog of their subscriptions delays new ones of the same quota`(ending: String) throws {
         let fixture = try ListenerFixture(bufferBytes: 256 << 20)
         defer { fixture.end() }
         let padding = String(repeating: "c", count: 1_000)
         let pipeline = Self.command(["SUBSCRIBE"] + (0..<900).map { "\($0)\(padding)" }) + ending
         for _ in 0..<20 { try sendAndClose(pipeline, as: "reader", fixture) }
         let (reader, writer) = (try fixture.connect(as: "reader"), try fixture.connect(as: "writer"))
-        #expect(try fixture.send("SUBSCRIBE news\r\n", to: reader).hasPrefix("-ERR more than 33554432 bytes"))
+        #expect(try fixture.send("PING\r\nsubscribe news\r\nPING\r\n", to: reader) == "+PONG\r\n")
         #expect(try fixture.send("SUBSCRIBE news\r\n", to: writer) == "")
         _ = serve(fixture)
-        try fixture.send("SUBSCRIBE news\r\n", to: reader)
+        let confirmation = "*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n"
+        #expect(try fixture.send("", to: writer) == confirmation)
+        #expect(try fixture.send("", to: reader) == "")
+        drain(fixture)
+        #expect(try fixture.send("", to: reader) == confirmation + "*2\r\n$4\r\npong\r\n$0\r\n\r\n")
+    }
+
+    @Test func `a waiting subscription counts as a buffer, and ends with its connection`() throws {
+        let fixture = try ListenerFixture(bufferBytes: 256 << 20)
+        defer { fixture.end() }
+        let padding = String(repeating: "c", count: 1_000)
+        try sendAndClose(Self.command(["SUBSCRIBE"] + (0..<31_000).map { "\($0)\(padding)" }), fixture)
+        let channel = try fixture.connect(as: "writer")
+        try fixture.send(Self.command(["PSUBSCRIBE"] + (0..<1_000).map { "\($0)\(padding.prefix(200))" }), to: channel)
+        #expect(fixture.metrics.bufferBytes.load(ordering: .relaxed) > 200_000)
+        channel.close(promise: nil)
+        #expect(fixture.metrics.bufferBytes.load(ordering: .relaxed) == 0)
         _ = serve(fixture)
-        for channel in [reader, writer] {
-            #expect(try fixture.send("", to: channel) == "*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n")
-        }
+        fixture.run(for: 500)
+        #expect(serve(fixture).isEmpty)
     }
 
     @Test func `subscription changes do not pile up while the leader is unavailable`() throws {
@@ -89,7 +111,11 @@ import Testing
             fixture.run(for: 500)
         }
         let channel = try fixture.connect(as: "reader")
-        #expect(try fixture.send("SUBSCRIBE news\r\n", to: channel).hasPrefix("-ERR more than 33554432 bytes"))
+        try fixture.send("SUBSCRIBE news\r\n", to: channel)
+        fixture.run(for: 29_000)
+        #expect(try fixture.send("", to: channel) == "")
+        fixture.run(for: 1_500)
+        #expect(try fixture.send("", to: channel).hasPrefix("-ERR more than 33554432 bytes"))
         let news = PollReply(session: 1, offset: 0, events: [], listeners: [])
         for call in fixture.node.take(polls: true) { call.completion(.response(news.encoded)) }
         _ = serve(fixture)
@@ -119,7 +145,9 @@ import Testing
                 fixture.run(for: 500)
             }
             answerPoll()
-            #expect(try fixture.send("SUBSCRIBE news\r\n", to: channel).hasPrefix("-ERR more than 33554432 bytes"))
+            try fixture.send("SUBSCRIBE news\r\n", to: channel)
+            fixture.run(for: 30_500)
+            #expect(try fixture.send("", to: channel).hasPrefix("-ERR more than 33554432 bytes"))
         }
         _ = serve(fixture)
         try fixture.send("SUBSCRIBE news\r\n", to: channel)
