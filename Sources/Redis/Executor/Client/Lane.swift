@@ -203,6 +203,10 @@ final class Lane {
         case .unknown:
             if attempt.hasLostLeader { suspect(current.submissions) }
             retryUnknown(current)
+        case .refused(.full) where current.mayBeApplied:
+            // The leader runs each resend before it rejects it. That looks like progress, but must not extend the wait.
+            let isOverdue: Bool = current.submissions.allSatisfy { courier.host.now >= $0.finalDeadline }
+            if isOverdue { abandon(current) } else { retryUnknown(current) }
         case .refused where current.mayBeApplied, .unsupported where current.mayBeApplied:
             retryUnknown(current)
         case .refused(.full) where current.mode == .writes || current.mode == .fencing:
@@ -231,12 +235,13 @@ final class Lane {
         }
     }
 
+    private func abandon(_ current: Flight) {
+        hasAbandonedBatch = isForWrites
+        for submission in current.submissions { submission.finish(.failed(isForWrites ? .uncertain : .unavailable)) }
+    }
+
     private func retryUnknown(_ current: Flight) {
-        guard current.mode != .deletes else {
-            hasAbandonedBatch = true
-            for submission in current.submissions { submission.finish(.failed(.uncertain)) }
-            return
-        }
+        guard current.mode != .deletes else { return abandon(current) }
         var next = current
         (next.isOutstanding, next.mayBeApplied) = (false, true)
         if isForWrites { next.mode = .repeated }

@@ -1,0 +1,35 @@
+import KVOperations
+import Testing
+
+@testable import KVRedisExecutor
+@testable import KVRedisServer
+
+@Suite struct ResendTests {
+    /// A leader on a full disk runs each resent batch before it rejects it, and meanwhile reports that it is working.
+    private func rejectResends(_ fixture: ListenerFixture, milliseconds: Int) throws {
+        for _ in 0..<milliseconds / 20 {
+            fixture.run(for: 20)
+            for call in fixture.node.take(polls: false) {
+                if case .probe = try ListenerMessage(decoding: call.message).body {
+                    call.completion(.response([Activity.working.rawValue]))
+                } else {
+                    call.completion(.refused(.full))
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a full disk ends a resent write at its timeout, unless space returns`(returns: Bool) throws {
+        let fixture = try ListenerFixture()
+        defer { fixture.end() }
+        let channel = try fixture.connect(as: "writer")
+        try fixture.send("SET key 1\r\n", to: channel)
+        try #require(fixture.node.take(polls: false).first).completion(.unknown)
+        try rejectResends(fixture, milliseconds: returns ? 1_000 : 2_000)
+        fixture.run(for: 20)
+        for call in fixture.node.take(polls: false) { call.answer("+OK\r\n") }
+        fixture.run(for: 100)
+        #expect(try fixture.send("", to: channel).hasPrefix(returns ? "+OK" : "-UNCERTAIN"))
+    }
+}
