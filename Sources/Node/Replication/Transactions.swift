@@ -31,7 +31,8 @@ struct Transactions: Sendable {
     /// The limits of a register: beyond them transactions wait. They are below `MachineSettings.maximumWaiting`, so
     /// that other operations still have room. A single transaction is always let in.
     static let maximumKeys = 5_000
-    static let maximumBytes = 16 << 20
+    /// Each register repeats the unfinished transactions, and a full disk has little space for that.
+    static let maximumBytes = 4 << 20
 
     var legacy = Legacy.unread([:])
     /// While the legacy is undecided: the keys that a read quorum has yet to report, and the records of the others.

@@ -26,6 +26,7 @@ final class Journal {
     /// Ascending; the last one takes the frames.
     private var segments: [JournalSegment]
     private var spares: [JournalSpare]
+    private var reserve: JournalReserve
     /// Every entry up to here is on the disk.
     private(set) var durable: UInt64
     private(set) var syncs: UInt64 = 0
@@ -33,7 +34,7 @@ final class Journal {
     private(set) var syncNanoseconds: UInt64 = 0
     private let clock: NodeClock
     private var hasFreedRest = false
-    private var hasTriedSpare: Bool = false
+    private var hasSpareFailed: Bool = false
 
     /// Takes the result of `JournalRecovery` and starts a new segment after it, so that the rest of a torn write can
     /// never be mistaken for a frame.
@@ -48,6 +49,7 @@ final class Journal {
         self.segmentBytes = max(segmentBytes, SegmentHeader.length * 2)
         segments = recovered.segments
         spares = recovered.spares
+        reserve = try JournalReserve(files, segmentBytes: self.segmentBytes)
         durable = recovered.lastPosition
         var isStarted = false
         while !isStarted {
@@ -71,7 +73,11 @@ final class Journal {
     var segmentCount: Int { segments.count }
     var bytes: UInt64 { segments.reduce(0) { $0 + UInt64($1.file.length) } }
 
-    var spareBytes: UInt64 { UInt64(spares.count * segmentBytes) }
+    /// What `removeSpares` would return to the disk.
+    var spareBytes: UInt64 { UInt64(spares.count * segmentBytes + reserve.bytes) }
+    var reserveBytes: Int { reserve.bytes }
+    /// Whether `addSpares` has anything to do.
+    var lacksSpares: Bool { !hasSpareFailed && (segments.count + spares.count < 2 || !reserve.isComplete) }
 
     /// The longest frame that needs no new space from the disk.
     var allocatedRoom: Int { spares.contains(where: \.isAllocated) ? segmentBytes - SegmentHeader.length : room }
@@ -146,33 +152,34 @@ final class Journal {
         segments.removeFirst(count)
     }
 
-    /// Allocates a second file if there is only one. A segment can be released only after the next has begun, so a
-    /// journal with one file depends on the ballast once the disk is full.
-    func addSpare() throws(StorageError) {
-        guard segments.count + spares.count < 2, !hasTriedSpare else { return }
-        // Under a quota, each failed attempt could briefly take the space that other writes need.
-        hasTriedSpare = true
+    /// Allocates a second file if there is only one, or else the reserve. A segment can be released only after the next
+    /// has begun, so a journal with one file cannot continue for long once the disk is full.
+    func addSpares() throws(StorageError) {
+        guard lacksSpares else { return }
         // No segment has this number.
         let name: String = Journal.spareName(0)
         do {
+            guard segments.count + spares.count < 2 else { return try reserve.fill() }
             try files.create(name, length: segmentBytes).close()
             spares.append(JournalSpare(name: name, isAllocated: true))
         } catch  where error.code == .readOnly || error.code == .full {
-            // The next segment is then allocated when it is needed, which reports a full disk.
+            // Under a quota, each further attempt could briefly take the space that other writes need. The next segment
+            // is allocated when it is needed, which reports a full disk.
+            hasSpareFailed = true
         }
     }
 
-    /// Returns the space of the files that were kept for reuse to the disk.
+    /// Returns the space of the files that were kept for reuse, and of the reserve, to the disk.
     func removeSpares() throws(StorageError) {
-        hasTriedSpare = false
-        while let spare = spares.last {
-            do {
+        hasSpareFailed = false
+        do {
+            while let spare = spares.last {
                 try files.remove(spare.name)
-            } catch  where error.code == .readOnly || error.code == .full {
-                // The caller asks again for as long as the disk is low.
-                return
+                spares.removeLast()
             }
-            spares.removeLast()
+            while try reserve.give() {}
+        } catch  where error.code == .readOnly || error.code == .full {
+            // The caller asks again for as long as the disk is low.
         }
     }
 
@@ -228,16 +235,18 @@ final class Journal {
     }
 
     /// Creates a short file where the disk has no room for a whole one: it is enough until the backend has the entries
-    /// of the other segments.
+    /// of the other segments. If that does not fit either, it uses the reserve.
     private func makeFile(
         _ name: String, length: Int, atLeast least: Int
     ) throws(StorageError) -> any StorageFile {
-        do throws(StorageError) {
-            return try files.create(name, length: length)
-        } catch {
-            let short = max(Journal.shortSegment, least)
-            guard error.code == .full, short < length else { throw error }
-            return try files.create(name, length: short)
+        let short: Int = max(Journal.shortSegment, least)
+        var length: Int = length
+        while true {
+            do throws(StorageError) {
+                return try files.create(name, length: length)
+            } catch  where error.code == .full {
+                if short < length { length = short } else if try !reserve.give() { throw error }
+            }
         }
     }
 

@@ -15,11 +15,19 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
 
     struct Figures {
         var durable: UInt64
-        var syncs: UInt64 = 0
+        var syncs: UInt64
         var segments: Int
         var bytes: UInt64
         var allocatedRoom: Int
         var spareBytes: UInt64
+        var reserveBytes: Int
+        var lacksSpares: Bool
+
+        init(_ journal: Journal) {
+            (durable, syncs, segments, bytes) = (journal.durable, journal.syncs, journal.segmentCount, journal.bytes)
+            (allocatedRoom, spareBytes) = (journal.allocatedRoom, journal.spareBytes)
+            (reserveBytes, lacksSpares) = (journal.reserveBytes, journal.lacksSpares)
+        }
     }
 
     enum SpareChange { case add, remove }
@@ -69,10 +77,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         self.notify = notify
         self.retryMilliseconds = retryMilliseconds
         self.ballast = ballast
-        let figures = Figures(
-            durable: journal.durable, segments: journal.segmentCount, bytes: journal.bytes,
-            allocatedRoom: journal.allocatedRoom, spareBytes: journal.spareBytes)
-        monitor = Monitor(State(figures: figures))
+        monitor = Monitor(State(figures: Figures(journal)))
         if driver == .threads { thread = try WorkerThread("kv-journal") { [self] in run() } }
     }
 
@@ -210,9 +215,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             }
             state.syncTimes.record(journal.syncNanoseconds)
             state.pacing.synced(entries: durable - state.figures.durable)
-            state.figures = Figures(
-                durable: durable, syncs: journal.syncs, segments: journal.segmentCount, bytes: journal.bytes,
-                allocatedRoom: journal.allocatedRoom, spareBytes: journal.spareBytes)
+            state.figures = Figures(journal)
             return state.error.take() != nil
         }
         if wasFull { notify(.spaceReturned) }
@@ -223,16 +226,11 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         do {
             try journal.release(upTo: position)
             switch monitor.look({ $0.spareChange.take() }) {
-            case .add: try journal.addSpare()
+            case .add: try journal.addSpares()
             case .remove: try journal.removeSpares()
             case nil: break
             }
-            monitor.update {
-                $0.figures.segments = journal.segmentCount
-                $0.figures.bytes = journal.bytes
-                $0.figures.allocatedRoom = journal.allocatedRoom
-                $0.figures.spareBytes = journal.spareBytes
-            }
+            monitor.update { $0.figures = Figures(journal) }
             return .worked
         } catch {
             return poison(error)

@@ -47,10 +47,14 @@ extension NodeStorage {
         guard let (free, size) = folder.ballast.space else { return 0 }
         // A disk that has used ballast and reports much free space is limited by a quota or by inodes.
         let usable = folder.ballast.isShort ? min(free, size / 8) : free
-        let unallocated = usable - size / 4 + (size - folder.ballast.usedBytes)
+        let files: JournalThread.Figures = journal.figures
+        let unallocated = usable - size / 4 + (size - folder.ballast.usedBytes) + files.reserveBytes
         // A frame goes either into an existing segment or into a new one.
-        return max(unallocated, journal.figures.allocatedRoom + min(unallocated, 0))
+        return max(unallocated, files.allocatedRoom + min(unallocated, 0))
     }
+
+    /// Updates the figure that `hasSpace` uses, which is otherwise a second or two old. Makes one system call.
+    package func measureFreeSpace() { folder.ballast.measureFreeSpace() }
 
     /// Makes the disk count as full for a few seconds, because a peer's write failed `hasSpace`.
     package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
@@ -102,8 +106,9 @@ extension NodeStorage {
         let reserve = UInt64(max(0, settings.reserveBytes))
         guard backend.capabilities.durable else { return }
         let files: JournalThread.Figures = journal.figures
-        if files.segments == 1, files.spareBytes == 0,
-            figures.bytesFree >= reserve + reserve / 4 + 2 * UInt64(clamping: settings.segmentBytes)
+        let wanted: Int = files.segments == 1 && files.spareBytes == files.reserveBytes ? 1 : JournalReserve.segments
+        if files.lacksSpares,
+            figures.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * wanted * settings.segmentBytes)
         {
             journal.changeSpares(.add)
         }

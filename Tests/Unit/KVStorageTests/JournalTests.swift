@@ -85,8 +85,7 @@ import Testing
     @Test func `with a spare, the journal needs no new file however much is written`() throws {
         let files = SimulatedDisk.withJournal()
         let journal = try Self.open(files)
-        try journal.addSpare()
-        try journal.addSpare()
+        try journal.addSpares()
         #expect(try files.journal.names().count == 2)
         #expect(journal.allocatedRoom == Self.segmentBytes - SegmentHeader.length)
         files.state.withLock { $0.filesLeft = 0 }

@@ -8,6 +8,8 @@ final class DiskState {
     /// A full node repeats its notice at this interval in milliseconds, because a busy link may drop one.
     private static let noticeInterval: UInt64 = 250
     private static let noticeLifetime: UInt64 = 1_000
+    /// The ballast covers smaller writes if the disk has filled up since it was last measured.
+    private static let largeWriteBytes: Int = 2 << 20
 
     private let context: CoreContext
     private let storage: NodeStorage
@@ -78,6 +80,7 @@ final class DiskState {
         } else {
             allowance.renew()
         }
+        measureSpace(for: operation.storedBytes)
         // The margin keeps a leader from proposing a write that followers with the same free space would drop.
         return storage.isAheadOfFreeSpace || storage.hasSpace(for: operation.storedBytes * 5 / 4) || areNotes
             ? nil : .full
@@ -97,6 +100,7 @@ final class DiskState {
         guard let bytes = message.storedBytes else { return false }
         if storage.isFarOverLimit || storage.isDamaged { return true }
         guard bytes > 0 else { return false }
+        measureSpace(for: bytes)
         if storage.takesDeletesOnly || storage.isFarAheadOfFreeSpace { return true }
         if storage.hasSpace(for: bytes) { return false }
         // No flush will help, so the leader and the operator must know.
@@ -125,6 +129,12 @@ final class DiskState {
         let withSpace = membership.everyone.filter { peers.connected.contains($0) && fullPeers[$0] == nil }
         guard !membership.isWriteQuorum(withSpace, policy: policy) else { return false }
         return quorumAllowance.take(max(bytes, message.bytes), from: storage, now: context.now)
+    }
+
+    private func measureSpace(for bytes: Int) {
+        // The event loop must not wait for a disk that is slow to respond.
+        guard bytes > Self.largeWriteBytes, syncMilliseconds < 100, !context.prefetcher.isSlow else { return }
+        storage.measureFreeSpace()
     }
 
     private func forgetOldNotices() { fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime } }
