@@ -58,7 +58,9 @@ extension Leadership {
     mutating func decideIfFound(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard case .undecided(let register) = transactions.legacy, closing == nil else { return }
         for key in transactions.missing.filter({ queries[$0] == nil }).sorted() { query(key, of: &replica, in: &turn) }
-        guard transactions.missing.isEmpty else { return }
+        guard transactions.missing.isEmpty,
+            !replica.mustPostpone(bytes: 2 * register.entries.reduce(0) { $0 + $1.valueBytes }, store: turn.store)
+        else { return }
         let keys = Set(register.entries.flatMap { $0.expected.map(\.key) })
         let found = transactions.found
         transactions.found = [:]

@@ -124,11 +124,13 @@ extension Leadership {
         settles(key, best.version, recent: &replica.recent, store: turn.store)
         // This node may hold a newer record that was not among the answers and is not chosen: it must not be shown.
         let isOutdone = turn.store.version(of: key).value.map { $0 > best.version } ?? false
-        if replica.electorate.isWriteQuorum(holders), !isOutdone {
+        let isChosen: Bool = replica.electorate.isWriteQuorum(holders) && !isOutdone
+        if !isChosen || holders & mine == 0, replica.mustPostpone(bytes: best.value?.count ?? 0, store: turn.store) {
+            return postpone(key, of: &replica, now: turn.now)
+        }
+        if isChosen {
             guard replica.storeIfNewer(key, best, store: &turn.store) else {
-                // This node can't store the record at the moment: the members are asked again after a while.
-                queries[key] = KeyQuery(round: replica.newQueryRound(), sentAt: turn.now)
-                return
+                return postpone(key, of: &replica, now: turn.now)
             }
             markMayLack(key, of: replica.electorate.everyone & ~holders)
             becameKnown(key, of: &replica, in: &turn)
@@ -137,6 +139,11 @@ extension Leadership {
         } else if closing == nil {
             propose(key, value: best.value, expiresAt: best.expiresAt, of: &replica, in: &turn)
         }
+    }
+
+    /// This node can't store the key's record at the moment: the members are asked again after a while.
+    private mutating func postpone(_ key: Key, of replica: inout Replica, now: UInt64) {
+        queries[key] = KeyQuery(round: replica.newQueryRound(), sentAt: now)
     }
 
     // MARK: - Copying

@@ -80,6 +80,9 @@ extension Leadership {
             if let refusal = closing != nil ? .electing : replica.quorumRefusal(isWrite: true) {
                 return finish(waiting, .refused(refusal), in: &turn)
             }
+            guard !replica.lacksSpace(for: key, value: value) else {
+                return finish(waiting, .refused(.full), in: &turn)
+            }
             propose(
                 key, value: value, expiresAt: expiresAt, operation: waiting.id, number: number, of: &replica, in: &turn)
         case .answer(let outcome):

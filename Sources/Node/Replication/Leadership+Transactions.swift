@@ -103,6 +103,9 @@ extension Leadership {
         if let refusal = closing != nil ? .electing : replica.quorumRefusal(isWrite: true) {
             return finish(waiting, .refused(refusal), in: &turn)
         }
+        guard !writes.contains(where: { replica.lacksSpace(for: $0.key, value: $0.record.value) }) else {
+            return finish(waiting, .refused(.full), in: &turn)
+        }
         let expected = transaction.keys.map { key in
             // A tombstone may be forgotten at any time, so it is expected as nothing: unless it is that of a
             // transaction that is not chosen, on which this one builds.
@@ -251,6 +254,12 @@ extension Leadership {
     private static let restMilliseconds: UInt64 = 1_000
 
     // MARK: - Letting go
+
+    /// Whether an empty register should precede a handover. The successor would carry out the finished transactions
+    /// again, for which a full disk has no space and a slow link no time.
+    var leavesLargeRegister: Bool {
+        transactions.isSettled && transactions.open.isEmpty && transactions.register?.isLong == true
+    }
 
     /// Answers the clients of transactions that are not chosen: nobody else has heard of those that no register lists.
     func endTransactions(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {

@@ -86,7 +86,11 @@ extension Leadership {
                 && replica.state.membership.members.contains(electorate.nodes[index])
         }
         // A member that lacks something can lead too, and learns it from the others while clients wait a little longer.
-        let successor = successors.first { isInSync($0) } ?? (isLeaving || isCorrupt ? successors.first : nil)
+        // A full one would have to store the writes in flight again, and could serve no more than this node.
+        let inSync: [Int] = successors.filter(isInSync)
+        let successor: Int? =
+            inSync.first { !replica.fullNodes.contains(electorate.nodes[$0]) }
+            ?? (isLeaving || isCorrupt ? inSync.first ?? successors.first : nil)
         guard let successor else { return }
         if !isLeaving { replica.keepsLeadUntil = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
         // A stopping node waits until its proposals in flight are chosen, so that no client gets an unknown outcome.

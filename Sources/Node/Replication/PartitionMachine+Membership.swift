@@ -97,6 +97,8 @@ extension PartitionMachine {
         case .handOver where !leadership.isDrained:
             // The successor must not lead so early that proposals in flight get an unknown outcome.
             self.leadership?.closing = nil
+        case .handOver where turn.now < closing.deadline && leadership.leavesLargeRegister:
+            self.leadership?.writeRegister(of: &replica, in: &turn)
         case .handOver(let successor):
             replica.send(.handOver, to: successor, in: &turn)
             stepDown(in: &turn)

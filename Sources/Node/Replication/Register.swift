@@ -5,6 +5,10 @@ extension Register {
     var isLong: Bool { entries.reduce(0) { $0 + $1.bytes } >= 8 << 10 }
 }
 
+extension Register.Entry {
+    var valueBytes: Int { writes.reduce(0) { $0 + ($1.record.value?.count ?? 0) } }
+}
+
 extension Key {
     /// Stands for the register among the proposals of a leader. No client can name it, because keys are not empty.
     static let register = Key(unchecked: [])

@@ -28,6 +28,7 @@ struct Replica: Sendable {
     var isCalm = false
     /// Whether the disk is full, so that records may wait long to be stored.
     var diskIsFull = false
+    var fullNodes: [NodeID] = []
     /// The nodes that were told to stop.
     var leavers: [NodeID] = []
     /// Until then this node keeps a lead that it would rather hand over.
@@ -85,6 +86,22 @@ struct Replica: Sendable {
             return .noQuorum(reachable: electorate.count(reachable), required: electorate.readQuorum)
         }
         return nil
+    }
+
+    /// Whether a write must be rejected for lack of space. The disks may have filled up since it was admitted.
+    func lacksSpace(for key: Key, value: [UInt8]?) -> Bool {
+        guard !fullNodes.isEmpty, let value, !ReclaimNote.matches(key, value) else { return false }
+        return fullNodes.contains(me) || !hasQuorumWithSpace
+    }
+
+    /// Whether a new leader must postpone storing an earlier leader's writes, which would block the journal of all
+    /// partitions. If other members could lead, it continues, because it can hand over only after it has synced.
+    func mustPostpone(bytes: @autoclosure () -> Int, store: some ReplicaStore) -> Bool {
+        fullNodes.contains(me) && !hasQuorumWithSpace && !store.canStoreOnFullDisk(bytes: bytes())
+    }
+
+    private var hasQuorumWithSpace: Bool {
+        electorate.isWriteQuorum(fullNodes.reduce(reachable) { $0 & ~electorate.bit(of: $1) })
     }
 
     /// The next number for a question about recent versions, a page of a walk, or copies.

@@ -58,6 +58,9 @@ public protocol ReplicaStore {
     /// Whether work that no request waits for may continue in this turn of the node. A later tick or resend resumes it.
     var hasTimeInTurn: Bool { get }
 
+    /// Whether a full disk can make this many more bytes durable and still store deletes. The default is `true`.
+    func canStoreOnFullDisk(bytes: Int) -> Bool
+
     /// The keys after `after` with their versions, unverified; `.zero` is an unreadable version. The page reaches
     /// `last` or has at least `limit` entries.
     func versions(after: Key?, through last: Key?, limit: Int) -> Found<WalkPage>
@@ -74,6 +77,7 @@ extension ReplicaStore {
     public func prefetch(_ key: Key, value: Bool) -> Bool { true }
     public var isPrefetching: Bool { false }
     public var hasTimeInTurn: Bool { true }
+    public func canStoreOnFullDisk(bytes: Int) -> Bool { true }
     public var valueOfAbsentKey: [UInt8]? { nil }
 
     /// Whether there are records without a state. The replica has forgotten its promises and must not be started: it

@@ -208,8 +208,10 @@ private struct Batch {
 }
 
 extension StorageOperation {
-    /// Whether the operation only takes space: deletes make room, and metadata replaces existing data.
+    /// Whether the operation only takes space: deletes make room, and metadata replaces existing data, except for the
+    /// parts of a large transaction record.
     fileprivate var holdsValue: Bool {
-        if case .put(_, _, let record) = self { !record.isTombstone } else { false }
+        if case .put(_, _, let record) = self { return !record.isTombstone }
+        return metadataBytes >= UnappliedWrites.minimumBytes
     }
 }

@@ -27,6 +27,10 @@ final class Journal {
     private var segments: [JournalSegment]
     private var spares: [JournalSpare]
     private var reserve: JournalReserve
+    /// Whether the last segment was the reserve.
+    private var isInReserve: Bool = false
+    /// The size of the entries that this instance has made durable.
+    private(set) var entryBytes: Int = 0
     /// Every entry up to here is on the disk.
     private(set) var durable: UInt64
     private(set) var syncs: UInt64 = 0
@@ -41,7 +45,8 @@ final class Journal {
     /// - Parameter relieve: makes room on a full disk, and returns whether there is more than before.
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
-        _ recovered: JournalRecovery, segmentBytes: Int, clock: NodeClock = .system, relieve: () -> Bool = { false }
+        _ recovered: JournalRecovery, segmentBytes: Int, reserveBytes: Int = JournalReserve.standardLength,
+        clock: NodeClock = .system, relieve: () -> Bool = { false }
     ) throws(StorageError) {
         files = recovered.files
         folder = recovered.folder
@@ -49,7 +54,7 @@ final class Journal {
         self.segmentBytes = max(segmentBytes, SegmentHeader.length * 2)
         segments = recovered.segments
         spares = recovered.spares
-        reserve = try JournalReserve(files, segmentBytes: self.segmentBytes)
+        reserve = try JournalReserve(files, length: reserveBytes)
         durable = recovered.lastPosition
         var isStarted = false
         while !isStarted {
@@ -57,7 +62,8 @@ final class Journal {
                 try startSegment(number: recovered.nextNumber, room: 0)
                 isStarted = true
             } catch {
-                guard error.code == .full, freeRest() || relieve() else { throw error }
+                guard error.code == .full else { throw error }
+                if !freeRest(), !relieve(), try !reserve.remove() { throw error }
             }
         }
     }
@@ -74,13 +80,26 @@ final class Journal {
     var bytes: UInt64 { segments.reduce(0) { $0 + UInt64($1.file.length) } }
 
     /// What `removeSpares` would return to the disk.
-    var spareBytes: UInt64 { UInt64(spares.count * segmentBytes + reserve.bytes) }
-    var reserveBytes: Int { reserve.bytes }
-    /// Whether `addSpares` has anything to do.
-    var lacksSpares: Bool { !hasSpareFailed && (segments.count + spares.count < 2 || !reserve.isComplete) }
+    var spareBytes: UInt64 { UInt64(spares.count * segmentBytes + (reserve.isPresent ? reserve.length : 0)) }
 
-    /// The longest frame that needs no new space from the disk.
-    var allocatedRoom: Int { spares.contains(where: \.isAllocated) ? segmentBytes - SegmentHeader.length : room }
+    /// The size of the file that the next `addSpares` would create; 0 if there is none.
+    var missingSpareBytes: Int {
+        guard !hasSpareFailed else { return 0 }
+        return lacksSpare ? segmentBytes : reserve.isPresent ? 0 : reserve.length
+    }
+
+    private var lacksSpare: Bool { segments.count + spares.count < 2 }
+
+    /// The longest frame that needs neither the reserve nor new space from the disk.
+    var allocatedRoom: Int {
+        spares.contains(where: \.isAllocated) ? segmentBytes - SegmentHeader.length : isInReserve ? 0 : room
+    }
+
+    /// How many bytes of values the reserve can still take; `nil` if the journal has none.
+    var reserveRoom: Int? {
+        if reserve.isPresent { return reserve.length - SegmentHeader.length - reserve.deleteBytes }
+        return isInReserve ? max(room - reserve.deleteBytes, 0) : nil
+    }
 
     /// Writes the frames in order and syncs, with one write and one sync if they fit into the segment. Removes durable
     /// frames from `frames` and passes them to `done`.
@@ -110,6 +129,7 @@ final class Journal {
             syncs += 1
             syncNanoseconds = clock.monotonicNanoseconds() &- began
             segments[active].end += length
+            for frame in group { entryBytes += frame.count - JournalFrame.headerLength }
             frames = frames.dropFirst(parts.count)
             if let last = group.last { durable = last.lastPosition }
             segments[active].lastPosition = durable
@@ -135,6 +155,7 @@ final class Journal {
 
     /// Releases the segments whose entries the backend has, except the current one. O(segments released).
     func release(upTo position: UInt64) throws(StorageError) {
+        if isInReserve, position >= durable, spares.contains(where: \.isAllocated) { try leaveReserve() }
         var count = 0
         while count < segments.count - 1, segments[count].lastPosition <= position {
             do {
@@ -152,14 +173,23 @@ final class Journal {
         segments.removeFirst(count)
     }
 
+    /// Begins a segment in a spare file, so that the whole reserve is available again after its release.
+    private func leaveReserve() throws(StorageError) {
+        do {
+            try startSegment(number: segments[segments.count - 1].header.number + 1, room: 0)
+        } catch  where error.code == .full || error.code == .readOnly {
+            // The journal continues in the reserve, and the next release tries again.
+        }
+    }
+
     /// Allocates a second file if there is only one, or else the reserve. A segment can be released only after the next
     /// has begun, so a journal with one file cannot continue for long once the disk is full.
     func addSpares() throws(StorageError) {
-        guard lacksSpares else { return }
+        guard missingSpareBytes > 0 else { return }
         // No segment has this number.
         let name: String = Journal.spareName(0)
         do {
-            guard segments.count + spares.count < 2 else { return try reserve.fill() }
+            guard lacksSpare else { return try reserve.create() }
             try files.create(name, length: segmentBytes).close()
             spares.append(JournalSpare(name: name, isAllocated: true))
         } catch  where error.code == .readOnly || error.code == .full {
@@ -177,7 +207,7 @@ final class Journal {
                 try files.remove(spare.name)
                 spares.removeLast()
             }
-            while try reserve.give() {}
+            try reserve.remove()
         } catch  where error.code == .readOnly || error.code == .full {
             // The caller asks again for as long as the disk is low.
         }
@@ -185,6 +215,8 @@ final class Journal {
 
     private func letGo(_ segment: JournalSegment) throws(StorageError) {
         guard spares.count < Journal.spareLimit, segment.file.length == segmentBytes else {
+            // A segment of an earlier process may have holes.
+            if segment.written > 0, try reserve.keep(segment.header.name, length: segment.file.length) { return }
             return try files.remove(segment.header.name)
         }
         let spare = Journal.spareName(segment.header.number)
@@ -234,19 +266,20 @@ final class Journal {
         }
     }
 
-    /// Creates a short file where the disk has no room for a whole one: it is enough until the backend has the entries
-    /// of the other segments. If that does not fit either, it uses the reserve.
-    private func makeFile(
-        _ name: String, length: Int, atLeast least: Int
-    ) throws(StorageError) -> any StorageFile {
-        let short: Int = max(Journal.shortSegment, least)
-        var length: Int = length
-        while true {
-            do throws(StorageError) {
-                return try files.create(name, length: length)
-            } catch  where error.code == .full {
-                if short < length { length = short } else if try !reserve.give() { throw error }
-            }
+    /// The file for a segment with room for a frame of `room` bytes. Where the disk has no space for a whole one, it is
+    /// the reserve, or else a short file, which is enough until the backend has the entries of the other segments.
+    private func findFile(number: UInt64, room: Int) throws(StorageError) -> (JournalSpare, any StorageFile) {
+        let least: Int = SegmentHeader.length + room
+        if least <= segmentBytes, let kept = try takeSpare() { return kept }
+        let new: JournalSpare = JournalSpare(name: Journal.spareName(number))
+        do throws(StorageError) {
+            return (new, try files.create(new.name, length: max(segmentBytes, least)))
+        } catch  where error.code == .full {
+            // Starting and stopping write only a header.
+            if room > 0, least <= reserve.length, let taken = try reserve.take() { return taken }
+            let short: Int = max(Journal.shortSegment, least)
+            guard short < segmentBytes else { throw error }
+            return (new, try files.create(new.name, length: short))
         }
     }
 
@@ -269,16 +302,9 @@ final class Journal {
 
     /// Creates the next segment, with room for at least one frame of `room` bytes.
     private func startSegment(number: UInt64, room: Int, isEmpty: Bool = false) throws(StorageError) {
-        let least = SegmentHeader.length + room
-        let length = max(segmentBytes, least)
-        let spare: JournalSpare
-        let file: any StorageFile
-        if length == segmentBytes, let kept = try takeSpare() {
-            (spare, file) = kept
-        } else {
-            spare = JournalSpare(name: Journal.spareName(number), written: 0)
-            file = try makeFile(spare.name, length: length, atLeast: least)
-        }
+        let hadReserve: Bool = reserve.isPresent
+        let (spare, file) = try findFile(number: number, room: room)
+        let isReserve: Bool = hadReserve && !reserve.isPresent
         let header = SegmentHeader(
             folder: folder, number: number, firstPosition: durable + 1, length: file.length, isEmpty: isEmpty)
         do {
@@ -288,6 +314,7 @@ final class Journal {
         } catch let error {
             // The file has no segment's name yet, so nothing has begun, and a full disk allows a retry.
             file.close()
+            if isReserve, try reserve.keep(spare.name, length: file.length) { throw error }
             if file.length == segmentBytes { spares.append(spare) } else { try files.remove(spare.name) }
             throw error
         }
@@ -298,6 +325,7 @@ final class Journal {
                 .poisoned, "fsync of the journal directory failed; check the disk, then restart the node",
                 cause: error.cause, path: error.path)
         }
+        isInReserve = isReserve
         segments.append(
             JournalSegment(
                 header: header, file: file, lastPosition: header.firstPosition - 1, end: SegmentHeader.length,

@@ -1,56 +1,77 @@
 internal import KVProtocols
 
-/// Disk space that only the journal may use, in files that are deleted when it cannot begin a segment.
+/// An allocated file that becomes the journal's next segment when the disk has no space for one.
 ///
 /// A transaction in flight blocks its partition's other transactions, including deletes, until the journal has written
-/// it twice. The largest ones exceed the ballast. For one thread at a time.
+/// it twice. The largest ones exceed the ballast. The file is renamed rather than deleted, because the backend or
+/// another program would take the freed space. For one thread at a time.
 struct JournalReserve {
-    private static let prefix: String = "reserve-"
-    /// Small pieces leave little space behind that others could take.
-    private static let piecesPerSegment: Int = 4
-    /// Enough for the writes of one transaction and for the whole of the next, if each fills a segment.
-    static let segments: Int = 3
+    /// Holds three of the largest Redis values twice, and `deleteBytes`.
+    static let standardLength: Int = 64 << 20
+    private static let name: String = "reserve"
 
+    let length: Int
     private let files: JournalFolder
-    private let pieceBytes: Int
-    private var pieces: [String] = []
+    private(set) var isPresent: Bool = false
 
-    /// Adopts the files of an earlier process.
-    init(_ files: JournalFolder, segmentBytes: Int) throws(StorageError) {
-        (self.files, pieceBytes) = (files, segmentBytes / Self.piecesPerSegment)
-        for name in try files.names() where name.hasPrefix(Self.prefix) {
-            if try isUsable(name) { pieces.append(name) } else { try files.remove(name) }
+    /// Adopts the file of an earlier process.
+    init(_ files: JournalFolder, length: Int) throws(StorageError) {
+        (self.files, self.length) = (files, length)
+        for name in try files.names() where name.hasPrefix(Self.name) {
+            if name == Self.name, try isUsable() { isPresent = true } else { try files.remove(name) }
         }
+        // Its name must be durable before it gets a new header; see `Journal.release`.
+        if isPresent { try files.sync() }
     }
 
-    var bytes: Int { pieces.count * pieceBytes }
-    var isComplete: Bool { pieces.count >= Self.segments * Self.piecesPerSegment }
+    /// The part that is not offered to values.
+    var deleteBytes: Int { length / 8 }
 
-    /// Creates the missing files. Those that were created before an error remain.
-    mutating func fill() throws(StorageError) {
-        for number in 0..<Self.segments * Self.piecesPerSegment {
-            let name: String = "\(Self.prefix)\(number)"
-            guard !pieces.contains(name) else { continue }
-            try files.create(name, length: pieceBytes).close()
-            pieces.append(name)
+    /// Creates the file if the disk has space for two, and otherwise leaves nothing behind. The space is tested by
+    /// allocating it, because the disk's figures do not include quotas.
+    mutating func create() throws(StorageError) {
+        let probe: String = "\(Self.name)-probe"
+        try files.create(probe, length: length).close()
+        let result: Result<Void, StorageError> = Result { () throws(StorageError) in
+            try files.create(Self.name, length: length).close()
         }
+        if case .success = result { isPresent = true }
+        try files.remove(probe)
+        try result.get()
     }
 
-    /// Returns one piece to the disk, and whether there was one.
-    mutating func give() throws(StorageError) -> Bool {
-        guard let name = pieces.last else { return false }
-        try files.remove(name)
-        pieces.removeLast()
+    /// Hands over the file, if there is one. The caller renames it, or gives it back with `keep`.
+    mutating func take() throws(StorageError) -> (JournalSpare, any StorageFile)? {
+        guard isPresent else { return nil }
+        let file: any StorageFile = try files.open(Self.name)
+        isPresent = false
+        return (JournalSpare(name: Self.name, isAllocated: true), file)
+    }
+
+    /// Makes a file without holes the reserve, if one is missing and the length matches. Returns whether it did.
+    mutating func keep(_ name: String, length: Int) throws(StorageError) -> Bool {
+        guard !isPresent, length == self.length else { return false }
+        if name != Self.name { try files.rename(name, to: Self.name) }
+        isPresent = true
+        return true
+    }
+
+    /// Returns its space to the disk, and whether there was any.
+    @discardableResult
+    mutating func remove() throws(StorageError) -> Bool {
+        guard isPresent else { return false }
+        try files.remove(Self.name)
+        isPresent = false
         // Some file systems free the space only once the removal is durable.
         try files.sync()
         return true
     }
 
-    /// The segment size may have changed, and a copied file may have holes.
-    private func isUsable(_ name: String) throws(StorageError) -> Bool {
-        let file: any StorageFile = try files.open(name)
+    /// A crash may have interrupted the allocation, and a copied file may have holes.
+    private func isUsable() throws(StorageError) -> Bool {
+        let file: any StorageFile = try files.open(Self.name)
         defer { file.close() }
-        guard file.length == pieceBytes else { return false }
+        guard file.length == length else { return false }
         do {
             try file.reserve()
             return true

@@ -20,13 +20,15 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var bytes: UInt64
         var allocatedRoom: Int
         var spareBytes: UInt64
-        var reserveBytes: Int
-        var lacksSpares: Bool
+        var reserveRoom: Int?
+        var missingSpareBytes: Int
+        var entryBytes: Int
 
         init(_ journal: Journal) {
             (durable, syncs, segments, bytes) = (journal.durable, journal.syncs, journal.segmentCount, journal.bytes)
             (allocatedRoom, spareBytes) = (journal.allocatedRoom, journal.spareBytes)
-            (reserveBytes, lacksSpares) = (journal.reserveBytes, journal.lacksSpares)
+            (reserveRoom, missingSpareBytes) = (journal.reserveRoom, journal.missingSpareBytes)
+            entryBytes = journal.entryBytes
         }
     }
 

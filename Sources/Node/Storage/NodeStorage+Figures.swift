@@ -42,15 +42,18 @@ extension NodeStorage {
         return forJournal <= free && needed - reusableBytes <= free - forJournal
     }
 
-    /// How many bytes the journal can take on a full disk, and still leave a quarter of the ballast to deletes.
+    /// How many more bytes the journal can take on a full disk, and still leave a part of its reserve to deletes.
+    /// Without a reserve it leaves a quarter of the ballast.
     package var journalSpaceForValues: Int {
         guard let (free, size) = folder.ballast.space else { return 0 }
         // A disk that has used ballast and reports much free space is limited by a quota or by inodes.
         let usable = folder.ballast.isShort ? min(free, size / 8) : free
         let files: JournalThread.Figures = journal.figures
-        let unallocated = usable - size / 4 + (size - folder.ballast.usedBytes) + files.reserveBytes
-        // A frame goes either into an existing segment or into a new one.
-        return max(unallocated, files.allocatedRoom + min(unallocated, 0))
+        let unwritten: Int = stagedBytes - files.entryBytes
+        // A frame goes either into an existing file or into a new one.
+        if let reserve = files.reserveRoom { return max(usable, files.allocatedRoom, reserve) - unwritten }
+        let unallocated = usable - size / 4 + (size - folder.ballast.usedBytes)
+        return max(unallocated, files.allocatedRoom + min(unallocated, 0)) - unwritten
     }
 
     /// Updates the figure that `hasSpace` uses, which is otherwise a second or two old. Makes one system call.
@@ -106,9 +109,8 @@ extension NodeStorage {
         let reserve = UInt64(max(0, settings.reserveBytes))
         guard backend.capabilities.durable else { return }
         let files: JournalThread.Figures = journal.figures
-        let wanted: Int = files.segments == 1 && files.spareBytes == files.reserveBytes ? 1 : JournalReserve.segments
-        if files.lacksSpares,
-            figures.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * wanted * settings.segmentBytes)
+        if files.missingSpareBytes > 0,
+            figures.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * files.missingSpareBytes)
         {
             journal.changeSpares(.add)
         }

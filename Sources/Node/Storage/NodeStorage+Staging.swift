@@ -13,6 +13,7 @@ extension NodeStorage {
     public func put(_ partition: PartitionID, _ key: Key, _ record: Record, replacing old: Version?) {
         view.put(partition, key, record, replacing: old)
         stage { $0.append(put: partition, key, record) }
+        unapplied.noteStored(record.version, in: partition)
     }
 
     /// Removes the key; `replacing` is the result of `version` for it. O(key).
@@ -30,7 +31,9 @@ extension NodeStorage {
     /// Stores the partition's register in place of the one before. O(its length).
     public func save(_ partition: PartitionID, _ register: Register) {
         view.save(partition, register)
+        let before: Int = stagedBytes
         stage { $0.append(register: register, of: partition) }
+        unapplied.noteSaved(register, length: stagedBytes - before, in: partition, newest: newest(of: partition))
     }
 
     /// Removes every record, the digest, the register and the state of the partition; data saved afterwards stays.
@@ -38,6 +41,7 @@ extension NodeStorage {
     public func wipe(_ partition: PartitionID) {
         view.wipe(partition)
         stage { $0.append(wipe: partition) }
+        unapplied.forget(partition)
     }
 
     /// Removes every record, the digest and the register of the partition and stores `state`, atomically: promises must
@@ -79,7 +83,9 @@ extension NodeStorage {
         appended += 1
         // After a failure nothing becomes durable any more, so keeping the bytes would only take memory.
         guard failure == nil, !isStopped else { return }
-        view.active.journalBytes += append(frame)
+        let length: Int = append(frame)
+        view.active.journalBytes += length
+        stagedBytes += length
         if frame.count >= NodeStorage.frameLimitBytes { sealFrame() }
     }
 

@@ -79,6 +79,9 @@ public final class NodeStorage {
     /// Frames that are complete but not yet submitted, and the one that takes entries.
     var sealed: [JournalFrame] = []
     var frame: JournalFrame
+    /// The size of the entries that were staged since the storage was opened.
+    var stagedBytes: Int = 0
+    package internal(set) var unapplied: UnappliedWrites = UnappliedWrites()
 
     /// Position of the last staged entry. Counts entries; only grows over the life of the folder, also across restarts.
     public internal(set) var appended: UInt64

@@ -248,7 +248,7 @@ final class Pipeline {
         case .unavailable:
             CommandError(
                 code: "LOADING",
-                "the database is unavailable and the command was not applied; retry later, or repeat its restore if that was interrupted"
+                "the database is unavailable and the command was not applied; retry later, check `kv status` for failed nodes or full disks, or repeat its restore if that was interrupted"
             )
         case .suspected:
             CommandError(

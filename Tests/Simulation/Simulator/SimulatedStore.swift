@@ -148,6 +148,8 @@ public struct SimulatedStore: ReplicaStore {
     public var valueOfAbsentKey: [UInt8]?
     public var hasTimeForScans: Bool { true }
     public var hasTimeInTurn = true
+    public var hasJournalSpace: Bool = true
+    public func canStoreOnFullDisk(bytes: Int) -> Bool { hasJournalSpace }
 
     public func versions(after: Key?, through: Key?, limit: Int) -> Found<WalkPage> {
         let slots = visible.slots.filter { slot in after.map { $0 < slot.key } ?? true }.sorted { $0.key < $1.key }

@@ -35,6 +35,12 @@ extension World {
         tellOfFullDisk(node)
     }
 
+    /// Disks are rarely full together, so with some seeds a full node believes that they all are.
+    func fullNodes(seenBy node: SimulatedNode) -> [NodeID] {
+        if node.fullUntil > now, seed % 5 < 2 { return profile.nodes }
+        return nodes.compactMap { $0.fullUntil > now ? $0.id : nil }
+    }
+
     func tellOfFullDisk(_ node: NodeID) {
         let boot = nodes[index(node)].boot
         queue.schedule(.disk(node, boot: boot, isFull: true), at: now)

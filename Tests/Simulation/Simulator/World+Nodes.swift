@@ -19,6 +19,8 @@ final class SimulatedProcess {
         leadingBallot = Self.step(&machine, input, in: &turn)
     }
 
+    func note(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
+
     func checkInvariants() -> [String] { leadingBallot == nil ? [] : machine.checkInvariants() }
 
     func changes(after version: Version?, limit: Int, now: UInt64, store: SimulatedStore) -> Changes {
@@ -134,6 +136,8 @@ extension World {
         output.removeAll()
         node.turn.now = node.clock(now)
         node.turn.store.hasTimeInTurn = overrunChance?.chance(0.3) != true
+        node.turn.store.hasJournalSpace = node.fullUntil <= now
+        process.note(fullNodes: fullNodes(seenBy: node))
         swap(&node.turn.output, &output)
         process.step(input, in: &node.turn)
         swap(&node.turn.output, &output)

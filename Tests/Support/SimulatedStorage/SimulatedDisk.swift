@@ -18,6 +18,8 @@ final class SimulatedDisk: StorageDisk {
         var filesLeft: Int?
         /// The free space that the disk reports.
         var room = DiskRoom(total: 0, bytes: 0, files: 0)
+        /// Whether allocating the space of an existing file fails.
+        var hasUnfillableHoles: Bool = false
         var failsNextSync = false
         /// Reads of this file fail if they include this offset.
         var unreadable: (file: Int, offset: Int)?
@@ -223,7 +225,9 @@ private final class SimulatedFile: StorageFile {
 
     func sync() throws(StorageError) { try disk.sync(id) }
 
-    func reserve() throws(StorageError) {}
+    func reserve() throws(StorageError) {
+        if disk.state.withLock({ $0.hasUnfillableHoles }) { throw SimulatedDisk.full }
+    }
 
     func free(from offset: Int) -> Bool { false }
 

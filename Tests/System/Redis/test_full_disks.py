@@ -12,13 +12,13 @@ from harness.waiting import eventually
 from support import Case, new_cluster
 
 MIB = 1 << 20
-OLD_KEYS = [f"old{number}" for number in range(60)]
 LARGEST = b"v" * 8 * MIB
 
 
 class LargeWriteTests(Case):
-    def start_on_small_disks(self):
-        cluster = new_cluster(3, extra=lambda name: {}, listener={"timeout_ms": 5_000})
+    def start_on_small_disks(self, databases=("redis",)):
+        options = {"extra": lambda name: {}, "listener": {"timeout_ms": 5_000}, "databases": databases}
+        cluster = new_cluster(3, {"partitions": 16}, **options)
         self.disks = {name: pathlib.Path(cluster.folder, f"disk-{name}") for name in cluster.nodes}
         for disk in self.disks.values():
             disk.mkdir()
@@ -32,13 +32,18 @@ class LargeWriteTests(Case):
             node["backend"]["path"] = str(self.disks[node["name"]] / "data")
         configuration.write(cluster.path, content)
         self.cluster = self.watch(self.enterContext(cluster))
-        self.redis = self.connect(cluster.redis())
-        for key in OLD_KEYS:
-            self.assertEqual(self.redis.call("SET", key, b"o" * MIB), "OK")
+        self.databases = {name: self.connect(cluster.redis(database=name)) for name in databases}
+        self.redis = self.databases[databases[0]]
+        self.old_keys = [f"old{number}" for number in range(60 // len(databases))]
+        for redis, key in itertools.product(self.databases.values(), self.old_keys):
+            self.assertEqual(redis.call("SET", key, b"o" * MIB), "OK")
         eventually(self.has_reserves, "each journal has its reserve")
 
     def has_reserves(self):
-        return all(len(list(disk.glob("data/.kv/journal/reserve-*"))) == 12 for disk in self.disks.values())
+        return all(
+            [path.name for path in disk.glob("data/.kv/journal/reserve*")] == ["reserve"]
+            for disk in self.disks.values()
+        )
 
     def fill(self, names):
         for name in names:
@@ -46,27 +51,40 @@ class LargeWriteTests(Case):
                 for offset in itertools.count(step=MIB):
                     os.posix_fallocate(file.fileno(), offset, MIB)
 
-    def write_until_rejected(self, client):
+    def write_until_rejected(self, database, client):
         """Returns the keys that were acknowledged."""
-        redis, keys = self.connect(self.cluster.redis()), [f"large{client}-{number}" for number in range(70)]
+        redis = self.connect(self.cluster.redis(database=database))
+        keys = [f"large{client}-{number}" for number in range(70)]
         for count, key in enumerate(keys):
             if redis.call("SET", key, LARGEST) != "OK":
                 return keys[:count]
         raise AssertionError("more was written than the disks can hold")
 
+    def empty(self, redis, writers):
+        eventually(lambda: isinstance(redis.call("DEL", *self.old_keys), int), "DEL works")
+        self.assertEqual(redis.call("EXISTS", *self.old_keys), 0)
+        for key in (key for writer in writers for key in writer.result()):
+            self.assertTrue(redis.call("GET", key) == LARGEST, key)
+        eventually(lambda: redis.call("FLUSHDB") == "OK", "FLUSHDB works")
+
     def assert_can_be_emptied(self, while_writing=lambda: None):
-        with ThreadPoolExecutor() as pool:
-            results = pool.map(self.write_until_rejected, range(3))
+        with ThreadPoolExecutor(3 * len(self.databases)) as pool:
+            writers = {
+                name: [pool.submit(self.write_until_rejected, name, client) for client in range(3)]
+                for name in self.databases
+            }
             while_writing()
-            acknowledged = [key for keys in results for key in keys]
-        eventually(lambda: isinstance(self.redis.call("DEL", *OLD_KEYS), int), "DEL works")
-        self.assertEqual(self.redis.call("EXISTS", *OLD_KEYS), 0)
-        for key in acknowledged:
-            self.assertTrue(self.redis.call("GET", key) == LARGEST, key)
-        eventually(lambda: self.redis.call("FLUSHDB") == "OK", "FLUSHDB works")
+        # One database may have to wait for the space that the deletes in another free.
+        with ThreadPoolExecutor(len(self.databases)) as pool:
+            list(pool.map(self.empty, self.databases.values(), writers.values()))
         for disk in self.disks.values():
             (disk / "filler").unlink(missing_ok=True)
         eventually(lambda: self.redis.call("SET", "key", LARGEST) == "OK", "writes resume")
+
+    def fill_after_a_write(self, names):
+        keys = [f"large{client}-0" for client in range(3)]
+        eventually(lambda: self.redis.call("EXISTS", *keys) in (1, 2, 3), "a large value is stored")
+        self.fill(names)
 
     def test_the_followers_disks_fill_up(self):
         self.start_on_small_disks()
@@ -76,9 +94,8 @@ class LargeWriteTests(Case):
     def test_they_fill_up_while_the_journal_is_in_use(self):
         self.start_on_small_disks()
         followers = self.cluster.followers()
+        self.assert_can_be_emptied(lambda: self.fill_after_a_write(followers))
 
-        def fill_after_a_write():
-            eventually(lambda: self.redis.call("EXISTS", "large0-0") == 1, "a large value is stored")
-            self.fill(followers)
-
-        self.assert_can_be_emptied(fill_after_a_write)
+    def test_all_disks_fill_up_while_several_databases_are_written(self):
+        self.start_on_small_disks(tuple(f"db{number}" for number in range(5)))
+        self.assert_can_be_emptied(lambda: self.fill_after_a_write(self.cluster.nodes))

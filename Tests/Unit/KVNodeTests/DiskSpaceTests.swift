@@ -132,24 +132,24 @@ import Testing
 
     /// A follower whose flush has found the disk full. It can spare 768 KiB of its ballast.
     private func fullFollower() throws -> SteppedCore {
-        let node = try SteppedCore(members: [1, 2, 3])
+        let node = try SteppedCore(members: [1, 2, 3], storedPartitions: 9)
         node.core.turn([.peer(.connected(NodeID(2))), .peer(.connected(NodeID(3))), .storage(Self.full)])
         node.setFreeBytes(0)
         return node
     }
 
     /// Whether the node takes the message from its leader.
-    private func takes(_ message: Message, _ node: SteppedCore) throws -> Bool {
+    private func takes(_ message: Message, _ node: SteppedCore, runsJournal: Bool = true) throws -> Bool {
         let epoch = try #require(node.core.replicas[SteppedCore.partition]).machine.state.membership.epoch
         let header = Header(epoch: epoch, ballot: Ballot(counter: 4, node: NodeID(2)), purgeEpoch: 0)
         let dropped = node.core.inbox.dropped
         node.core.inbox.receive(message, header, in: SteppedCore.partition, from: NodeID(2))
-        node.run()
+        if runsJournal { node.run() }
         return node.core.inbox.dropped == dropped
     }
 
-    private func write(_ name: String, bytes: Int) throws -> KeyRecord {
-        let (key, version) = (try Key(name), Version(ballot: Ballot(counter: 4, node: NodeID(2)), sequence: 2))
+    private func write(_ name: String, bytes: Int, leader: UInt32 = 2) throws -> KeyRecord {
+        let (key, version) = (try Key(name), Version(ballot: Ballot(counter: 4, node: NodeID(leader)), sequence: 2))
         return KeyRecord(key: key, record: Record(key: key, version: version, value: Array(repeating: 1, count: bytes)))
     }
 
@@ -169,11 +169,53 @@ import Testing
         let node = try fullFollower()
         node.core.turn([.peer(.disconnected(NodeID(3)))])
         #expect(try !takes(accept("a", bytes: 800 << 10), node))
-        #expect(try takes(accept("b", bytes: 400 << 10), node))
+        #expect(try takes(accept("b", bytes: 400 << 10), node, runsJournal: false))
         let next = try accept("c", bytes: 400 << 10)
-        #expect(try [takes(next, node), takes(accept("d", bytes: nil), node)] == [false, true])
-        // By now the disk's figures would include the first value.
-        node.skip(3_000)
+        #expect(try [takes(next, node, runsJournal: false), takes(accept("d", bytes: nil), node)] == [false, true])
+        // The journal has written the first value, so a real disk's figures would include it.
         #expect(try takes(next, node))
+    }
+
+    private func register(_ write: KeyRecord) -> Register {
+        Register(version: write.record.version, entries: [Register.Entry(expected: [], writes: [write])])
+    }
+
+    /// The reserve offers 56 MiB less a header to values, so six values of 8 MiB fit and seven do not.
+    @Test(arguments: [1, 2] as [UInt32]) func `the reserve goes to begun transactions first`(leader: UInt32) throws {
+        let node = try fullFollower()
+        node.core.turn([.peer(.disconnected(NodeID(3)))])
+        for _ in 0..<2 {
+            node.storage.journal.changeSpares(.add)
+            node.run()
+        }
+        let (large, elsewhere) = (try write("a", bytes: 8 << 20), try write("b", bytes: 8 << 20, leader: leader))
+        let membership = Membership(initial: [1, 2, 3].map { NodeID($0) })
+        func accepts(_ message: Message) -> Bool {
+            node.core.disk.makesException(for: message, in: SteppedCore.partition, membership: membership)
+        }
+        func begin(_ write: KeyRecord, in partitions: ClosedRange<UInt16>) {
+            for partition in partitions { node.storage.save(PartitionID(partition), register(write)) }
+            node.run()
+        }
+        begin(elsewhere, in: 1...4)
+        #expect(accepts(.register(register(large))))
+        begin(elsewhere, in: 5...5)
+        #expect(!accepts(.register(register(large))) && accepts(.accept(large.key, large.record)))
+        begin(elsewhere, in: 6...6)
+        #expect(!accepts(.accept(large.key, large.record)))
+        begin(large, in: 0...0)
+        #expect(accepts(.accept(large.key, large.record)) == (leader == 2), "only its own writes come before it")
+    }
+
+    @Test func `the free space is measured before a large write`() throws {
+        let node = try SteppedCore()
+        node.setFreeBytes(16 << 20)
+        node.fillUnnoticed()
+        #expect(node.outcome(of: .put("a", bytes: 600 << 10))?.isApplied == true)
+        #expect(node.core.disk.isTooFull(for: try accept("b", bytes: 3 << 20)))
+        let leader = try SteppedCore()
+        leader.setFreeBytes(16 << 20)
+        leader.fillUnnoticed()
+        #expect(leader.outcome(of: .put("b", bytes: 3 << 20)) == .refused(.full))
     }
 }

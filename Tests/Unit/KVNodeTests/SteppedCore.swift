@@ -2,6 +2,7 @@ import Foundation
 import KVFileBackend
 import KVProtocols
 import KVReplication
+import KVSystem
 import KVTestSupport
 import KVTransport
 import Logging
@@ -29,8 +30,12 @@ final class SteppedCore {
     let storage: NodeStorage
     private let place: TestFolder
     private let shared = Shared()
+    private let disk = ReportingDisk()
 
-    init(level: Int = ClusterLevel.newest, members: [UInt32] = [1], overlayBytes: Int = 64 << 20) throws {
+    init(
+        level: Int = ClusterLevel.newest, members: [UInt32] = [1], overlayBytes: Int = 64 << 20,
+        storedPartitions: Int = 1
+    ) throws {
         place = try TestFolder(isCreated: false)
         let clock = NodeClock(
             monotonicNanoseconds: { [shared] in
@@ -38,8 +43,9 @@ final class SteppedCore {
             },
             wallMilliseconds: { 1_700_000_000_000 })
         storage = try NodeStorage(
-            folder: try DataFolder(path: place.path, backendType: "file"),
-            backend: try FileBackend.factory.open(BackendContext(path: place.path, partitions: 1)), partitions: 1,
+            folder: try DataFolder(path: place.path, backendType: "file", disk: disk, newIdentity: 1),
+            backend: try FileBackend.factory.open(BackendContext(path: place.path, partitions: storedPartitions)),
+            partitions: storedPartitions,
             settings: NodeStorage.Settings(seed: 1, segmentBytes: 256 << 10, overlayLimitBytes: overlayBytes),
             driver: .caller, clock: clock
         ) { [shared] event in shared.events.withLock { $0.append(event) } }
@@ -88,6 +94,7 @@ final class SteppedCore {
 
     /// It also measures the real disk.
     func flush() {
+        disk.report(nil)
         for _ in 0..<3 {
             storage.flusher.runWhileBusy()
             run()
@@ -96,8 +103,12 @@ final class SteppedCore {
 
     /// The disk has 16 MiB, so its ballast has 1 MiB.
     func setFreeBytes(_ bytes: UInt64) {
-        storage.folder.ballast.note(DiskRoom(total: 16 << 20, bytes: bytes, files: 100))
+        disk.report(DiskRoom(total: 16 << 20, bytes: bytes, files: 100))
+        storage.measureFreeSpace()
     }
+
+    /// Changes the free space without the node noticing.
+    func fillUnnoticed() { disk.report(DiskRoom(total: 16 << 20, bytes: 0, files: 100)) }
 
     /// Returns a function that gives the outcome, once there is one.
     func begin(_ operation: KVReplication.Operation, timeout: UInt64 = 500) -> () -> Outcome? {

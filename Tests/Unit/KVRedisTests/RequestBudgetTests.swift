@@ -119,6 +119,15 @@ struct RequestBudgetTests {
         }
     }
 
+    @Test(arguments: [8, 9]) func anOversizedValueNamesAnUnfinishedUpgrade(level: Int) {
+        let redis = MemoryDatabase()
+        (redis.level, redis.limits.valueBytes) = (level, 4)
+        let hint = level == 8 ? "; values above max_value_bytes need `kv upgrade finish`" : ""
+        redis.expectTranscript(
+            "set k 12345 => !ERR string exceeds maximum allowed size of 4 bytes "
+                + "(limits.max_redis_value_bytes or max_value_bytes)" + hint + "; nothing was changed")
+    }
+
     #if Redis
     @Test func aScriptCannotCatchTheBudget() {
         let redis = MemoryDatabase.withLua()

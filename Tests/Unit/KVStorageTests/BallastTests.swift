@@ -168,6 +168,25 @@ import Testing
         storage.abandon()
     }
 
+    @Test func `a large transaction record leaves half of it to deletes`() throws {
+        let (disk, backend, events) = (SimulatedDisk(), FakeBackend(), EventQueue())
+        disk.state.withLock { $0.room = Self.roomy }
+        let storage = try CrashChecker.open(disk, backend, events)
+        defer { storage.abandon() }
+        storage.folder.ballast.fill()
+        backend.state.withLock { $0.failures = Array(repeating: SimulatedDisk.full, count: 20) }
+        let key = try Key("large")
+        let write = KeyRecord(key: key, record: record(key, 1, String(repeating: "v", count: 300 << 10)))
+        storage.save(
+            PartitionID(0), Register(version: write.record.version, entries: [.init(expected: [], writes: [write])]))
+        storage.commit()
+        storage.journal.runWhileBusy()
+        while let event = events.next() { storage.handle(event) }
+        storage.tick(nowMilliseconds: 1000)
+        storage.flusher.runWhileBusy()
+        #expect(try pieces(disk) == 16)
+    }
+
     @Test func `deletes that come behind a value without room go first`() throws {
         let backend = FakeBackend()
         let events = EventQueue()

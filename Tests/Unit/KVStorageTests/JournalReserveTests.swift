@@ -6,53 +6,126 @@ import Testing
 @testable import KVStorage
 
 @Suite struct JournalReserveTests {
-    private static let pieceBytes = JournalTests.segmentBytes / 4
+    private static let length = 8 * JournalTests.segmentBytes
+    private static let wholeRoom = length - length / 8 - SegmentHeader.length
+    private let files = SimulatedDisk.withJournal()
 
-    private func pieces(_ files: SimulatedDisk) throws -> Int {
-        try files.journal.names().count { $0.hasPrefix("reserve-") }
+    private func open(applied: UInt64 = 0) throws -> Journal {
+        let recovery = try JournalTests.recover(files, applied: applied).recovery
+        return try Journal(recovery, segmentBytes: JournalTests.segmentBytes, reserveBytes: Self.length)
     }
 
-    private func openWithReserve(_ files: SimulatedDisk) throws -> Journal {
-        let journal = try JournalTests.open(files)
+    private func reserves() throws -> [String] { try files.journal.names().filter { $0.hasPrefix("reserve") } }
+
+    private func openWithReserve() throws -> Journal {
+        let journal = try open()
         for _ in 0..<2 { try journal.addSpares() }
-        #expect(try pieces(files) == 12 && journal.reserveBytes == 12 * Self.pieceBytes && !journal.lacksSpares)
+        #expect(try reserves() == ["reserve"] && journal.reserveRoom == Self.wholeRoom)
+        #expect(journal.missingSpareBytes == 0)
         return journal
     }
 
-    @Test func `it is used only when no segment can be created, and is then restored`() throws {
-        let files = SimulatedDisk.withJournal()
-        let journal = try openWithReserve(files)
-        var next: UInt64 = 1
-        func write(segments: Int) throws {
-            while journal.segmentCount < segments {
-                try JournalTests.write(journal, JournalTests.frames(from: next, [10], padding: 100))
-                next += 10
-            }
+    /// Each frame takes more than half of a segment's room.
+    private func write(_ journal: Journal, frames: Int) throws {
+        for _ in 0..<frames {
+            try JournalTests.write(journal, JournalTests.frames(from: journal.durable + 1, [1], padding: 3_000))
         }
-        try write(segments: 4)
-        #expect(try pieces(files) == 12)
-        files.state.withLock { $0.filesLeft = 0 }
-        try write(segments: 6)
-        #expect(try pieces(files) == 10 && journal.lacksSpares)
-        files.state.withLock { $0.filesLeft = 100 }
+    }
+
+    @Test func `it is used only when no segment can be created, and needs no space from the disk`() throws {
+        let journal = try openWithReserve()
+        try write(journal, frames: 4)
+        #expect(journal.reserveRoom == Self.wholeRoom)
+        files.state.withLock { $0.refusesFiles = true }
+        try write(journal, frames: 10)
+        #expect(try reserves().isEmpty && journal.segmentCount == 5)
+        let used = JournalTests.frames(from: 5, Array(repeating: 1, count: 10), padding: 3_000).map(\.paddedLength)
+        #expect(journal.reserveRoom == Self.wholeRoom - used.reduce(0, +) && journal.allocatedRoom == 0)
+        try write(journal, frames: 10)
+        #expect(journal.reserveRoom == 0, "the last frames used the part for deletes")
+        let error = #expect(throws: StorageError.self) { try write(journal, frames: 1) }
+        #expect(error?.code == .full)
+        #expect(try JournalTests.recover(files).values.count == 24)
+    }
+
+    @Test func `it is whole again once the backend has everything, although the disk is still full`() throws {
+        let journal = try openWithReserve()
+        files.state.withLock { $0.refusesFiles = true }
+        for _ in 0..<3 {
+            try write(journal, frames: 12)
+            #expect(try reserves().isEmpty)
+            try journal.release(upTo: journal.durable - 1)
+            #expect(try reserves().isEmpty)
+            try journal.release(upTo: journal.durable)
+            #expect(try reserves() == ["reserve"] && journal.reserveRoom == Self.wholeRoom)
+        }
+        try write(journal, frames: 3)
+        #expect(try JournalTests.recover(files, applied: 36).values.keys.sorted() == [37, 38, 39])
+    }
+
+    @Test func `one that was replaced is deleted on release`() throws {
+        let journal = try openWithReserve()
+        files.state.withLock { $0.refusesFiles = true }
+        try write(journal, frames: 3)
+        files.state.withLock { $0.refusesFiles = false }
         try journal.addSpares()
-        #expect(try pieces(files) == 12)
-        #expect(try JournalTests.recover(files, applied: 0).values.count == Int(next - 1))
+        for _ in 0..<2 { try journal.release(upTo: journal.durable) }
+        let lengths = try files.journal.names().map { try files.journal.open($0).length }
+        #expect(try lengths.count { $0 == Self.length } == 1 && reserves() == ["reserve"])
     }
 
-    @Test func `a restart keeps it, and removing the spares frees it`() throws {
-        let files = SimulatedDisk.withJournal()
-        try openWithReserve(files).close()
-        let journal = try JournalTests.open(files)
-        #expect(journal.reserveBytes == 12 * Self.pieceBytes)
+    @Test(arguments: 0..<20 as Range<UInt64>) func `a crash while it is reused loses no frame`(seed: UInt64) throws {
+        var randomness = Randomness(seed: seed)
+        let journal = try openWithReserve()
+        files.state.withLock { $0.refusesFiles = true }
+        try write(journal, frames: 12)
+        for _ in 0..<2 { try journal.release(upTo: 12) }
+        let calls = files.state.withLock { $0.calls } + 1 + Int(seed)
+        files.state.withLock { $0.failing = calls..<Int.max }
+        #expect(throws: StorageError.self) { try write(journal, frames: 12) }
+        files.crash(&randomness)
+        let found = try JournalTests.recover(files, applied: 12)
+        #expect(found.recovery.lastPosition >= journal.durable)
+        #expect(found.values.allSatisfy { $1 == JournalTests.content($0, 3_000) })
+        #expect(found.values.count == Int(found.recovery.lastPosition) - 12)
+    }
+
+    @Test(arguments: [0, 1]) func `a quota without space for two leaves none`(filesLeft: Int) throws {
+        let journal = try open()
+        try journal.addSpares()
+        files.state.withLock { $0.filesLeft = filesLeft }
+        try journal.addSpares()
+        #expect(try reserves().isEmpty && files.state.withLock { $0.filesLeft } == filesLeft)
+        #expect(journal.reserveRoom == nil && journal.missingSpareBytes == 0)
+    }
+
+    @Test func `stopping and starting on a full disk keep it`() throws {
+        let first = try openWithReserve()
+        try write(first, frames: 2)
+        files.state.withLock { $0.refusesFiles = true }
+        #expect(throws: StorageError.self) { try first.empty(applied: 2) }
+        let recovery = try JournalTests.recover(files).recovery
+        let journal = try Journal(recovery, segmentBytes: JournalTests.segmentBytes, reserveBytes: Self.length) {
+            files.state.withLock { $0.refusesFiles = false }
+            return true
+        }
+        #expect(journal.reserveRoom == Self.wholeRoom)
         try journal.removeSpares()
-        #expect(try pieces(files) == 0 && journal.spareBytes == 0)
+        #expect(try reserves().isEmpty && journal.spareBytes == 0)
     }
 
-    @Test func `pieces of another segment size are deleted`() throws {
-        let files = SimulatedDisk.withJournal()
-        try openWithReserve(files).close()
-        let reserve = try JournalReserve(files.journal, segmentBytes: 2 * JournalTests.segmentBytes)
-        #expect(try reserve.bytes == 0 && pieces(files) == 0)
+    @Test func `a start without any other space deletes it`() throws {
+        try write(openWithReserve(), frames: 2)
+        files.state.withLock { $0.filesLeft = 0 }
+        #expect(try open().durable == 2 && reserves().isEmpty)
+    }
+
+    @Test func `leftovers, and a copy with holes on a full disk, are deleted`() throws {
+        for (name, length) in [("reserve", 0), ("reserve-probe", Self.length)] {
+            try files.journal.create(name, length: length).close()
+        }
+        try openWithReserve().close()
+        files.state.withLock { $0.hasUnfillableHoles = true }
+        #expect(try !JournalReserve(files.journal, length: Self.length).isPresent && reserves().isEmpty)
     }
 }

@@ -21,7 +21,6 @@ final class DiskState {
     private var fullPeers: [NodeID: UInt64] = [:]
     private var noticeSentAt: UInt64?
     private var allowance: WriteAllowance
-    private var quorumAllowance: QuorumAllowance = QuorumAllowance()
     private var journalWatch = JournalWatch()
     private var isDegradationLogged = false
     private var isPoolFailureLogged = false
@@ -48,6 +47,14 @@ final class DiskState {
     func noteFull(_ peer: NodeID) { fullPeers[peer] = context.now }
 
     var isAnyFull: Bool { refusesWrites || fullPeers.values.contains { context.now < $0 + Self.noticeLifetime } }
+
+    /// See `PartitionMachine.fullNodes`. If this node cannot even store deletes, any peer is a better leader.
+    func fullNodes() -> [NodeID] {
+        let own: [NodeID] = refusesWrites ? [cluster.me] : []
+        guard !fullPeers.isEmpty, own.isEmpty || storage.isDiskLow, !storage.isStuck else { return own }
+        forgetOldNotices()
+        return own + fullPeers.keys.sorted()
+    }
 
     /// Notifies the peers while the disk is full. Returns whether other nodes should lead.
     func announce() -> Bool {
@@ -80,7 +87,7 @@ final class DiskState {
         } else {
             allowance.renew()
         }
-        measureSpace(for: operation.storedBytes)
+        if operation.storedBytes > Self.largeWriteBytes { measureSpace() }
         // The margin keeps a leader from proposing a write that followers with the same free space would drop.
         return storage.isAheadOfFreeSpace || storage.hasSpace(for: operation.storedBytes * 5 / 4) || areNotes
             ? nil : .full
@@ -100,7 +107,7 @@ final class DiskState {
         guard let bytes = message.storedBytes else { return false }
         if storage.isFarOverLimit || storage.isDamaged { return true }
         guard bytes > 0 else { return false }
-        measureSpace(for: bytes)
+        if bytes > Self.largeWriteBytes { measureSpace() }
         if storage.takesDeletesOnly || storage.isFarAheadOfFreeSpace { return true }
         if storage.hasSpace(for: bytes) { return false }
         // No flush will help, so the leader and the operator must know.
@@ -119,22 +126,36 @@ final class DiskState {
     /// The leader then admits no new values, so this one was in flight or left by an earlier leader. Until it is
     /// committed it blocks transactions on its keys and scans of its partition, and so the deletes that would free
     /// space. It needs space only in the journal: a flush that finds the disk full applies later deletes first.
-    func makesException(for message: Message, in membership: @autoclosure () -> Membership?) -> Bool {
+    func makesException(for message: Message, in partition: PartitionID, membership: @autoclosure () -> Membership?)
+        -> Bool
+    {
         // No commit waits for a repair.
         if case .copyAll = message { return false }
-        guard refusesWrites, !storage.isDamaged, !storage.isOverLimit, journalWatch.stalledMilliseconds == 0,
+        guard refusesWrites, !storage.isDamaged, !storage.isOverLimit, !storage.isJournalRejected,
+            journalWatch.stalledMilliseconds == 0,
             let bytes = message.storedBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
         else { return false }
         forgetOldNotices()
         let withSpace = membership.everyone.filter { peers.connected.contains($0) && fullPeers[$0] == nil }
         guard !membership.isWriteQuorum(withSpace, policy: policy) else { return false }
-        return quorumAllowance.take(max(bytes, message.bytes), from: storage, now: context.now)
+        measureSpace()
+        return max(bytes, message.bytes) + promisedBytes(before: message, in: partition)
+            <= storage.journalSpaceForValues
     }
 
-    private func measureSpace(for bytes: Int) {
+    /// The journal space for the writes of begun transactions that take precedence over the message. If there is not
+    /// enough for all of them, some must still finish, so that deletes in their partitions can free space for the rest.
+    private func promisedBytes(before message: Message, in partition: PartitionID) -> Int {
+        guard case .accept(_, let record) = message, storage.unapplied.contains(record.version, in: partition) else {
+            return storage.unapplied.bytes { other, _ in other != partition }
+        }
+        // A leader cannot drop its own writes.
+        return storage.unapplied.bytes { _, leader in leader == cluster.me }
+    }
+
+    private func measureSpace() {
         // The event loop must not wait for a disk that is slow to respond.
-        guard bytes > Self.largeWriteBytes, syncMilliseconds < 100, !context.prefetcher.isSlow else { return }
-        storage.measureFreeSpace()
+        if syncMilliseconds < 100, !context.prefetcher.isSlow { storage.measureFreeSpace() }
     }
 
     private func forgetOldNotices() { fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime } }

@@ -103,6 +103,7 @@ final class NodeCore {
         shutdown.advance(awaitsController: system.awaitsSuccessor)
         context.storage.tick(nowMilliseconds: now)
         replicas.note(isDiskFull: disk.announce())
+        replicas.note(fullNodes: disk.fullNodes())
         advanceApplications()
         system.endTurn()
         requests.tellWatches()

@@ -98,7 +98,8 @@ final class PeerInbox {
         }
         guard
             !disk.isTooFull(for: message)
-                || disk.makesException(for: message, in: replicas[partition]?.machine.state.membership)
+                || disk.makesException(
+                    for: message, in: partition, membership: replicas[partition]?.machine.state.membership)
         else { return dropped += 1 }
         replicas.step(partition, .message(from: node, header, message))
     }

@@ -35,6 +35,7 @@ final class Replica {
     func dropBackup(_ rank: BackupRank) { machine.dropBackup(rank) }
     func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
     func sendMarkers(_ isEnabled: Bool) { machine.sendsMarkers = isEnabled }
+    func note(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
     func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
 
     /// Returns whether the finding is new.

@@ -42,6 +42,7 @@ final class Replicas {
     private var continuations = PrefetchQueue<(partition: PartitionID, input: Input, attempt: Int)>()
     private var unmetDeadline: UInt64?
     private var isDiskFull = false
+    private var fullNodes: [NodeID] = []
     private var leavers: [NodeID] = []
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers) {
@@ -107,6 +108,12 @@ final class Replicas {
         stepAll(.disk(isFull: isDiskFull))
     }
 
+    func note(fullNodes: [NodeID]) {
+        guard fullNodes != self.fullNodes else { return }
+        self.fullNodes = fullNodes
+        for replica in all { replica.note(fullNodes: fullNodes) }
+    }
+
     func note(leavers: [NodeID]) {
         guard leavers != self.leavers else { return }
         self.leavers = leavers
@@ -147,6 +154,7 @@ final class Replicas {
         machine.verifiesReads = verifiesReads
         machine.transfersLogs = transfersLogs
         machine.sendsMarkers = sendsMarkers
+        machine.fullNodes = fullNodes
         let replica = Replica(machine: machine, store: store)
         slots[index] = replica
         observers.status(replica)

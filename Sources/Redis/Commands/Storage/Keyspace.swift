@@ -116,6 +116,7 @@ package final class Keyspace {
         let text =
             "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_redis_value_bytes"
             + (records.limits.valueBytes < CommandLimits.maximumValueBytes ? " or max_value_bytes)" : ")")
+            + (level < ClusterLevel.largeRedisValues ? "; values above max_value_bytes need `kv upgrade finish`" : "")
         // Redis rejects such a length too, and continues the transaction.
         if length > CommandLimits.redisStringBytes { throw CommandError(text) }
         throw CommandAbort.tooLarge(text)

@@ -1,0 +1,54 @@
+package import KVProtocols
+
+/// The values that large transaction records list and that the journal has yet to store as records.
+///
+/// A full disk keeps space for them, so that it finishes the transactions that it has begun before it begins others.
+/// Not persistent: a restarted node counts only the transaction records that it saves afterwards.
+package struct UnappliedWrites {
+    /// Smaller transaction records are not tracked, which keeps the common path free of this work.
+    static let minimumBytes: Int = 256 << 10
+
+    private struct Listed {
+        let leader: NodeID
+        var lengths: [Version: Int]
+        var bytes: Int
+    }
+
+    private var partitions: [PartitionID: Listed] = [:]
+
+    package func contains(_ version: Version, in partition: PartitionID) -> Bool {
+        partitions[partition]?.lengths[version] != nil
+    }
+
+    /// The sum over the selected partitions, each given with the leader that wrote its transaction record.
+    package func bytes(where isIncluded: (PartitionID, NodeID) -> Bool) -> Int {
+        partitions.reduce(0) { $0 + (isIncluded($1.key, $1.value.leader) ? $1.value.bytes : 0) }
+    }
+
+    /// - Parameters:
+    ///   - length: the size of the transaction record in the journal.
+    ///   - newest: the highest version that the partition has stored.
+    mutating func noteSaved(_ register: Register, length: Int, in partition: PartitionID, newest: Version) {
+        guard length >= Self.minimumBytes else { return forget(partition) }
+        var listed: Listed = Listed(leader: register.version.ballot.node, lengths: [:], bytes: 0)
+        for write in register.entries.lazy.flatMap(\.writes) {
+            // A transaction is listed until all its writes are committed, so some may be stored already.
+            let version: Version = write.record.version
+            guard let value = write.record.value, version > newest || contains(version, in: partition) else { continue }
+            listed.lengths[version] = value.count
+            listed.bytes += value.count
+        }
+        partitions[partition] = listed
+    }
+
+    mutating func noteStored(_ version: Version, in partition: PartitionID) {
+        guard !partitions.isEmpty, let length = partitions[partition]?.lengths.removeValue(forKey: version) else {
+            return
+        }
+        partitions[partition]?.bytes -= length
+    }
+
+    mutating func forget(_ partition: PartitionID) {
+        if !partitions.isEmpty { partitions[partition] = nil }
+    }
+}

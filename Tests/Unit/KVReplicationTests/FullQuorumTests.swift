@@ -1,0 +1,77 @@
+import KVProtocols
+import Testing
+
+@testable import KVReplication
+@testable import KVSimulator
+
+/// A leader adds as little as it can to journals that have no space.
+@Suite struct FullQuorumTests {
+    private let script = Script()
+
+    init() { script.elect() }
+
+    private func fill(_ numbers: [UInt32]) {
+        for node in script.nodes { script.machines[node]?.fullNodes = numbers.map { NodeID($0) } }
+    }
+
+    @Test(arguments: [([1], true), ([2, 3], true), ([2], false)] as [([UInt32], Bool)])
+    func `values that waited while the disks filled are rejected`(full: [UInt32], isRejected: Bool) {
+        let put = script.ask(.put(x, "1"), at: NodeID(1))
+        let waiting = [Operation.transact(if: [], [(x, "2")]), .put(x, "3")].map { script.ask($0, at: NodeID(1)) }
+        fill(full)
+        script.settle()
+        #expect(script.answers[put]?.version != nil)
+        for id in waiting { #expect((script.answers[id] == .refused(.full)) == isRejected) }
+        #expect(script.read(x) == [isRejected ? "1" : "3"])
+        #expect(script.ask(.transact(if: [], [(x, nil)]))?.holds == true)
+    }
+
+    @Test(arguments: [([1, 2], 3), ([1, 3], 2), ([1, 2, 3], 1)] as [([UInt32], UInt32)])
+    func `a full leader hands over only to a member with space`(full: [UInt32], leader: UInt32) {
+        var offers: Set<NodeID> = []
+        script.loses = { parcel in
+            if case .handOver = parcel.outgoing.message { offers.insert(parcel.outgoing.to) }
+            return false
+        }
+        fill(full)
+        for number in full { script.step(NodeID(number), .disk(isFull: true)) }
+        script.run(milliseconds: 30_000)
+        #expect(script.leader == NodeID(leader) && offers == (leader == 1 ? [] : [NodeID(leader)]))
+    }
+
+    @Test func `a handover does not repeat a large transaction`() {
+        let large = String(repeating: "v", count: 20_000)
+        #expect(script.ask(.transact(if: [], [(x, large)]))?.holds == true)
+        let version = script.record(x, on: 2)?.version
+        script.step(NodeID(1), .disk(isFull: true))
+        script.run(milliseconds: 800)
+        #expect(script.leader == NodeID(2))
+        #expect(script.read(x) == [large] && script.record(x, on: 2)?.version == version)
+    }
+
+    @Test(arguments: [true, false])
+    func `a new leader without journal space postpones inherited writes`(isTransaction: Bool) {
+        script.isolate(3)
+        script.ask(isTransaction ? .transact(if: [], [(x, "1")]) : .put(x, "1"))
+        script.loses = { _ in false }
+        let version = script.record(x, on: 2)?.version
+        fill([2, 3])
+        script.stores[NodeID(2)]?.hasJournalSpace = false
+        script.replaceLeader(1, by: 2)
+        script.run(milliseconds: 2_000)
+        #expect(version != nil && script.record(x, on: 2)?.version == version)
+        #expect(script.ask(.get(x)) == nil, "the key's value is not known to be committed")
+        #expect(script.ask(.delete(y, .none))?.version != nil)
+        script.stores[NodeID(2)]?.hasJournalSpace = true
+        script.run(milliseconds: 2_000)
+        #expect(script.read(x) == ["1"] && script.record(x, on: 3)?.version == script.record(x, on: 2)?.version)
+    }
+
+    @Test func `it does not postpone them if the others could lead`() {
+        script.ask(.transact(if: [], [(x, "1")]))
+        fill([2])
+        script.stores[NodeID(2)]?.hasJournalSpace = false
+        script.handOver(to: 2)
+        #expect(script.leader == NodeID(2) && script.read(x) == ["1"])
+    }
+}
