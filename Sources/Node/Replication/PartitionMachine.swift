@@ -41,8 +41,8 @@ public struct PartitionMachine: Sendable {
         set { replica.sendsMarkers = newValue }
     }
 
-    /// The nodes whose disks are full. A leader does not hand over to them, and rejects values that waited for their turn
-    /// if it is one of them or needs one for a write quorum. No safety rule depends on it.
+    /// The nodes whose disks are full. A leader does not hand over to them, and rejects values that waited for their
+    /// turn if it is one of them or needs one for a write quorum. No safety rule depends on it.
     package var fullNodes: [NodeID] {
         get { replica.fullNodes }
         set { replica.fullNodes = newValue }
