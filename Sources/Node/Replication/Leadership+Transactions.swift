@@ -261,6 +261,11 @@ extension Leadership {
         transactions.isSettled && transactions.open.isEmpty && transactions.register?.isLong == true
     }
 
+    /// No client waits for that register, so a slow disk does not cancel a handover because of it.
+    var awaitsOnlyEmptyRegister: Bool {
+        proposals.unchosen == 1 && transactions.isInFlight && transactions.open.isEmpty
+    }
+
     /// Answers the clients of transactions that are not chosen: nobody else has heard of those that no register lists.
     func endTransactions(_ refusal: Refusal, electorate: Electorate, in turn: inout Turn<some ReplicaStore>) {
         for open in transactions.open where !open.isChosen {

@@ -94,7 +94,7 @@ extension PartitionMachine {
         case .ballot:
             stepDown(in: &turn)
             prepare(polite: true, in: &turn)
-        case .handOver where !leadership.isDrained:
+        case .handOver where !leadership.isDrained && !leadership.awaitsOnlyEmptyRegister:
             // The successor must not lead so early that proposals in flight get an unknown outcome.
             self.leadership?.closing = nil
         case .handOver where turn.now < closing.deadline && leadership.leavesLargeRegister:

@@ -204,7 +204,7 @@ final class Journal {
         hasSpareFailed = false
         do {
             while let spare = spares.last {
-                try files.remove(spare.name)
+                try files.removeUnused(spare.name)
                 spares.removeLast()
             }
             try reserve.remove()
@@ -287,7 +287,7 @@ final class Journal {
     /// full disk.
     private func takeSpare() throws(StorageError) -> (JournalSpare, any StorageFile)? {
         while let spare = spares.popLast() {
-            let file = try files.open(spare.name)
+            guard let file = try files.openUnused(spare.name) else { continue }
             do throws(StorageError) {
                 if !spare.isAllocated { try file.reserve() }
                 return (spare, file)

@@ -9,6 +9,24 @@ struct JournalFolder: Sendable {
 
     func open(_ name: String) throws(StorageError) -> any StorageFile { try disk.open("\(path)/\(name)") }
 
+    /// `nil` if the file is gone. An operator may delete an unused file to free space.
+    func openUnused(_ name: String) throws(StorageError) -> (any StorageFile)? {
+        do {
+            return try open(name)
+        } catch  where error.cause == "ENOENT" {
+            return nil
+        }
+    }
+
+    /// Succeeds if the file is gone already; see `openUnused`.
+    func removeUnused(_ name: String) throws(StorageError) {
+        do {
+            try remove(name)
+        } catch  where error.cause == "ENOENT" {
+            return
+        }
+    }
+
     func create(_ name: String, length: Int) throws(StorageError) -> any StorageFile {
         try disk.create("\(path)/\(name)", length: length)
     }

@@ -43,9 +43,9 @@ struct JournalReserve {
     /// Hands over the file, if there is one. The caller renames it, or gives it back with `keep`.
     mutating func take() throws(StorageError) -> (JournalSpare, any StorageFile)? {
         guard isPresent else { return nil }
-        let file: any StorageFile = try files.open(Self.name)
+        let file: (any StorageFile)? = try files.openUnused(Self.name)
         isPresent = false
-        return (JournalSpare(name: Self.name, isAllocated: true), file)
+        return file.map { (JournalSpare(name: Self.name, isAllocated: true), $0) }
     }
 
     /// Makes a file without holes the reserve, if one is missing and the length matches. Returns whether it did.
@@ -60,7 +60,7 @@ struct JournalReserve {
     @discardableResult
     mutating func remove() throws(StorageError) -> Bool {
         guard isPresent else { return false }
-        try files.remove(Self.name)
+        try files.removeUnused(Self.name)
         isPresent = false
         // Some file systems free the space only once the removal is durable.
         try files.sync()

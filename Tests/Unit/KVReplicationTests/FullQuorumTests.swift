@@ -49,6 +49,15 @@ import Testing
         #expect(script.read(x) == [large] && script.record(x, on: 2)?.version == version)
     }
 
+    @Test func `a handover does not depend on the empty transaction record`() {
+        let large = String(repeating: "v", count: 20_000)
+        #expect(script.ask(.transact(if: [], [(x, large)]))?.holds == true)
+        script.loses = { $0.from == NodeID(1) && $0.register != nil }
+        script.step(NodeID(1), .disk(isFull: true))
+        script.run(milliseconds: 1_500)
+        #expect(script.leader == NodeID(2) && script.read(x) == [large])
+    }
+
     @Test(arguments: [true, false])
     func `a new leader without journal space postpones inherited writes`(isTransaction: Bool) {
         script.isolate(3)

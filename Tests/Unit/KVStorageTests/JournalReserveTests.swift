@@ -114,6 +114,18 @@ import Testing
         #expect(try reserves().isEmpty && journal.spareBytes == 0)
     }
 
+    @Test(arguments: [true, false]) func `an operator may delete it and the spare`(removesSpares: Bool) throws {
+        let journal = try openWithReserve()
+        for name in try files.journal.names() where !name.hasPrefix("segment-") { try files.journal.remove(name) }
+        if removesSpares { try journal.removeSpares() }
+        files.state.withLock { $0.refusesFiles = true }
+        let error = #expect(throws: StorageError.self) { try write(journal, frames: 2) }
+        #expect(error?.code == .full && journal.missingSpareBytes > 0)
+        files.state.withLock { $0.refusesFiles = false }
+        try write(journal, frames: 2)
+        #expect(try JournalTests.recover(files).values.count == 3)
+    }
+
     @Test func `a start without any other space deletes it`() throws {
         try write(openWithReserve(), frames: 2)
         files.state.withLock { $0.filesLeft = 0 }
