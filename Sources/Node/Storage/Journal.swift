@@ -57,13 +57,15 @@ final class Journal {
         reserve = try JournalReserve(files, length: reserveBytes)
         durable = recovered.lastPosition
         var isStarted = false
+        var mayUseReserve: Bool = false
         while !isStarted {
             do throws(StorageError) {
-                try startSegment(number: recovered.nextNumber, room: 0)
+                try startSegment(number: recovered.nextNumber, room: 0, mayUseReserve: mayUseReserve)
                 isStarted = true
             } catch {
                 guard error.code == .full else { throw error }
-                if !freeRest(), !relieve(), try !reserve.remove() { throw error }
+                if freeRest() || relieve() { continue }
+                guard !exchange(&mayUseReserve, with: true) else { throw error }
             }
         }
     }
@@ -110,7 +112,7 @@ final class Journal {
     ) throws(StorageError) {
         while let first = frames.first {
             if room < first.paddedLength {
-                try startSegment(number: segments[segments.count - 1].header.number + 1, room: first.paddedLength)
+                try startSegment(number: nextNumber, room: first.paddedLength, mayUseReserve: true)
             }
             let active = segments.count - 1
             let salt = segments[active].header.salt
@@ -176,7 +178,7 @@ final class Journal {
     /// Begins a segment in a spare file, so that the whole reserve is available again after its release.
     private func leaveReserve() throws(StorageError) {
         do {
-            try startSegment(number: segments[segments.count - 1].header.number + 1, room: 0)
+            try startSegment(number: nextNumber, room: 0)
         } catch  where error.code == .full || error.code == .readOnly {
             // The journal continues in the reserve, and the next release tries again.
         }
@@ -248,6 +250,8 @@ final class Journal {
 
     static func spareName(_ number: UInt64) -> String { "spare-\(hexadecimal(number))" }
 
+    private var nextNumber: UInt64 { segments[segments.count - 1].header.number + 1 }
+
     private var room: Int {
         segments.last.map { $0.file.length - $0.end } ?? 0
     }
@@ -268,15 +272,16 @@ final class Journal {
 
     /// The file for a segment with room for a frame of `room` bytes. Where the disk has no space for a whole one, it is
     /// the reserve, or else a short file, which is enough until the backend has the entries of the other segments.
-    private func findFile(number: UInt64, room: Int) throws(StorageError) -> (JournalSpare, any StorageFile) {
+    private func findFile(number: UInt64, room: Int, mayUseReserve: Bool) throws(StorageError) -> (
+        JournalSpare, any StorageFile
+    ) {
         let least: Int = SegmentHeader.length + room
         if least <= segmentBytes, let kept = try takeSpare() { return kept }
         let new: JournalSpare = JournalSpare(name: Journal.spareName(number))
         do throws(StorageError) {
             return (new, try files.create(new.name, length: max(segmentBytes, least)))
         } catch  where error.code == .full {
-            // Starting and stopping write only a header.
-            if room > 0, least <= reserve.length, let taken = try reserve.take() { return taken }
+            if mayUseReserve, least <= reserve.length, let taken = try reserve.take() { return taken }
             let short: Int = max(Journal.shortSegment, least)
             guard short < segmentBytes else { throw error }
             return (new, try files.create(new.name, length: short))
@@ -301,9 +306,11 @@ final class Journal {
     }
 
     /// Creates the next segment, with room for at least one frame of `room` bytes.
-    private func startSegment(number: UInt64, room: Int, isEmpty: Bool = false) throws(StorageError) {
+    private func startSegment(number: UInt64, room: Int, isEmpty: Bool = false, mayUseReserve: Bool = false)
+        throws(StorageError)
+    {
         let hadReserve: Bool = reserve.isPresent
-        let (spare, file) = try findFile(number: number, room: room)
+        let (spare, file) = try findFile(number: number, room: room, mayUseReserve: mayUseReserve)
         let isReserve: Bool = hadReserve && !reserve.isPresent
         let header = SegmentHeader(
             folder: folder, number: number, firstPosition: durable + 1, length: file.length, isEmpty: isEmpty)

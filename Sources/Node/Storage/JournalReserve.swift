@@ -56,15 +56,12 @@ struct JournalReserve {
         return true
     }
 
-    /// Returns its space to the disk, and whether there was any.
-    @discardableResult
-    mutating func remove() throws(StorageError) -> Bool {
-        guard isPresent else { return false }
+    mutating func remove() throws(StorageError) {
+        guard isPresent else { return }
         try files.removeUnused(Self.name)
         isPresent = false
         // Some file systems free the space only once the removal is durable.
         try files.sync()
-        return true
     }
 
     /// A crash may have interrupted the allocation, and a copied file may have holes.

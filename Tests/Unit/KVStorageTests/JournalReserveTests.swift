@@ -126,10 +126,13 @@ import Testing
         #expect(try JournalTests.recover(files).values.count == 3)
     }
 
-    @Test func `a start without any other space deletes it`() throws {
+    @Test func `a start without any other space continues in it`() throws {
         try write(openWithReserve(), frames: 2)
-        files.state.withLock { $0.filesLeft = 0 }
-        #expect(try open().durable == 2 && reserves().isEmpty)
+        files.state.withLock { $0.refusesFiles = true }
+        let journal = try open()
+        #expect(try journal.reserveRoom == Self.wholeRoom && reserves().isEmpty)
+        try write(journal, frames: 10)
+        #expect(try JournalTests.recover(files).values.count == 12)
     }
 
     @Test func `leftovers, and a copy with holes on a full disk, are deleted`() throws {
