@@ -40,6 +40,17 @@ import Testing
         #expect(try send(isNext: true) { $0.isCopy = true }.verdict == .refused, "although the original is silent")
     }
 
+    @Test func aQuickRestartIsNotMistakenForARejectedCopyWithItsAddress() throws {
+        _ = try send(isNext: true)
+        _ = try send(isNext: false)
+        #expect(try send(isNext: true).isCopy == true)
+        _ = try send(isNext: false)
+        #expect(try send(isNext: true) { $0.isCopy = true }.verdict == .refused)
+        let restarted = try send(isNext: true)
+        #expect(restarted.isCopy == nil && restarted.isRelay == true)
+        #expect(try send(isNext: true) { $0.isUnconfirmed = nil }.map?.node(named: "worker2")?.boot == 2)
+    }
+
     @Test func neitherALateHeartbeatNorAClockStepMakesARestartACopy() throws {
         _ = try send(isNext: false)
         #expect(try send(isNext: true, sentAgo: 150).isRelay == true)

@@ -47,7 +47,13 @@ struct Rivals {
         let process = (heartbeat.incarnation, heartbeat.boot, heartbeat.address)
         let earlier: [Rival] = rivals[known.name] ?? []
         var rival: Rival = earlier.first { $0.process == process } ?? Rival(process: process, since: view.now)
-        defer { rivals[known.name] = earlier.filter { $0.process != process }.suffix(Self.maximumPerName) + [rival] }
+        var isProven: Bool = false
+        defer {
+            // A proven copy says so in its heartbeats. The owner's next start has the same boot counter and perhaps the
+            // same address, and must not inherit the evidence.
+            let others: ArraySlice<Rival> = earlier.filter { $0.process != process }.suffix(Self.maximumPerName)
+            rivals[known.name] = Array(others) + (isProven ? [] : [rival])
+        }
         rival.sentAt = rival.sentAt ?? heartbeat.wallMilliseconds
         guard let owner = view.reports[known.id], let lastHeard = view.detector.status(of: known.id)?.lastHeard,
             lastHeard > rival.since
@@ -58,7 +64,8 @@ struct Rivals {
             rival.ownerSentAt = sent
         }
         let isSameDirectory: Bool = heartbeat.incarnation == known.incarnation
-        if isSameDirectory, let between = rival.ownerSentAt, heartbeat.wallMilliseconds ?? 0 > between { return .copy }
+        isProven = isSameDirectory && rival.ownerSentAt.map { heartbeat.wallMilliseconds ?? 0 > $0 } == true
+        if isProven { return .copy }
 
         let cannotSucceed: Bool =
             !isSameDirectory || heartbeat.boot < known.boot
