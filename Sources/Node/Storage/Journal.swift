@@ -29,6 +29,9 @@ final class Journal {
     private var reserve: JournalReserve
     /// Whether the last segment was the reserve.
     private var isInReserve: Bool = false
+    /// Whether a failed write may have left valid frames after the last segment's end. A new segment would overlap
+    /// them, which recovery takes for corruption.
+    private var hasUnfinishedWrite: Bool = false
     /// The size of the entries that this instance has made durable.
     private(set) var entryBytes: Int = 0
     /// Every entry up to here is on the disk.
@@ -124,6 +127,7 @@ final class Journal {
                 length += frame.paddedLength
             }
             let group = frames.prefix(parts.count)
+            hasUnfinishedWrite = true
             try segments[active].file.write(parts, at: segments[active].end)
             try Journal.writeAhead(of: length, in: &segments[active])
             let began = clock.monotonicNanoseconds()
@@ -131,6 +135,7 @@ final class Journal {
             syncs += 1
             syncNanoseconds = clock.monotonicNanoseconds() &- began
             segments[active].end += length
+            hasUnfinishedWrite = false
             for frame in group { entryBytes += frame.count - JournalFrame.headerLength }
             frames = frames.dropFirst(parts.count)
             if let last = group.last { durable = last.lastPosition }
@@ -157,7 +162,9 @@ final class Journal {
 
     /// Releases the segments whose entries the backend has, except the current one. O(segments released).
     func release(upTo position: UInt64) throws(StorageError) {
-        if isInReserve, position >= durable, spares.contains(where: \.isAllocated) { try leaveReserve() }
+        if isInReserve, !hasUnfinishedWrite, position >= durable, spares.contains(where: \.isAllocated) {
+            try leaveReserve()
+        }
         var count = 0
         while count < segments.count - 1, segments[count].lastPosition <= position {
             do {

@@ -63,6 +63,24 @@ import Testing
         #expect(try JournalTests.recover(files, applied: 36).values.keys.sorted() == [37, 38, 39])
     }
 
+    /// A copy-on-write file system can reject a part of a write into allocated space.
+    @Test func `it is not left while a failed write may have stored whole frames`() throws {
+        let journal = try openWithReserve()
+        files.state.withLock { $0.refusesFiles = true }
+        try write(journal, frames: 4)
+        try journal.release(upTo: 3)
+        var frames = JournalTests.frames(from: 5, [1, 1, 1, 1], padding: 100)[...]
+        files.state.withLock { $0.isFull = true }
+        #expect(throws: StorageError.self) { try journal.write(&frames) { _ in } }
+        files.state.withLock { $0.isFull = false }
+        try journal.release(upTo: 4)
+        #expect(try reserves().isEmpty, "the next segment would overlap frames 5 and 6 until this one is released")
+        try journal.write(&frames) { _ in }
+        #expect(try JournalTests.recover(files, applied: 4).values.keys.sorted() == [5, 6, 7, 8])
+        try journal.release(upTo: 8)
+        #expect(try reserves() == ["reserve"])
+    }
+
     @Test func `one that was replaced is deleted on release`() throws {
         let journal = try openWithReserve()
         files.state.withLock { $0.refusesFiles = true }
