@@ -16,6 +16,8 @@ final class SimulatedDisk: StorageDisk {
         var refusesFiles = false
         /// The number of files that can be created until others are removed; `nil`: any number.
         var filesLeft: Int?
+        /// A rename finds the disk full if the file's old or new name begins with this.
+        var rejectedRename: String?
         /// The free space that the disk reports.
         var room = DiskRoom(total: 0, bytes: 0, files: 0)
         /// Whether allocating the space of an existing file fails.
@@ -120,6 +122,10 @@ final class SimulatedDisk: StorageDisk {
     func rename(_ path: String, to new: String) throws(StorageError) {
         try call(.growth) { state throws(StorageError) in
             guard state.image.names[path] != nil else { throw StorageError(.io, "no such file", cause: "ENOENT") }
+            let names: [Substring] = [path, new].compactMap { $0.split(separator: "/").last }
+            if let name = state.rejectedRename, names.contains(where: { $0.hasPrefix(name) }) {
+                throw SimulatedDisk.full
+            }
             state.image.rename(path, to: new)
         }
     }

@@ -70,6 +70,8 @@ class Scaling(unittest.TestCase):
             self.cluster.await_active()
             self.cluster.servers[active].start()
             scaling.result()
+        # The drain can finish before the restarted node listens.
+        eventually(lambda: self.is_ready(active), "the restarted node")
 
     def test_no_node_is_removed_unless_all_surplus_ones_can_be(self):
         self.cluster.edit(lambda content: content["cluster"].update(replication={"replicas": 2}, allow_bootstrap=True))

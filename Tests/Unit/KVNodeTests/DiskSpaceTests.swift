@@ -207,6 +207,23 @@ import Testing
         #expect(accepts(.accept(large.key, large.record)) == (leader == 2), "only its own writes come before it")
     }
 
+    @Test func `a full leader stores inherited writes only in space that no other partition needs`() throws {
+        let node = try fullFollower()
+        let store = PartitionStore(partition: SteppedCore.partition, storage: node.storage)
+        #expect(!store.canStoreOnFullDisk(bytes: 8 << 20), "there is no reserve yet")
+        for _ in 0..<2 {
+            node.storage.journal.changeSpares(.add)
+            node.run()
+        }
+        let begun = register(try write("a", bytes: 8 << 20))
+        for partition in 0...2 as ClosedRange<UInt16> { node.storage.save(PartitionID(partition), begun) }
+        node.run()
+        #expect([39 << 20, 40 << 20].map(store.canStoreOnFullDisk) == [true, false], "two others need 16 of 56 MiB")
+        for partition in 3...8 as ClosedRange<UInt16> { node.storage.save(PartitionID(partition), begun) }
+        node.run()
+        #expect([64 << 10, 65 << 10].map(store.canStoreOnFullDisk) == [true, false], "small writes always pass")
+    }
+
     @Test func `the free space is measured before a large write`() throws {
         let node = try SteppedCore()
         node.setFreeBytes(16 << 20)

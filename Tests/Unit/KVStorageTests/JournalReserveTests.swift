@@ -81,6 +81,31 @@ import Testing
         #expect(try reserves() == ["reserve"])
     }
 
+    /// A rename needs space on a copy-on-write file system.
+    @Test func `a rename that fails on the way in or out loses neither a frame nor the reserve`() throws {
+        let journal = try openWithReserve()
+        files.state.withLock { $0.refusesFiles = true }
+        try write(journal, frames: 2)
+        files.state.withLock { $0.rejectedRename = "reserve" }
+        let error = #expect(throws: StorageError.self) { try write(journal, frames: 1) }
+        #expect(try error?.code == .full && reserves() == ["reserve"] && journal.reserveRoom == Self.wholeRoom)
+        // First the spare file cannot become a segment, and then the released segment cannot become the reserve.
+        for name in ["spare", "reserve"] {
+            files.state.withLock { $0.rejectedRename = nil }
+            try write(journal, frames: 3)
+            try journal.release(upTo: journal.durable - 1)
+            files.state.withLock { $0.rejectedRename = name }
+            try journal.release(upTo: journal.durable)
+            #expect(try reserves().isEmpty)
+            #expect(try JournalTests.recover(files, applied: journal.durable - 1).values.count == 1)
+        }
+        files.state.withLock { $0.rejectedRename = nil }
+        try journal.release(upTo: journal.durable)
+        #expect(try reserves() == ["reserve"] && journal.reserveRoom == Self.wholeRoom)
+        try write(journal, frames: 3)
+        #expect(try JournalTests.recover(files, applied: 8).values.keys.sorted() == [9, 10, 11])
+    }
+
     @Test func `one that was replaced is deleted on release`() throws {
         let journal = try openWithReserve()
         files.state.withLock { $0.refusesFiles = true }
