@@ -2,6 +2,10 @@ package import AsyncHTTPClient
 package import NIOCore
 package import NIOSSL
 
+#if canImport(Glibc)
+internal import Glibc
+#endif
+
 /// The settings of an HTTP client. The client library, the CLI, the controller and nodes all create theirs here.
 package struct ConnectionSettings: Sendable {
     /// Well below the idle timeouts of servers and proxies, because a request can race with their close.
@@ -9,11 +13,18 @@ package struct ConnectionSettings: Sendable {
 
     private let timeout: HTTPClient.Configuration.Timeout
     private let connectionsPerHost: Int
+    private let deliveryTimeout: TimeAmount?
 
     /// - Parameters:
     ///   - readTimeout: the longest pause in a response; `nil` leaves it to the request's deadline.
+    ///   - deliveryTimeout: when the kernel discards a request that the server does not receive. With `nil` it keeps
+    ///     retransmitting for minutes, even after the connection is closed.
     ///   - connectionsPerHost: further concurrent requests wait for a free connection.
-    package init(connectTimeout: TimeAmount, readTimeout: TimeAmount? = nil, connectionsPerHost: Int) {
+    package init(
+        connectTimeout: TimeAmount, readTimeout: TimeAmount? = nil, deliveryTimeout: TimeAmount? = nil,
+        connectionsPerHost: Int
+    ) {
+        self.deliveryTimeout = deliveryTimeout
         timeout = .init(connect: connectTimeout, read: readTimeout)
         self.connectionsPerHost = connectionsPerHost
     }
@@ -29,6 +40,15 @@ package struct ConnectionSettings: Sendable {
         configuration.connectionPool.retryConnectionEstablishment = false
         configuration.httpVersion = .http1Only
         if !traces { configuration.tracing.tracer = nil }
+        #if canImport(Glibc)
+        if let deliveryTimeout {
+            let milliseconds: Int = Int(deliveryTimeout.nanoseconds / 1_000_000)
+            // Despite its name, this is the library's only way to set a socket option.
+            configuration.http1_1ConnectionDebugInitializer = { channel in
+                channel.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)), value: milliseconds)
+            }
+        }
+        #endif
         return HTTPClient(eventLoopGroup: group, configuration: configuration)
     }
 }

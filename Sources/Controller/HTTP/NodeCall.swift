@@ -28,6 +28,8 @@ struct NodeCall: Sendable {
     /// How long a healthy node may take, in addition to the usual latency.
     let workTime: Duration
 
+    var isForController: Bool { isObsolete != nil }
+
     init(_ request: RequestContext, _ target: ForwardedTarget, _ body: ByteBuffer, _ policy: ForwardingPolicy) {
         isStream = policy.isStream
         workTime = policy.isScan ? target.timeout / 5 : .zero

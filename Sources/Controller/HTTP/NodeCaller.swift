@@ -15,6 +15,9 @@ internal import NIOSSL
 struct NodeCaller: Sendable {
     /// Bodies of answers up to this length are collected; longer ones are streamed.
     private static let collectedLength = 64 << 10
+    /// Ends before the default deadline of a call, so that a change such as a drain cannot arrive after its caller has
+    /// been told to check the status.
+    private static let changeDeliveryTimeout: TimeAmount = .seconds(5)
 
     struct Answer: Sendable {
         var response: Response
@@ -27,6 +30,8 @@ struct NodeCaller: Sendable {
     /// Streams have connections of their own, because they last, and must not occupy those of other requests.
     private let client: HTTPClient
     private let streamClient: HTTPClient
+    /// For changes that are forwarded to the active controller.
+    private let changeClient: HTTPClient
     /// The scheme of requests to nodes: `http` or `https`.
     private let scheme: String
     private let streams: EventStreams
@@ -38,6 +43,9 @@ struct NodeCaller: Sendable {
         let settings = ConnectionSettings(connectTimeout: .seconds(1), connectionsPerHost: 4_096)
         client = settings.makeClient(on: group, tls: certificates?.client)
         streamClient = settings.makeClient(on: group, tls: certificates?.client)
+        changeClient = ConnectionSettings(
+            connectTimeout: .seconds(1), deliveryTimeout: Self.changeDeliveryTimeout, connectionsPerHost: 4_096
+        ).makeClient(on: group, tls: certificates?.client)
         scheme = security.scheme
         self.streams = streams
     }
@@ -45,6 +53,7 @@ struct NodeCaller: Sendable {
     func shutdown() async throws {
         try await client.shutdown()
         try await streamClient.shutdown()
+        try await changeClient.shutdown()
     }
 
     func send(_ call: NodeCall, to node: NodeEndpoint) async throws -> Answer {
@@ -86,6 +95,7 @@ struct NodeCaller: Sendable {
 
     /// Sends a write such that a failure shows whether it was sent. Only gets can make its response large.
     private func write(_ request: HTTPClientRequest, _ call: NodeCall) async throws -> HTTPClientResponse {
+        let client: HTTPClient = call.isForController ? changeClient : client
         if call.hasGets || call.streamsResults {
             return try await client.stream(request, body: call.body, until: call.deadline)
         }

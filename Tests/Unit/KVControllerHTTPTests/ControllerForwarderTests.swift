@@ -3,6 +3,7 @@ import HummingbirdCore
 import KVController
 import KVControllerHTTP
 import NIOCore
+import NIOPosix
 import Synchronization
 import Testing
 
@@ -61,6 +62,35 @@ import Testing
         }
         #expect(crashing.seen.withLock { $0.count } == 1)
         #expect(active.seen.withLock { $0.isEmpty })
+    }
+
+    /// A controller that does not read stands in for a network partition: the rest of the body stays with the sender.
+    @Test func `a change that timed out is not delivered later`() async throws {
+        let listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .serverChannelOption(.socketOption(.so_rcvbuf), value: 4_096)
+            .serverChannelOption(.autoRead, value: false)
+            .bind(host: "127.0.0.1", port: 0) { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try NIOAsyncChannel<ByteBuffer, Never>(wrappingChannelSynchronously: channel)
+                }
+            }
+        let address = "127.0.0.1:\(try #require(listener.channel.localAddress?.port))"
+        let body = String(repeating: "x", count: 20_000)
+        try await withCluster { (cluster: Cluster) async throws in
+            cluster.controller.script.withLock { $0.locations = [.at(address)] }
+            #expect(try await cluster.request(.put, "/policy", body: body).status == 504)
+        }
+        try await listener.channel.setOption(.autoRead, value: true).get()
+        var received = 0
+        await #expect(throws: IOError.self, "the sender has discarded the connection") {
+            try await listener.executeThenClose { connections in
+                var iterator = connections.makeAsyncIterator()
+                try await iterator.next()?.executeThenClose { parts, _ in
+                    for try await part in parts { received += part.readableBytes }
+                }
+            }
+        }
+        #expect((1..<body.count).contains(received))
     }
 
     @Test func `a request is forwarded only once`() async throws {
