@@ -77,6 +77,6 @@ enum Activity: String, CaseIterable {
     case rollbacks, rejectedCopies, emptyFounders
     case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
     case redisResponses, redisRejections, redisUncertain, redisResends, redisConflicts, redisPartialBatches
-    case redisWriteSetSteps
+    case redisWriteSetSteps, redisStalledSteps
     case redisAbortedTransactions, redisWakeUps, redisMessages
 }

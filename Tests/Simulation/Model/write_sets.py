@@ -14,7 +14,8 @@ It tolerates one wrong read: of a reverted record that expires, like the true on
     expired   a record that has expired since it was read is not compared at all
     finish    commands run although the root has a marker
     record    the deduplication record is applied with the other writes
-    frozen    on a full disk, a command may write a key that is still pending
+    supersede on a full disk, a command writes a pending key without noting that in the marker
+    skip      a step also applies its superseded writes
     rewrite   on a full disk, a command that writes leaves the marker's version unchanged
 """
 
@@ -37,7 +38,11 @@ class Value(NamedTuple):
 class Marker(NamedTuple):
     command: int
     id: int
-    step: int | None  # The next one to apply; None while staging.
+    steps: tuple  # Those that are committed and not yet applied; empty while staging.
+    superseded: tuple = ()
+
+    def pending(self, part):
+        return {key: value for key, value in part.items() if key not in self.superseded}
 
 
 class Command(NamedTuple):
@@ -60,7 +65,7 @@ class Interrupted(Exception):
 
 
 class WriteSets(RandomWalk):
-    rules = ("fence", "validate", "expired", "finish", "record", "frozen", "rewrite")
+    rules = ("fence", "validate", "expired", "finish", "record", "supersede", "skip", "rewrite")
     steps = 600
 
     def __init__(self, seed, broken=()):
@@ -121,9 +126,8 @@ class WriteSets(RandomWalk):
     def contents(self):
         values = {key: value for key, (_, value) in self.store.items()}
         marker = values.get("root")
-        for key, part in list(values.items()):
-            if marker and marker.step is not None and key[:2] == ("part", marker.id):
-                values.update(part)
+        for step in marker.steps if marker else ():
+            values.update(marker.pending(values["part", marker.id, step]))
         return {key: values.get(key) for key in KEYS}
 
     # The executor: generators that yield transactions and are sent their outcomes
@@ -139,8 +143,7 @@ class WriteSets(RandomWalk):
         root, marker = self.read("root", self.time)
         if not marker or not self.follows("finish"):
             return (yield from self.run(root, None, {}))
-        steps = range(len(KEYS) + 1) if marker.step is not None else ()
-        parts = {step: self.read(("part", marker.id, step), self.time)[1] for step in steps if step >= marker.step}
+        parts = {step: self.read(("part", marker.id, step), self.time)[1] for step in marker.steps}
         if None in parts.values():
             return None
         try:
@@ -148,17 +151,18 @@ class WriteSets(RandomWalk):
         except Interrupted as error:
             if error.args[0] == "full":
                 self.counts["commands over pending writes"] += 1
-                yield from self.run(
-                    root, marker, {key: value for part in parts.values() for key, value in part.items()}
-                )
+                writes = {key: value for part in parts.values() for key, value in part.items()}
+                yield from self.run(root, marker, marker.pending(writes))
 
     def finish(self, root, marker, parts):
-        """Takes one step."""
-        if marker.step is None:
+        """Takes one step, in any order."""
+        if not marker.steps:
             self.counts["aborts"] += 1
             return (yield from self.submit({"root": root}, {"root": None}))
-        following = marker._replace(step=marker.step + 1) if marker.step < len(KEYS) else None
-        writes = {"root": following, ("part", marker.id, marker.step): None} | parts[marker.step]
+        step = self.random.choice(marker.steps)
+        rest = tuple(other for other in marker.steps if other != step)
+        writes = {"root": marker._replace(steps=rest) if rest else None, ("part", marker.id, step): None}
+        writes |= marker.pending(parts[step]) if self.follows("skip") else parts[step]
         return (yield from self.submit({"root": root}, writes))
 
     def run(self, root, marker, pending):
@@ -170,13 +174,14 @@ class WriteSets(RandomWalk):
             return
         reads = {key: self.live(pending[key], time) if key in pending else found[key][1] for key in keys}
         writes = {key: self.changed(value, number) for key, value in reads.items()}
-        if self.follows("frozen") and writes.keys() & pending.keys():
-            writes = {}
         command = Command(number, time, reads, writes)
         if is_large:
             return (yield from self.stage(root, found, command))
         tests = {key: version for key, (version, _) in found.items()} | {"root": root}
-        fence = {"root": marker} if marker and self.follows("rewrite") else {}
+        fence = {"root": marker} if marker and not marker.steps and self.follows("rewrite") else {}
+        if (superseded := tuple(key for key in writes if key in pending)) and self.follows("supersede"):
+            self.counts["superseded writes"] += 1
+            fence = {"root": marker._replace(superseded=marker.superseded + superseded)}
         yield from self.submit(tests, writes | fence | {"record": number}, command)
 
     def changed(self, value, number):
@@ -184,7 +189,7 @@ class WriteSets(RandomWalk):
         return Value((*(value.commands if value else ())[-2:], number), expires)
 
     def stage(self, root, found, command):
-        marker, record = Marker(command.number, next(self.versions), None), {"record": command.number}
+        marker, record = Marker(command.number, next(self.versions), ()), {"record": command.number}
         if not self.follows("fence"):
             yield from self.validate(root, found)
         root = yield from self.submit({"root": root}, {"root": marker})
@@ -193,7 +198,7 @@ class WriteSets(RandomWalk):
         parts = [{key: value} for key, value in command.writes.items()] + [{} if self.follows("record") else record]
         for step, part in enumerate(parts):
             yield from self.submit({"root": root}, {("part", marker.id, step): part})
-        writes = {"root": marker._replace(step=0)} | (record if self.follows("record") else {})
+        writes = {"root": marker._replace(steps=tuple(range(len(parts))))} | (record if self.follows("record") else {})
         yield from self.submit({"root": root}, writes, command)
         self.counts["large commits"] += 1
 

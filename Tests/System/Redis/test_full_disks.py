@@ -51,6 +51,10 @@ class LargeWriteTests(Case):
                 for offset in itertools.count(step=MIB):
                     os.posix_fallocate(file.fileno(), offset, MIB)
 
+    def count(self, prefix):
+        """The number of the database's stored records with this prefix."""
+        return len(self.cluster.ask(f"/keys?prefix=%7Bredis%7D{prefix}", self.cluster.nodes[0])["keys"])
+
     def write_until_rejected(self, database, client):
         """Returns the keys that were acknowledged."""
         redis = self.connect(self.cluster.redis(database=database))
@@ -95,6 +99,21 @@ class LargeWriteTests(Case):
         self.start_on_small_disks()
         followers = self.cluster.followers()
         self.assert_can_be_emptied(lambda: self.fill_after_a_write(followers))
+
+    def test_they_fill_up_while_a_large_transaction_is_applied(self):
+        self.start_on_small_disks()
+        keys = [f"key{number}" for number in range(120)]
+        with ThreadPoolExecutor(1) as pool:
+            writer = self.connect(self.cluster.redis())
+            reply = pool.submit(writer.call, "MSET", *(word for key in keys for word in (key, b"v" * MIB)))
+            eventually(lambda: self.count("0/key"), "the first step is applied")
+            self.fill(self.cluster.nodes)
+            self.assertEqual(reply.result(), "OK")
+        self.assertGreater(self.count("!w/"), 0, "some writes wait for space")
+        self.assertTrue(self.redis.call("GET", keys[-1]) == b"v" * MIB)
+        eventually(lambda: isinstance(self.redis.call("DEL", *keys), int), "DEL works")
+        eventually(lambda: self.count("!w/") == 0, "the staged writes are deleted")
+        self.assertEqual(self.redis.call("DBSIZE"), len(self.old_keys))
 
     def test_all_disks_fill_up_while_several_databases_are_written(self):
         self.start_on_small_disks(tuple(f"db{number}" for number in range(5)))

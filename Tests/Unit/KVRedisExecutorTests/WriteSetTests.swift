@@ -59,6 +59,13 @@ import Testing
         }
     }
 
+    /// The same commands are divided, but a transaction on a full disk can delete all their records.
+    private func permitLongTransactions() {
+        (partition.limits.writtenRecords, partition.largeCommits.undividedRecords) = (1_000, 10)
+        partition.failOver()
+        listener.run("SET small 1")
+    }
+
     @Test func aLargeCommandIsAppliedInSmallTransactionsBeforeItsReply() {
         var sizes: [Int] = []
         partition.intercept = {
@@ -210,37 +217,121 @@ import Testing
         #expect(listener.run(command) == ":1")
         if failsOver { partition.failOver() }
         #expect(other.run(existing) == ":12" && other.run("DBSIZE") == ":13" && other.run("GET k21") == "$1 1")
-        #expect(other.run("DEL k21")?.hasPrefix("-OOM the disk is full, and an earlier write") == true)
-        #expect(other.run("DEL small") == ":1")
+        #expect(other.run("DEL k21 small") == ":2")
+        if failsOver { partition.failOver() }
+        #expect(other.run("GET k21", "DBSIZE") == "$-1 :11")
         partition.isFull = false
         partition.run(for: 3_000)
-        #expect(partition.stored("0/").count == 12 && leftovers == [])
-        #expect(other.run("DEL k21") == ":1")
+        #expect(partition.stored("0/") == Self.keys.dropLast().map(FakePartition.key) && leftovers == [])
     }
 
-    @Test func aFlushOverPendingWritesFreesTheRestAndLeavesNoGarbage() {
+    @Test(arguments: ["FLUSHDB", "FLUSHALL", "DEL small " + keys.joined(separator: " ")], [false, true])
+    func deletingThePendingWritesFreesTheirSpace(delete: String, failsOver: Bool) {
+        permitLongTransactions()
         fillDisk(at: Self.firstStep + 1)
-        #expect(listener.run(command) == ":1" && other.run("FLUSHDB") == "+OK" && other.run("DBSIZE") == ":0")
-        partition.run(for: 5_000)
-        #expect(partition.stored("0/") == [] && !partition.stored("!w/").isEmpty)
-        partition.isFull = false
+        #expect(listener.run(command) == ":1" && partition.stored("!w/").count == 2)
+        #expect(other.run(delete)?.hasPrefix("-") == false)
+        if failsOver { partition.failOver() }
         partition.run(for: 5_000)
         #expect(partition.stored("0/") + partition.stored("!w/") + partition.stored("!r/") == [])
+        #expect(partition.isFull && other.run("DBSIZE") == ":0")
+    }
+
+    @Test(arguments: ["FLUSHDB", "DEL list"]) func thePendingPagesOfACollectionAreFreedToo(delete: String) {
+        partition.limits.pageBytes = 48
+        permitLongTransactions()
+        partition.intercept = { [partition] in
+            if $0.then.contains(where: { $0.key?.hasPrefix(Array("{test}!p/".utf8)) == true }) {
+                partition.isFull = true
+            }
+            return nil
+        }
+        #expect(listener.run("RPUSH list" + String(repeating: " element", count: 200)) == ":200")
+        #expect(partition.stored("!w/").count > 3 && other.run(delete)?.hasPrefix("-") == false)
+        partition.run(for: 5_000)
+        #expect(partition.isFull && partition.stored("!p/") + partition.stored("!w/") + partition.stored("!r/") == [])
+    }
+
+    @Test func aStepWithoutValuesDoesNotWaitForEarlierOnes() {
+        fillDisk(at: Self.firstStep)
+        #expect(listener.run(command) == ":1" && other.run("DEL k11 k14 k15 k16 k17") == ":5")
+        partition.run(for: 3_000)
+        #expect(partition.stored("!w/").map { $0.description.suffix(4) } == ["/0/0", "/2/0"])
+        let kept = ["k10", "k12", "k13", "k18", "k19", "k20", "k21", "small"]
+        let restored = FakePartition()
+        for (key, record) in partition.records { restored.store(record.value!, at: key) }
+        #expect(restored.addListener().run(existing) == ":7" && restored.stored("0/") == kept.map(FakePartition.key))
+        partition.isFull = false
+        partition.run(for: 3_000)
+        #expect(partition.stored("0/") == kept.map(FakePartition.key) && leftovers == [])
+    }
+
+    @Test func expiredPendingWritesNeedNoSpace() {
+        partition.intercept = { [partition] in
+            if $0.then.contains(where: { $0.key == FakePartition.key("k10") }) { partition.isFull = true }
+            return nil
+        }
+        let steps: [Request.Step] = Self.keys.map { .call(Request.Call(words: "SET \($0) 1 PX 2000")) }
+        _ = listener.client.submit([Request(.transaction(steps, watches: []))]) { _ in }
+        partition.run(for: 500)
+        #expect(other.run(existing) == ":12" && partition.stored("!w/").count == 3)
+        partition.run(for: 4_000)
+        #expect(partition.isFull && other.run(existing) == ":0" && leftovers == [])
+    }
+
+    @Test func aLateStepDoesNotUndoTheWriteThatSupersededIt() {
+        var late: Transaction?
+        partition.intercept = {
+            guard $0.then.contains(where: { $0.key == FakePartition.key("k11") }) else { return nil }
+            late = late ?? $0
+            return .refused(.full)
+        }
+        #expect(listener.run(command) == ":1" && other.run("INCR k10") == ":2")
+        partition.intercept = { _ in nil }
+        #expect(partition.perform(.transaction(late!)) == .transacted(false, []))
+        partition.run(for: 3_000)
+        #expect(other.run("MGET k10 k11") == "*2 $1 2 $1 1" && leftovers == [])
+    }
+
+    /// A restore can bring a task for the aborted write set together with its committed marker.
+    @Test func thePartsOfPendingWritesAreNotReclaimed() throws {
+        fillDisk(at: Self.firstStep)
+        #expect(listener.run(command) == ":1")
+        let marker = try #require(partition.records[Self.layout.root]?.value.flatMap(WriteSetMarker.init(stored:)))
+        let task = WriteSet.reclaimTask(id: marker.id, in: Self.layout)
+        partition.store(task.value!.bytes, at: task.key)
+        partition.failOver()
+        partition.run(for: 3_000)
+        #expect(partition.stored("!w/").count == 3 && partition.stored("!r/") == [])
+    }
+
+    @Test func theLargestMarkerIsAcceptedByAFullDisk() {
+        let limits = LargeCommitLimits()
+        // A group commit has one large request and small ones, and a step also ends at its size in bytes.
+        let steps = 2 * (limits.records / limits.stepRecords)
+        var marker = WriteSetMarker(id: .max, steps: 0..<steps, root: Root().stored)
+        for step in marker.steps { marker.supersede(write: limits.stepRecords * 2 / 3, of: step) }
+        #expect(ReclaimNote.matches(Self.layout.root, marker.stored) && WriteSetMarker(stored: marker.stored) == marker)
+        #expect(!ReclaimNote.matches(WriteSet.reclaimTask(id: 1, in: Self.layout).key, marker.stored))
     }
 
     @Test(arguments: [1, 2, 5, 100]) func aScanMergesThePendingWrites(limit: Int) throws {
         for name in ["a", "c", "d", "g"] { partition.store([49], at: FakePartition.key("p" + name)) }
         let values: [(String, RecordSet.Value?)] = [
             ("pb", .init([1])), ("pc", nil), ("pd", .init([1])), ("pe", .init([1], expiresAt: 1)), ("ph", .init([1])),
-            ("o", .init([1])), ("q", .init([1])),
+            ("o", .init([1])), ("q", .init([1])), ("pi", .init([1])),
         ]
         let set = WriteSet(id: 1, values.map { (FakePartition.key($0), $1) }, in: Self.layout, records: 2, bytes: 99)
-        let pending = PendingWrites(WriteSetMarker(id: 1, steps: set.stepNumbers, root: nil), set, in: Self.layout)
+        var marker = WriteSetMarker(id: 1, steps: set.stepNumbers, root: nil)
+        let pending = PendingWrites(marker, set)
+        let deleted = try #require(pending.write(of: FakePartition.key("pi")))
+        marker.supersede(write: deleted.index, of: deleted.step)
+        partition.store(marker.stored, at: Self.layout.root)
         let base = LeaderSource(partition, scans: .allowed)
         base.continueOnWorker(with: partition)
         var (found, after): ([Key], Key?) = ([], nil)
         repeat {
-            let page = try pending.source(over: base, wall: 2)
+            let page = try PendingView(pending, over: base, in: Self.layout, wall: 2)
                 .scan(prefix: FakePartition.key("p").bytes, after: after, limit: limit)
             #expect(page.keys.count <= limit)
             (found, after) = (found + page.keys, page.reach)

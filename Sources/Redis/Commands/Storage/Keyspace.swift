@@ -18,6 +18,8 @@ package final class Keyspace {
     /// Whether the leader's replica has every committed record. A write that replaces a plain string or nothing then
     /// needs no comparison: at worst, a corrupt backend hides a collection, whose pages are not reclaimed.
     package var allowsBlindWrites: Bool = false
+    /// The ID of the write set that is waiting for disk space, if there is one.
+    package var pendingWriteSet: UInt64?
     /// The trees that become garbage if this group commit succeeds.
     package var unrecordedGarbage = UnrecordedGarbage()
     /// When the first of the reclaim tasks that were written is due, in milliseconds since 1970.

@@ -89,8 +89,7 @@ package struct Reclaimer {
         case .garbage:
             guard try deleteRecords(of: task, at: key, in: keyspace) else { return false }
         }
-        // Pending writes may add to the garbage later.
-        if records.isFrozen == nil { try records.put(key, nil) }
+        try records.put(key, nil)
         return true
     }
 
@@ -102,9 +101,7 @@ package struct Reclaimer {
         try records.prefetch(page.keys, upTo: Self.stepBytes)
         for name in page.keys {
             records.beginCommand()
-            do { try keyspace.delete(name) } catch let abort as CommandAbort where abort == .frozen {
-                records.rollBackCommand()
-            }
+            try keyspace.delete(name)
             progress = (key, name)
             if records.readBytes >= 2 * Self.stepBytes { return false }
         }
@@ -124,8 +121,8 @@ package struct Reclaimer {
         switch task.kind {
         case .space: return try keyspace.root().spaces.contains(task.id) ? .obsolete : .garbage
         case .scripts: return try keyspace.root().scriptGeneration == task.id ? .obsolete : .garbage
-        // The reclaimer runs only while no committed write set needs its parts, or while they are frozen.
-        case .writeSet: return .garbage
+        // A write set deletes its own parts, or writes this task again when it is aborted.
+        case .writeSet: return task.id == keyspace.pendingWriteSet ? .obsolete : .garbage
         case .tree:
             // Such a tree was given up before any head referred to it.
             if task.owner.isEmpty { return .garbage }

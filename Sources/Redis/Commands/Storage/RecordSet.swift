@@ -25,6 +25,8 @@ package final class RecordSet {
         package var expiresAt: UInt64
 
         package init(_ bytes: Bytes, expiresAt: UInt64 = 0) { (self.bytes, self.expiresAt) = (bytes, expiresAt) }
+
+        package func isLive(at wall: UInt64) -> Bool { expiresAt == 0 || expiresAt > wall }
     }
 
     /// A record on which the replies and writes depend, as it was read.
@@ -58,8 +60,8 @@ package final class RecordSet {
     package let now: UInt64
     package var limits: CommandLimits
     package let budget: RequestBudget
-    /// Names records that cannot be written, and that the source vouches for, so that they are not compared.
-    package var isFrozen: ((Key) -> Bool)?
+    /// Names records that the source vouches for, so that they are not compared.
+    package var isVouchedFor: ((Key) -> Bool)?
     private let source: any RecordSource
     private var scans: ChargedScans = ChargedScans()
     private var indices: [Key: Int] = [:]
@@ -133,7 +135,8 @@ package final class RecordSet {
     /// overwritten. Only for a key that is about to be written, which is what limits these comparisons.
     func compareIfExpired(_ key: Key) throws {
         let index: Int = try load(key)
-        guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten, isFrozen?(key) != true else {
+        guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten, isVouchedFor?(key) != true
+        else {
             return
         }
         slots[index].isCompared = true
@@ -192,7 +195,7 @@ package final class RecordSet {
     }
 
     private func compare(_ index: Int) throws {
-        guard !slots[index].isCompared, !slots[index].isWritten, isFrozen?(keys[index]) != true else { return }
+        guard !slots[index].isCompared, !slots[index].isWritten, isVouchedFor?(keys[index]) != true else { return }
         guard usage.compared - baseline.compared < limits.readRecords else {
             throw CommandAbort.overLimit("reads more than \(limits.readRecords) keys")
         }
@@ -210,7 +213,6 @@ package final class RecordSet {
                 "the value needs \(length) bytes with its header; the limit is \(limits.valueBytes) (limits.max_redis_value_bytes)"
             )
         }
-        if isFrozen?(key) == true { throw CommandAbort.frozen }
         try budget.spend(Work.edit + Work.copying(value?.bytes.count ?? 0))
         let index: Int
         if let known = indices[key] {
@@ -325,12 +327,4 @@ package final class RecordSet {
     package var writes: [(key: Key, value: Value?)] {
         zip(keys, slots).compactMap { $1.isWritten ? ($0, $1.value) : nil }
     }
-}
-
-extension CommandAbort {
-    static let frozen: CommandAbort = CommandAbort(
-        CommandError(
-            code: "OOM",
-            "the disk is full, and an earlier write to this key is waiting for space; delete other keys or add disk space"
-        ))
 }

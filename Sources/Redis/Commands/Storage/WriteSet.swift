@@ -46,13 +46,16 @@ package struct WriteSet {
     /// - Throws: `DamagedPart`, or the errors of the source.
     package init(_ marker: WriteSetMarker, in layout: KeyLayout, from source: any RecordSource) throws {
         (id, self.layout, first) = (marker.id, layout, marker.steps.lowerBound)
-        for number in marker.steps { steps.append(try read(step: number, from: source)) }
+        for number in marker.remainingSteps {
+            steps += repeatElement(Step(), count: number - stepNumbers.upperBound)
+            steps.append(try read(step: number, from: source))
+        }
     }
 
     package var stepNumbers: Range<Int> { first..<first + steps.count }
 
     package func covers(_ marker: WriteSetMarker) -> Bool {
-        id == marker.id && marker.steps.clamped(to: stepNumbers) == marker.steps
+        id == marker.id && marker.remainingSteps.allSatisfy { stepNumbers.contains($0) && steps[$0 - first].parts > 0 }
     }
 
     package func writes(of step: Int) -> [Write] { steps[step - first].writes }

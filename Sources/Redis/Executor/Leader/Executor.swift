@@ -163,19 +163,19 @@ final class Executor {
 
     // MARK: Group commits
 
-    private func makeKeyspace() -> (Keyspace, WatchedSource) {
+    private func makeKeyspace() -> (Keyspace, WatchedSource, PendingView?) {
         let scans: LeaderSource.Scans =
             incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed
         let source = WatchedSource(LeaderSource(host.reader, scans: scans))
-        let pending: PendingWrites? = writeSets.pending
-        let records = RecordSet(
-            source: pending?.source(over: source, wall: host.wall) ?? source, now: host.wall, limits: limits)
-        records.isFrozen = pending?.freezes
+        let wall: UInt64 = host.wall
+        let pending: PendingView? = writeSets.pending.map { PendingView($0, over: source, in: layout, wall: wall) }
+        let records = RecordSet(source: pending ?? source, now: wall, limits: limits)
+        records.isVouchedFor = pending?.isPending
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = incompleteSince == nil
-        keyspace.level = host.level
+        (keyspace.level, keyspace.pendingWriteSet) = (host.level, writeSets.pending?.id)
         keyspace.storesTasksOnFullDisk = longWorkHost?.acceptsReclaimNotes == true
-        return (keyspace, source)
+        return (keyspace, source, pending)
     }
 
     /// Runs `work` on the worker thread, and then `completion` here unless the executor has stopped.
@@ -201,7 +201,7 @@ final class Executor {
     }
 
     private func begin(_ batches: [PendingBatch]) {
-        let (keyspace, source) = makeKeyspace()
+        let (keyspace, source, pending) = makeKeyspace()
         let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
         group.limitsReadOnlyTokens = host.now < writesExpectedUntil
         group.changedTargets = exchange(&uncheckedTargets, with: [])
@@ -209,7 +209,7 @@ final class Executor {
         if group.isRetry { longWorkHost?.holdExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
         let mayDivide: Bool =
-            host.level >= ClusterLevel.largeCommits && !keyspace.reclaimsImmediately && writeSets.pending == nil
+            host.level >= ClusterLevel.largeCommits && !keyspace.reclaimsImmediately && pending == nil
         if mayDivide { keyspace.records.limits = largeLimits.raising(limits) }
         let work: () throws -> Transaction? = { [writeSets, limits, largeLimits] in
             // A record that cannot be prefetched fails the command that needs it.
@@ -219,7 +219,7 @@ final class Executor {
             }
             try group.run()
             guard mayDivide, largeLimits.divides(keyspace.records, beyond: limits) else {
-                return try Transaction(keyspace, over: writeSets.pending)
+                return try Transaction(keyspace, over: pending)
             }
             group.largeCommit = try LargeCommit(keyspace, limits: largeLimits)
             return nil
@@ -382,12 +382,12 @@ final class Executor {
     // MARK: Reclaiming
 
     private func reclaim() {
-        let (keyspace, source) = makeKeyspace()
+        let (keyspace, source, pending) = makeKeyspace()
         var (reclaimer, hasMore) = (reclaiming.begin(in: keyspace, now: host.now), false)
-        offload(source) { [writeSets] in
+        offload(source) {
             if try keyspace.loadRoot() != nil { throw LeaderSource.Interruption.needsWriteSet }
             hasMore = try reclaimer.step(in: keyspace)
-            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace, over: writeSets.pending)
+            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace, over: pending)
         } completion: { [self] result in
             if case .failure(LeaderSource.Interruption.needsWriteSet) = result { writeSets.noteMarker(now: host.now) }
             // After a failure the step is repeated, from the position before it.

@@ -156,13 +156,13 @@ final class GroupCommit {
 
 extension Transaction {
     /// Even a group commit that read nothing has to confirm that this node is still the leader.
-    init(_ keyspace: Keyspace, over pending: PendingWrites?) throws {
+    init(_ keyspace: Keyspace, over pending: PendingView?) throws {
         let records: RecordSet = keyspace.records
         records.beginUnit()
-        let root: Bytes? = try records.get(keyspace.layout.root)?.bytes
+        _ = try records.get(keyspace.layout.root)
         self.init(
             tests: records.comparisons.map { Test($0.key, version: $0.version) },
-            writes: pending?.keepingMarker(in: records.writes, root: root) ?? records.writes)
+            writes: try pending?.keepingMarker(in: records.writes) ?? records.writes)
     }
 
     init(tests: [Test], writes: [WriteSet.Write]) {

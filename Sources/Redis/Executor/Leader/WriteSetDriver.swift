@@ -26,7 +26,7 @@ final class WriteSetDriver {
     private static let retryPause: UInt64 = 20
     private static let stallPause: UInt64 = 1_000
 
-    /// The writes that wait for disk space.
+    /// Set from the first rejection by a full disk until the write set has ended.
     private(set) var pending: PendingWrites?
     /// The version of a marker whose write set cannot be finished. Commands report it as a corrupt root.
     private(set) var damagedRoot: Version?
@@ -34,6 +34,8 @@ final class WriteSetDriver {
     private let layout: KeyLayout
     private var state: State = .idle
     private var writeSet: WriteSet?
+    /// The step that the last transaction applies.
+    private var attemptedStep: Int?
     private var outcome: Outcome?
     private var pausedUntil: UInt64 = 0
 
@@ -65,10 +67,10 @@ final class WriteSetDriver {
         switch state {
         case .idle: return nil
         case .committing(let commit): return commit.next(wall: wall)
-        case .unsure, .doubting, .stalled: return try inspect(source)
-        case .applying(let marker, let version): return step(marker, version)
+        case .unsure, .doubting, .stalled: return try inspect(source, wall: wall)
+        case .applying(let marker, let version): return step(marker, version, wall: wall)
         case .rejected(let marker):
-            if pending?.matches(marker) != true { pending = PendingWrites(marker, writeSet, in: layout) }
+            if pending?.covers(marker) != true { pending = PendingWrites(marker, writeSet) }
             state = .stalled
             return nil
         }
@@ -91,7 +93,7 @@ final class WriteSetDriver {
             damagedRoot = root
             reset()
         case (.applying(var marker, _), let result?) where isSuccess:
-            (marker.steps, pending) = (marker.steps.dropFirst(), nil)
+            if let attemptedStep { marker.noteApplied(attemptedStep) }
             if marker.steps.isEmpty { return reset() }
             state = result.firstVersion.map { .applying(marker, $0) } ?? .unsure
         case (.applying(let marker, _), .refused(.full)):
@@ -118,7 +120,7 @@ final class WriteSetDriver {
     private func reset() { (state, writeSet, pending) = (.idle, nil, nil) }
 
     /// The root may be stale. Each transaction compares it, including those of the commands after a `reset`.
-    private func inspect(_ source: any RecordSource) throws -> Transaction? {
+    private func inspect(_ source: any RecordSource, wall: UInt64) throws -> Transaction? {
         guard let root = try source.read([layout.root]).first ?? nil, root.version != damagedRoot,
             let marker = root.value.flatMap(WriteSetMarker.init(stored:))
         else {
@@ -137,18 +139,39 @@ final class WriteSetDriver {
             }
         }
         state = .applying(marker, root.version)
-        return step(marker, root.version)
+        return step(marker, root.version, wall: wall)
     }
 
-    private func step(_ marker: WriteSetMarker, _ version: Version) -> Transaction {
-        var rest: WriteSetMarker = marker
-        rest.steps = marker.steps.dropFirst()
-        var writes: [WriteSet.Write] = [rest.write(in: layout)]
-        if let step = marker.steps.first, let writeSet {
-            writes += writeSet.writes(of: step) + writeSet.partKeys(of: step).map { ($0, nil) }
-        } else {
-            writes.append(WriteSet.reclaimTask(id: marker.id, in: layout))
+    private func step(_ marker: WriteSetMarker, _ version: Version, wall: UInt64) -> Transaction {
+        let tests: [Transaction.Test] = [Transaction.Test(layout.root, version: version)]
+        attemptedStep = nextStep(of: marker, wall: wall)
+        guard let step = attemptedStep, let writeSet else {
+            let task: WriteSet.Write = WriteSet.reclaimTask(id: marker.id, in: layout)
+            return Transaction(tests: tests, writes: [marker.write(in: layout), task])
         }
-        return Transaction(tests: [Transaction.Test(layout.root, version: version)], writes: writes)
+        var rest: WriteSetMarker = marker
+        rest.noteApplied(step)
+        let parts: [WriteSet.Write] = writeSet.partKeys(of: step).map { ($0, nil) }
+        let applied: [WriteSet.Write] = Array(writes(of: step, marker, wall: wall))
+        return Transaction(tests: tests, writes: [rest.write(in: layout)] + applied + parts)
+    }
+
+    /// A full disk accepts a step whose values have all been deleted since, and gains the space of its parts.
+    private func nextStep(of marker: WriteSetMarker, wall: UInt64) -> Int? {
+        guard pending != nil else { return marker.steps.first }
+        let needsNoSpace: (WriteSet.Write) -> Bool = { write in
+            write.value.map { ReclaimNote.matches(write.key, $0.bytes) } ?? true
+        }
+        return marker.remainingSteps.first { writes(of: $0, marker, wall: wall).allSatisfy(needsNoSpace) }
+            ?? marker.steps.first
+    }
+
+    private func writes(of step: Int, _ marker: WriteSetMarker, wall: UInt64) -> some Sequence<WriteSet.Write> {
+        let hasStalled: Bool = pending != nil
+        return (writeSet?.writes(of: step) ?? []).enumerated().lazy.compactMap { index, write -> WriteSet.Write? in
+            guard marker.isPending(write: index, of: step) else { return nil }
+            // No command deletes an expired value, so it would keep its step on a full disk.
+            return hasStalled && write.value?.isLive(at: wall) == false ? (write.key, nil) : write
+        }
     }
 }

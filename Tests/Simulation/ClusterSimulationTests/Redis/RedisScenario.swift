@@ -46,6 +46,8 @@ struct RedisScenario {
 
 /// Wraps a leadership, and does what `ApplicationHost` permits but the simulated core rarely or never does.
 private final class UnreliableHost: ApplicationHost, PartitionReader {
+    private static let parts = Array("{sim}!w/".utf8)
+
     private let base: any ApplicationHost
     private let scenario: RedisScenario
     private let process: NodeProcess
@@ -66,14 +68,24 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     func holds(_ key: Key) -> Bool { base.holds(key) }
 
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
+        if Self.appliesStep(operation), scenario.isMishap(time) {
+            time.count(.redisStalledSteps)
+            return later { completion(.refused(.full)) }
+        }
         base.submit(operation) { [self] outcome in
             if case .transacted(false, _) = outcome { time.count(.redisConflicts) }
-            if operation.keys.contains(where: { $0.hasPrefix(Array("{sim}!w/".utf8)) }) {
-                time.count(.redisWriteSetSteps)
-            }
+            if operation.keys.contains(where: { $0.hasPrefix(Self.parts) }) { time.count(.redisWriteSetSteps) }
             let hasTimedOut = operation.isWrite && scenario.isMishap(time) && time.random.chance(0.3)
             completion(hasTimedOut ? .unknown(acked: 1, required: 2) : outcome)
         }
+    }
+
+    /// If a full disk rejects such a transaction, commands read and supersede the pending writes.
+    private static func appliesStep(_ operation: Operation) -> Bool {
+        guard case .transaction(let transaction) = operation, case .delete(let key, _) = transaction.then.last else {
+            return false
+        }
+        return key.hasPrefix(parts) && transaction.then.first?.key == RedisScenario.layout.root
     }
 
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {

@@ -1,0 +1,77 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// The records as they will be once the pending writes are applied. It serves one transaction, whose comparison of the
+/// root also covers the pending writes that it has read.
+final class PendingView: RecordSource {
+    private let pending: PendingWrites
+    private let base: any RecordSource
+    private let layout: KeyLayout
+    private let wall: UInt64
+    private var root: (version: Version, marker: WriteSetMarker)?
+
+    init(_ pending: PendingWrites, over base: any RecordSource, in layout: KeyLayout, wall: UInt64) {
+        (self.pending, self.base, self.layout, self.wall) = (pending, base, layout, wall)
+    }
+
+    /// For a key that has been read.
+    func isPending(_ key: Key) -> Bool { write(of: key) != nil }
+
+    /// Keeps the marker in a transaction that changes the root, and notes the pending writes that it supersedes. An
+    /// uncommitted marker is rewritten with every write, so that a late transaction cannot commit it afterwards.
+    func keepingMarker(in writes: [WriteSet.Write]) throws -> [WriteSet.Write] {
+        var marker: WriteSetMarker = try loadRoot().marker
+        let others: [WriteSet.Write] = writes.filter { $0.key != layout.root }
+        let superseded: [PendingWrites.Write] = others.compactMap { write(of: $0.key) }
+        guard others.count < writes.count || !superseded.isEmpty || marker.steps.isEmpty && !writes.isEmpty else {
+            return writes
+        }
+        for write in superseded { marker.supersede(write: write.index, of: write.step) }
+        if let written = writes.first(where: { $0.key == layout.root }) { marker.root = written.value?.bytes }
+        return others + [(layout.root, RecordSet.Value(marker.stored))]
+    }
+
+    func willWork(total: Int) throws { try base.willWork(total: total) }
+
+    func read(_ keys: [Key]) throws -> [Record?] {
+        let (rootVersion, marker): (Version, WriteSetMarker) = try loadRoot()
+        // For WATCH, this version differs from that of every stored record and of every other write set.
+        let version: Version = Version(ballot: Ballot(counter: 0, node: NodeID(0)), sequence: marker.id)
+        return try zip(keys, base.read(keys)).map { key, record in
+            if key == layout.root { return Record(key: key, version: rootVersion, value: marker.visibleRoot) }
+            guard let write = write(of: key) else { return record }
+            return write.value.map { Record(key: key, version: version, value: $0.bytes, expiresAt: $0.expiresAt) }
+        }
+    }
+
+    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+        let marker: WriteSetMarker = try loadRoot().marker
+        let page: (keys: [Key], reach: Key?) = try base.scan(prefix: prefix, after: after, limit: limit)
+        let following: ArraySlice<PendingWrites.Write> = pending.writes { key in
+            !key.bytes.lexicographicallyPrecedes(prefix) && after.map { key > $0 } ?? true
+        }
+        let writes: ArraySlice<PendingWrites.Write> = following.prefix(limit).prefix { $0.key.hasPrefix(prefix) }
+        let reach: Key? = [page.reach, writes.count == limit ? writes.last?.key : nil].compactMap { $0 }.min()
+        let live: [Key] = writes.filter {
+            marker.isPending(write: $0.index, of: $0.step) && $0.value?.isLive(at: wall) == true
+        }.map(\.key)
+        let keys: [Key] = (page.keys.filter { !isPending($0) } + live).sorted()
+            .filter { key in reach.map { key <= $0 } ?? true }
+        return keys.count > limit ? (Array(keys[..<limit]), keys[limit - 1]) : (keys, reach)
+    }
+
+    private func write(of key: Key) -> PendingWrites.Write? {
+        pending.write(of: key).flatMap { root?.marker.isPending(write: $0.index, of: $0.step) == true ? $0 : nil }
+    }
+
+    /// It is read only once, so that the transaction compares the marker that all reads were based on.
+    private func loadRoot() throws -> (version: Version, marker: WriteSetMarker) {
+        if let root { return root }
+        guard let record = try base.read([layout.root]).first ?? nil,
+            let marker = record.value.flatMap(WriteSetMarker.init(stored:)), pending.covers(marker)
+        else { throw LeaderSource.Interruption.needsWriteSet }
+        root = (record.version, marker)
+        return (record.version, marker)
+    }
+}
