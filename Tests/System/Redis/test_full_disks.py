@@ -51,6 +51,11 @@ class LargeWriteTests(Case):
                 for offset in itertools.count(step=MIB):
                     os.posix_fallocate(file.fileno(), offset, MIB)
 
+    def remove_fillers(self):
+        for disk in self.disks.values():
+            (disk / "filler").unlink(missing_ok=True)
+        eventually(lambda: self.redis.call("SET", "key", LARGEST) == "OK", "writes resume")
+
     def count(self, prefix):
         """The number of the database's stored records with this prefix."""
         return len(self.cluster.ask(f"/keys?prefix=%7Bredis%7D{prefix}", self.cluster.nodes[0])["keys"])
@@ -81,9 +86,7 @@ class LargeWriteTests(Case):
         # One database may have to wait for the space that the deletes in another free.
         with ThreadPoolExecutor(len(self.databases)) as pool:
             list(pool.map(self.empty, self.databases.values(), writers.values()))
-        for disk in self.disks.values():
-            (disk / "filler").unlink(missing_ok=True)
-        eventually(lambda: self.redis.call("SET", "key", LARGEST) == "OK", "writes resume")
+        self.remove_fillers()
 
     def fill_after_a_write(self, names):
         keys = [f"large{client}-0" for client in range(3)]
@@ -100,16 +103,21 @@ class LargeWriteTests(Case):
         followers = self.cluster.followers()
         self.assert_can_be_emptied(lambda: self.fill_after_a_write(followers))
 
-    def test_they_fill_up_while_a_large_transaction_is_applied(self):
-        self.start_on_small_disks()
-        keys = [f"key{number}" for number in range(120)]
+    def fill_while_applying(self, keys):
+        """Returns whether some of the writes wait for space, which depends on how quickly the disks fill."""
+        self.remove_fillers()
+        self.assertIsInstance(self.redis.call("DEL", "key", *keys), int)
         with ThreadPoolExecutor(1) as pool:
-            writer = self.connect(self.cluster.redis())
-            reply = pool.submit(writer.call, "MSET", *(word for key in keys for word in (key, b"v" * MIB)))
-            eventually(lambda: self.count("0/key"), "the first step is applied")
+            reply = pool.submit(self.redis.call, "MSET", *(word for key in keys for word in (key, b"v" * MIB)))
+            eventually(lambda: reply.done() or self.count("0/new"), "the first step is applied")
             self.fill(self.cluster.nodes)
             self.assertEqual(reply.result(), "OK")
-        self.assertGreater(self.count("!w/"), 0, "some writes wait for space")
+        return self.count("!w/") > 0
+
+    def test_they_fill_up_while_a_large_transaction_is_applied(self):
+        self.start_on_small_disks()
+        keys = [f"new{number}" for number in range(120)]
+        eventually(lambda: self.fill_while_applying(keys), "writes wait for space")
         self.assertTrue(self.redis.call("GET", keys[-1]) == b"v" * MIB)
         eventually(lambda: isinstance(self.redis.call("DEL", *keys), int), "DEL works")
         eventually(lambda: self.count("!w/") == 0, "the staged writes are deleted")

@@ -252,6 +252,37 @@ import Testing
         #expect(partition.isFull && partition.stored("!p/") + partition.stored("!w/") + partition.stored("!r/") == [])
     }
 
+    /// The reclaimer needs more than the interval at which the root is checked for a restore.
+    @Test func aLongFlushOverPendingWritesDoesNotStartOver() {
+        (partition.limits.writtenRecords, partition.largeCommits.stepRecords) = (1_000, 1_000)
+        partition.failOver()
+        partition.intercept = { [partition] in
+            if $0.then.contains(where: { $0.key == FakePartition.key("k0") }) { partition.isFull = true }
+            return nil
+        }
+        #expect(listener.run("MSET " + (0..<15_000).map { "k\($0) 1" }.joined(separator: " ")) == "+OK")
+        #expect(partition.stored("!w/").count == 15 && other.run("FLUSHDB") == "+OK")
+        let listings = partition.listings
+        partition.run(for: 6_000)
+        #expect(partition.isFull && partition.stored("!w/") == [])
+        #expect(partition.listings - listings <= 64, "30 steps list the tasks and their keys, and none is repeated")
+    }
+
+    @Test func aRestoreEndsThePendingWrites() {
+        fillDisk(at: Self.firstStep)
+        #expect(listener.run(command) == ":1")
+        let popped = other.start("BLPOP list 0")
+        partition.run(for: 2_000)
+        let source = FakePartition()
+        source.addListener().run("RPUSH list restored", "SWAPDB 1 2")
+        for (key, record) in source.records where !key.hasPrefix(Self.layout.deduplicationRecords) {
+            partition.store(record.value!, at: key)
+        }
+        partition.isFull = false
+        partition.run(for: 3_000)
+        #expect(popped.text == "*2 $4 list $8 restored" && other.run(existing) == ":0")
+    }
+
     @Test func aStepWithoutValuesDoesNotWaitForEarlierOnes() {
         fillDisk(at: Self.firstStep)
         #expect(listener.run(command) == ":1" && other.run("DEL k11 k14 k15 k16 k17") == ":5")

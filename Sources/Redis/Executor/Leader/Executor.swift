@@ -113,7 +113,8 @@ final class Executor {
                 advanceWriteSet()
             } else if writeSets.isExclusive {
                 break
-            } else if restores.isDue(now: host.now) {
+            } else if restores.isDue(now: host.now), writeSets.pending == nil {
+                // Deletes of pending writes change the root, and the driver notices a restore during that time.
                 checkForRestore()
             } else if incompleteSince == nil, reclaiming.isDue(now: host.now) {
                 reclaim()
