@@ -106,16 +106,6 @@ struct TestNode: Sendable {
     }
 }
 
-func confirm(_ round: UInt64) -> PeerMessage {
-    .machine(PartitionID(1), Header(epoch: 1, ballot: .zero, purgeEpoch: 0), .confirm(round: round))
-}
-
-func rounds(_ batches: [[PeerMessage]]) -> [UInt64] {
-    batches.joined().compactMap {
-        if case .machine(_, _, .confirm(let round)) = $0 { round } else { nil }
-    }
-}
-
 /// Runs a test with a group of its own, and ends it.
 func withGroup(_ body: (MultiThreadedEventLoopGroup) async throws -> Void) async throws {
     let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
