@@ -66,18 +66,32 @@ final class Clients: @unchecked Sendable {
         let stored = proposedValues.union(watchedValues).union(hosts.flatMap(\.drive.flushedValues))
         // The search is exponential in the number of unknown outcomes. Omitting a write that left no trace makes the
         // check stricter, because that write can no longer explain a response.
-        let relevant = calls.filter { call in
+        func hasTrace(_ call: Call) -> Bool {
             let values = call.parts.compactMap {
                 if case .put(_, let value, _, _) = $0.operation { value } else { nil }
             }
             return !call.isOpen || values.isEmpty || values.contains(where: stored.contains)
         }
-        let verdict = HistoryVerdict(relevant, searchLimit: .max)
+        var verdict = HistoryVerdict(calls.filter(hasTrace), searchLimit: .max)
+        if !verdict.violations.isEmpty {
+            verdict = HistoryVerdict(calls.filter { hasTrace($0) || mayHaveDependent($0) }, searchLimit: .max)
+        }
         for violation in verdict.violations { time.fail(violation.property, violation.text) }
         if verdict.undecided > 0 { time.fail(.linearizability, "the search for a linear order was abandoned") }
         for call in calls.flatMap(\.parts) {
             guard case .refused = call.outcome, case .put(_, let value, _, _) = call.operation else { continue }
             if stored.contains(value) { time.fail(.outcomes, "#\(call.id) was refused, but its value was stored") }
+        }
+    }
+
+    /// A leader whose links are down can base another write on a put, and then replicate only the result.
+    private func mayHaveDependent(_ put: Call) -> Bool {
+        guard case .put(let key, _, _, _) = put.operation else { return false }
+        return calls.contains { call in
+            switch call.operation {
+            case .increment(key, _, _), .put(key, _, _, .present): call.isOpen || call.returned ?? .max >= put.invoked
+            default: false
+            }
         }
     }
 
