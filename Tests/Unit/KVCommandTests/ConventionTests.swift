@@ -61,7 +61,7 @@ import Testing
         let version = try #require(try parse("--version") as? kv.Version)
         #expect(
             version.text(commit: "0123456789abcdef")
-                == "0.3.0 (commit 0123456789ab, cluster level \(ClusterLevel.newest))")
+                == "0.4.0 (commit 0123456789ab, cluster level \(ClusterLevel.newest))")
         #expect(version.text(commit: "").contains("commit unknown"))
         let error = try #require(throws: (any Error).self) { try parse("put k v --version 1.2.3") }
         #expect(KV.exitCode(for: error) == .validationFailure)

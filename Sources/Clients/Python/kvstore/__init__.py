@@ -24,7 +24,7 @@ from ._validation import LONGEST_TTL as LONGEST_TTL
 from ._validation import LONGEST_VALUE as LONGEST_VALUE
 from ._watch import Watch
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "Change",
