@@ -1,6 +1,7 @@
 import KVProtocols
-import KVRedisCommands
 import Testing
+
+@testable import KVRedisCommands
 
 /// The format is permanent. A failure here means that existing data would become unreadable.
 struct StoredFormatTests {
@@ -112,6 +113,32 @@ struct StoredFormatTests {
         redis("SWAPDB", 0, 1)
         let spaces: Bytes = [1, 0] + Bytes(2...15)
         #expect(try value(at: "{test}!root") == header + [17, 16] + spaces + [0])
+    }
+
+    @Test(
+        arguments: [
+            ("K", [1]), ("E", [2]), ("g", [4]), ("$", [8]), ("l", [0x10]), ("s", [0x20]), ("h", [0x40]),
+            ("z", [0x80, 1]), ("x", [0x80, 2]), ("e", [0x80, 4]), ("t", [0x80, 8]), ("d", [0x80, 0x10]),
+            ("n", [0x80, 0x20]),
+        ] as [(String, Bytes)])
+    func theRootEndsWithTheNotificationSetting(setting: String, bits: Bytes) throws {
+        var root = Root()
+        root.eventClasses = try EventClasses(parsing: Array(setting.utf8), level: 9)
+        let start: Bytes = header + [17, 16] + Bytes(0...15)
+        let stored: Bytes = start + [0] + bits
+        #expect(root.stored == stored)
+        #expect(try Root(stored: stored) == root)
+    }
+
+    @Test func streamMetadataEndsWithTheDestroyedGroups() throws {
+        let ids: Bytes = Bytes(1...4).flatMap { Bytes(repeating: 0, count: 7) + [$0] }
+        let stored: Bytes = ids + [0xAC, 2, 7, 2, 5, 6]
+        var reader = ByteReader(stored)
+        let metadata = try StreamMetadata(&reader, count: 0)
+        #expect(metadata.lastID == StreamID(milliseconds: 1, sequence: 2))
+        #expect(metadata.maxDeletedID == StreamID(milliseconds: 3, sequence: 4))
+        #expect(metadata.entriesAdded == 300 && metadata.lastNumber == 7 && metadata.destroyedGroups == [5, 6])
+        #expect(metadata.stored == stored)
     }
 
     @Test func reclaimTasksFollowTheirCollection() throws {
