@@ -60,6 +60,12 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         script.run(milliseconds: 500)
     }
 
+    /// Nodes of release 0.3.0 send these cursors to leaders.
+    @Test func `the cursors that start a scan have fixed values`() {
+        #expect(BackupCursor.writerStart == BackupCursor(scan: .zero, offset: 0))
+        #expect(BackupCursor.readerStart(token: "a") == BackupCursor(scan: .zero, offset: 0xAF63_DC4C_8601_EC8D))
+    }
+
     @Test func `the scan with the lowest rank gives way`() throws {
         let (reader, narrow, writer) = (
             Download(script), Download(script, id: 2, prefix: "k1"), Download(script, id: 3)
