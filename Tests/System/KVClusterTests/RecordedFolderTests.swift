@@ -5,19 +5,11 @@ import Testing
 /// Checks that data folders of released programs, one for each engine and the controller's, continue from where they
 /// were stopped or killed: see `Tests/Releases/README.md`.
 @Suite struct RecordedFolderTests {
-    /// The levels with recordings; `GoldenDocumentTests` fails for a missing one.
-    private static let levels = (5...99).filter {
-        FileManager.default.fileExists(atPath: recording($0, "stopped.tar.gz"))
-    }
     private static let servers = ["controller", "worker1", "worker2", "worker3"]
 
-    private static func recording(_ level: Int, _ name: String) -> String {
-        Repository.releases.appending(path: "level-\(level)/\(name)").path
-    }
-
     /// What keys hold, by their paths; `null`: they were deleted.
-    private func expected(_ level: Int, _ name: String) throws -> [String: String?] {
-        let data = try Data(contentsOf: URL(filePath: Self.recording(level, name + ".json")))
+    private func expected(_ recording: Recording, _ name: String) throws -> [String: String?] {
+        let data = try Data(contentsOf: URL(filePath: recording.path(name + ".json")))
         let values = try JSONDecoder().decode([String: String?].self, from: data)
         #expect(values.count >= 50)
         return values
@@ -42,8 +34,10 @@ import Testing
         }
     }
 
-    @Test(arguments: levels, TestRun.isShort ? ["killed"] : ["stopped", "killed"])
-    func `folders of a release are read, written and stay of their level`(level: Int, ending: String) async throws {
+    @Test(arguments: Recording.all, TestRun.isShort ? ["killed"] : ["stopped", "killed"])
+    func `folders of a release are read, written and stay of their level`(recording: Recording, ending: String)
+        async throws
+    {
         var settings = ClusterSettings.withoutMoves
         settings.backends = ["file", "sqlite", "lmdb"]
         settings.controllerBackend = "sqlite"
@@ -51,16 +45,16 @@ import Testing
             let unpacked = try await run(
                 "/usr/bin/env",
                 ["tar", "--xattrs", "--xattrs-include=user.*", "--no-same-owner", "-xzf"]
-                    + [Self.recording(level, ending + ".tar.gz"), "-C", cluster.folder],
+                    + [recording.path(ending + ".tar.gz"), "-C", cluster.folder],
                 log: "\(cluster.folder)/tar")
             try #require(unpacked.status == 0, "\(unpacked.errors)")
             let before = try formats(cluster)
             // The controller's state says itself of which level it is.
-            let format = "kv-data-folder \(level == 5 ? 1 : level)"[...]
+            let format = "kv-data-folder \(recording.level == 5 ? 1 : recording.level)"[...]
             #expect(before == ["kv-data-folder 1", format, format, format])
 
             try await cluster.start()
-            var values = try expected(level, ending)
+            var values = try expected(recording, ending)
             try await check(values, at: cluster.servers())
             for key in values.keys.sorted() {
                 try await eventually("all three engines hold \(key)") { try await cluster.agrees(key) }
@@ -78,12 +72,12 @@ import Testing
         }
     }
 
-    @Test(arguments: TestRun.isShort ? Array(levels.prefix(1)) : levels)
-    func `a snapshot of a release is restored`(level: Int) async throws {
+    @Test(arguments: TestRun.isShort ? Array(Recording.all.prefix(1)) : Recording.all)
+    func `a snapshot of a release is restored`(recording: Recording) async throws {
         try await Cluster.with { cluster in
-            let restored = try await cluster.command("snapshot", "restore", Self.recording(level, "all.kvsnap"))
+            let restored = try await cluster.command("snapshot", "restore", recording.path("all.kvsnap"))
             #expect(restored.status == 0, "\(restored.errors)")
-            try await check(expected(level, "all"), at: cluster.servers())
+            try await check(expected(recording, "all"), at: cluster.servers())
         }
     }
 }

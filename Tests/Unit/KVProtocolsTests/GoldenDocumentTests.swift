@@ -37,8 +37,13 @@ import Testing
         Repository.releases.appending(path: "level-\(level)")
     }
 
-    private func compare<Document: Codable>(_ type: Document.Type, _ name: String, level: Int) throws -> Document {
-        let bytes = try Data(contentsOf: Self.folder(level).appending(path: name))
+    private func compare<Document: Codable>(_ type: Document.Type, _ name: String, in recording: Recording) throws
+        -> Document
+    {
+        try compare(type, name, bytes: Data(contentsOf: URL(filePath: recording.path(name))))
+    }
+
+    private func compare<Document: Codable>(_ type: Document.Type, _ name: String, bytes: Data) throws -> Document {
         let document = try JSONDecoder().decode(type, from: bytes)
         let again = try JSONEncoder().encode(document)
         #expect(
@@ -47,17 +52,57 @@ import Testing
         return document
     }
 
-    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
-    func `heartbeats and their answers are read and said again`(level: Int) throws {
-        let beat = try compare(Heartbeat.self, "heartbeat.json", level: level)
+    @Test(arguments: Recording.all)
+    func `heartbeats and their answers are read and said again`(recording: Recording) throws {
+        let level = recording.level
+        let beat = try compare(Heartbeat.self, "heartbeat.json", in: recording)
         #expect(beat.level ?? ClusterLevel.oldest == level)
         #expect(!beat.leading.isEmpty)
-        #expect(try compare(Heartbeat.self, "first-heartbeat.json", level: level).cluster == 0)
-        _ = try compare(HeartbeatReply.self, "reply.json", level: level)
-        let map = try #require(try compare(HeartbeatReply.self, "reply-with-map.json", level: level).map)
+        #expect(try compare(Heartbeat.self, "first-heartbeat.json", in: recording).cluster == 0)
+        _ = try compare(HeartbeatReply.self, "reply.json", in: recording)
+        let map = try #require(try compare(HeartbeatReply.self, "reply-with-map.json", in: recording).map)
         #expect(map.level == level)
         #expect(map.partitions.count == 16 && map.nodes.count == 3)
         #expect(map.partitions.allSatisfy { $0.isSized == (level >= ClusterLevel.quorums) })
+    }
+
+    @Test func `the heartbeat fields that level 9 adds have fixed names`() throws {
+        let text = """
+            {"name":"a","node":1,"cluster":2,"incarnation":3,"boot":4,"durable":5,"address":"h:1","peer_address":"h:2",
+            "zone":"","map_epoch":6,"backend":"plugin","health":{"ok":true,"reasons":[]},"keys":7,"bytes_on_disk":8,
+            "leading":[],"version":"0.3.0","level":9,"authority_end":10,"unconfirmed":true,"copy":false,
+            "hears_cluster":true,"rollout":{"next":"b"},"gains_from_migration":false,"backend_name":"page",
+            "bytes_reusable":11,
+            "backend_change":{"id":12,"from":"c","to":"d","state":"failed","percent":13,"bytesBefore":14,
+            "bytesAfter":15,"error":"e"},
+            "audit":[{"id":"f","timeMs":16,"action":"token.add","target":"g","token":"i","client":"h:3","via":"h:4",
+            "outcome":"ok"}],
+            "latency":{"window_ms":17,"committed_operations":18,"commit":{"count":19,"p50":20,"p99":21},
+            "read":{"count":22,"p50":23,"p99":24},"journal_sync":{"count":25,"p50":26,"p99":27}}}
+            """
+        let beat = try compare(Heartbeat.self, "heartbeat", bytes: Data(text.utf8))
+        #expect([beat.isUnconfirmed, beat.isCopy, beat.hearsCluster] == [true, false, true])
+        #expect(beat.gainsFromMigration == false && beat.backendName == "page" && beat.rollout == Rollout(next: "b"))
+        #expect(beat.authorityEnd == 10 && beat.bytesReusable == 11 && beat.audit?.map(\.timeMs) == [16])
+        #expect(beat.backendChange?.state == .failed && beat.backendChange?.bytesAfter == 15)
+        #expect(beat.latency?.milliseconds == 17 && beat.latency?.journalSync?.p99 == 27)
+        let states = Data(#"["running","finished","failed"]"#.utf8)
+        #expect(try compare([BackendChange.State].self, "states", bytes: states) == [.running, .finished, .failed])
+    }
+
+    @Test func `the reply and map fields that level 9 adds have fixed names`() throws {
+        let text = """
+            {"verdict":"welcome","reason":"","cluster":1,"node":2,"audited":true,"suspendsLinks":false,"isCopy":true,
+            "compaction":3,"rollout":{"obstacle":"a"},
+            "map":{"cluster":1,"name":"b","epoch":4,"level":9,"partitions":[],
+            "policy":{"replicas":3,"write_quorum":2,"read_quorum":2},
+            "nodes":[{"id":2,"name":"c","incarnation":5,"boot":6,"address":"h:1","peer_address":"h:2","zone":"",
+            "draining":false,"certified_since":7}]}}
+            """
+        let reply = try compare(HeartbeatReply.self, "reply", bytes: Data(text.utf8))
+        #expect([reply.audited, reply.suspendsLinks, reply.isCopy] == [true, false, true])
+        #expect(reply.compaction == 3 && reply.rollout == Rollout.Status(obstacle: "a"))
+        #expect(reply.map?.nodes.first?.certifiedSince == 7)
     }
 
     /// Before a release that raises `ClusterLevel.newest`, the documents of the new level must be recorded.

@@ -27,9 +27,12 @@ import Testing
         Repository.releases.appending(path: "level-\(level)")
     }
 
-    private static func frames(_ level: Int, _ file: String) throws -> [Golden] {
-        try String(contentsOf: folder(level).appending(path: file), encoding: .utf8)
-            .split(separator: "\n").map(Golden.init)
+    private static func frames(at path: String) throws -> [Golden] {
+        try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n").map(Golden.init)
+    }
+
+    private static func messages(_ level: Int) throws -> [Golden] {
+        try frames(at: folder(level).appending(path: "messages.txt").path)
     }
 
     /// The same frame, encoded again from the decoded content.
@@ -60,9 +63,17 @@ import Testing
         }
     }
 
-    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest, ["frames.txt", "messages.txt"])
-    func `frames of every level are read and written byte for byte`(level: Int, file: String) throws {
-        let frames = try Self.frames(level, file)
+    @Test(arguments: Recording.all)
+    func `recorded frames are read and written byte for byte`(recording: Recording) throws {
+        try check(Self.frames(at: recording.path("frames.txt")), level: recording.level)
+    }
+
+    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
+    func `messages of every level are read and written byte for byte`(level: Int) throws {
+        try check(Self.messages(level), level: level)
+    }
+
+    private func check(_ frames: [Golden], level: Int) throws {
         #expect(frames.count >= 20)
         for golden in frames {
             #expect(Array(try again(golden, level: level).readableBytesView) == golden.bytes, "\(golden.name)")
@@ -74,7 +85,7 @@ import Testing
     func `there is a frame of every message`(level: Int) throws {
         var random = RandomMessages(seed: 1, level: level)
         let tags = Set(try random.everyCase().map { Array(try frame([$0]).readableBytesView)[5] })
-        #expect(try Set(Self.frames(level, "messages.txt").map { $0.bytes[5] }).isSuperset(of: tags))
+        #expect(try Set(Self.messages(level).map { $0.bytes[5] }).isSuperset(of: tags))
     }
 
     private static let target = ProcessInfo.processInfo.environment["KV_WRITE_MESSAGES"].flatMap { Int($0) }
