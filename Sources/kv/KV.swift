@@ -55,7 +55,7 @@ struct KV: AsyncParsableCommand {
         CompareWorker.runIfAsked(RawArguments.all)
         var running: (any ParsableCommand.Type)?
         do {
-            var command = try Invocation.parse(Array(RawArguments.all.dropFirst()))
+            var command = try Invocation.parse(ParentWatch.startIfAsked(Array(RawArguments.all.dropFirst())))
             running = type(of: command)
             try RawArguments.check(command)
             if var asynchronous = command as? any AsyncParsableCommand {

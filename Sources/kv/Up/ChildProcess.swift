@@ -40,9 +40,10 @@ final class ChildProcess: Sendable {
     ///   order.
     /// - Throws: `CommandFailure` when the system can't create a process, thread or pipe.
     init(
-        executable: String, arguments: [String], onLine: @escaping @Sendable (Substring) -> Void
+        executable: String, arguments: [String], environment: [String: String] = ProcessInfo.processInfo.environment,
+        onLine: @escaping @Sendable (Substring) -> Void
     ) throws(CommandFailure) {
-        let started = try ChildProcess.start(executable, arguments)
+        let started = try ChildProcess.start(executable, arguments, environment)
         let output = started.output
         processID = started.process
         state = Mutex(State(process: started.process, input: started.input))
@@ -74,6 +75,9 @@ final class ChildProcess: Sendable {
         }
     }
 
+    /// `nil` until the process has exited and all its output was delivered.
+    var knownEnding: Ending? { state.locked { $0.ending } }
+
     /// Asks the process to stop cleanly. Harmless when repeated, or after its end.
     func stop() {
         state.locked { state in
@@ -83,10 +87,15 @@ final class ChildProcess: Sendable {
         }
     }
 
+    /// Sends SIGTERM and keeps the input open, because a child with a `ParentWatch` exits abruptly when that closes.
+    func terminate() { send(SIGTERM) }
+
     /// Kills the process.
-    func destroy() {
+    func destroy() { send(SIGKILL) }
+
+    private func send(_ signal: Int32) {
         state.locked { state in
-            if let process = state.process { _ = kill(process, SIGKILL) }
+            if let process = state.process { _ = kill(process, signal) }
         }
     }
 
@@ -121,7 +130,7 @@ extension ChildProcess {
 
     /// Starts the process, and returns it with the write end of its input and the read end of its output.
     private static func start(
-        _ executable: String, _ arguments: [String]
+        _ executable: String, _ arguments: [String], _ environment: [String: String]
     ) throws(CommandFailure) -> (process: pid_t, input: Int32, output: Int32) {
         try starting.locked { _ throws(CommandFailure) in
             let input = try makePipe()
@@ -131,7 +140,7 @@ extension ChildProcess {
                 let output = try makePipe()
                 defer { close(output.write) }
                 opened.append(output.read)
-                let process = try spawn(executable, arguments, input: input.read, output: output.write)
+                let process = try spawn(executable, arguments, environment, input: input.read, output: output.write)
                 return (process, input.write, output.read)
             } catch {
                 for descriptor in opened { close(descriptor) }
@@ -151,7 +160,7 @@ extension ChildProcess {
     }
 
     private static func spawn(
-        _ executable: String, _ arguments: [String], input: Int32, output: Int32
+        _ executable: String, _ arguments: [String], _ environment: [String: String], input: Int32, output: Int32
     ) throws(CommandFailure) -> pid_t {
         var actions = posix_spawn_file_actions_t()
         var attributes = posix_spawnattr_t()
@@ -174,9 +183,8 @@ extension ChildProcess {
         posix_spawnattr_setsigdefault(&attributes, &all)
         posix_spawnattr_setflags(
             &attributes, Int16(POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
-        let environment = ProcessInfo.processInfo.environment.map { "\($0.key)=\($0.value)" }
         var argumentPointers = ([executable] + arguments).map { strdup($0) } + [nil]
-        var environmentPointers = environment.map { strdup($0) } + [nil]
+        var environmentPointers = environment.map { strdup("\($0.key)=\($0.value)") } + [nil]
         defer { for pointer in argumentPointers + environmentPointers { free(pointer) } }
         var process: pid_t = 0
         let result = posix_spawn(&process, executable, &actions, &attributes, &argumentPointers, &environmentPointers)
