@@ -14,6 +14,13 @@ public struct ConformanceVerification: Sendable {
         public let figures: ConformanceFigures
         public let duration: Duration
 
+        package init(
+            name: String, outcome: ConformanceOutcome?, failure: String, figures: ConformanceFigures, duration: Duration
+        ) {
+            (self.name, self.outcome, self.failure) = (name, outcome, failure)
+            (self.figures, self.duration) = (figures, duration)
+        }
+
         /// One line, or more for a failure.
         public var text: String {
             let milliseconds =
@@ -41,13 +48,25 @@ public struct ConformanceVerification: Sendable {
             if !figures.text.isEmpty { text += "; \(figures.text)" }
             return text
         }
+
+        package mutating func add(_ result: Result) {
+            switch result.outcome {
+            case .passed: passed += 1
+            case .skipped: skipped += 1
+            case nil: failed += 1
+            }
+            figures.add(result.figures)
+        }
     }
 
     /// - Parameter only: runs the cases whose names contain this, without regard to case; all when it is empty.
     public init(_ suite: ConformanceSuite, only: String = "") {
         self.suite = suite
-        let wanted = only.lowercased()
-        cases = ConformanceSuite.cases.filter { wanted.isEmpty || $0.name.lowercased().contains(wanted) }
+        cases = ConformanceSuite.cases.filter { ConformanceVerification.selects($0.name, only: only) }
+    }
+
+    package static func selects(_ name: String, only: String) -> Bool {
+        only.isEmpty || name.lowercased().contains(only.lowercased())
     }
 
     /// Runs the cases one after the other, on the caller's thread.
@@ -65,17 +84,18 @@ public struct ConformanceVerification: Sendable {
                     failure = error.message
                 }
             }
-            switch outcome {
-            case .passed: summary.passed += 1
-            case .skipped: summary.skipped += 1
-            case nil: summary.failed += 1
-            }
-            summary.figures.add(figures)
-            report(
-                Result(name: test.name, outcome: outcome, failure: failure, figures: figures, duration: duration))
+            let result = Result(
+                name: test.name, outcome: outcome, failure: failure, figures: figures, duration: duration)
+            summary.add(result)
+            report(result)
         }
         return summary
     }
+}
+
+extension ConformanceSuite {
+    /// The case that shows whether acknowledged writes are synced.
+    package static var powerCutCase: ConformanceCase { crashCases[0] }
 }
 
 extension ConformanceFigures {

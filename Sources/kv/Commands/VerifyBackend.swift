@@ -13,10 +13,18 @@ struct VerifyBackend: AsyncParsableCommand {
             Runs in a temporary directory under --path. Some cases run the backend in a child process to trace its \
             system calls and inject faults. They require Linux and permission to use ptrace, and are otherwise \
             reported as skipped. Exits with status 1 if a case fails.
+
+            The last case runs a real node on the backend, on free loopback ports and without the KV_ environment \
+            variables. It writes keys, restarts the node after SIGTERM and after SIGKILL, and reads the keys back. \
+            To run only this case, add --only "real node".
             """)
 
-    @Argument(help: "The backend type, as shown by `kv backend list`.")
-    var type: String
+    @Argument(help: "The backend type, as shown by `kv backend list`. Not needed with --plugin.")
+    var type: String?
+
+    @Option(
+        help: ArgumentHelp("Test the backend in this shared library.", valueName: "library"), completion: .file())
+    var plugin: String?
 
     @Option(name: .customLong("path"), help: ArgumentHelp("A directory on the disk to test.", valueName: "dir"))
     var path = "."
@@ -43,8 +51,7 @@ struct VerifyBackend: AsyncParsableCommand {
     var script: String?
 
     func run() async throws {
-        let factory = try BackendRegistry.factory(type: type)
-        let parsed = try VerifyBackend.parse(options, for: factory)
+        let (factory, parsed) = try backend()
         try VerifyBackend.check(parsed, for: factory)
         let folder = try VerifyBackend.newFolder(below: path)
         defer { VerifyBackend.remove(folder) }
@@ -55,13 +62,39 @@ struct VerifyBackend: AsyncParsableCommand {
         }
         if let script { return try run(script, suite) }
         let verification = ConformanceVerification(suite, only: only)
-        guard !verification.cases.isEmpty else {
+        let runsNode = ConformanceVerification.selects(NodeCase.name, only: only)
+        guard runsNode || !verification.cases.isEmpty else {
             throw CommandFailure(.error, "no case name contains \"\(only)\"; omit --only to run all cases")
         }
-        let summary = verification.run { Output.line(Terminal.printable($0.text, keepingLines: true)) }
+        var summary = verification.run(VerifyBackend.show)
+        if runsNode {
+            let result = await NodeCase(suite: suite).run()
+            VerifyBackend.show(result)
+            summary.add(result)
+        }
         Output.line(summary.text)
         // The results were already printed.
         if summary.failed > 0 { throw CommandFailure(.error, "") }
+    }
+
+    /// The selected backend and its options, which include a plugin's library.
+    private func backend() throws -> (BackendFactory, [String: OptionValue]) {
+        guard let type = type ?? (plugin == nil ? nil : "plugin") else {
+            throw ValidationError("specify a backend type, or a shared library with --plugin")
+        }
+        let factory = try BackendRegistry.factory(type: type)
+        var parsed = try VerifyBackend.parse(options, for: factory)
+        guard let plugin else { return (factory, parsed) }
+        guard factory.loadsLibrary else { throw ValidationError("specify either \(type) or --plugin, not both") }
+        guard !plugin.isEmpty else { throw ValidationError("--plugin expects the path of a shared library") }
+        guard parsed.updateValue(.string(plugin), forKey: BackendFactory.libraryOption) == nil else {
+            throw ValidationError("specify either --plugin or --option library=PATH, not both")
+        }
+        return (factory, parsed)
+    }
+
+    private static func show(_ result: ConformanceVerification.Result) {
+        Output.line(Terminal.printable(result.text, keepingLines: true))
     }
 
     private func run(_ file: String, _ suite: ConformanceSuite) throws {
@@ -89,7 +122,7 @@ struct VerifyBackend: AsyncParsableCommand {
     /// Reports a missing library or an invalid option once, instead of as a failure of every case.
     static func check(_ options: [String: OptionValue], for factory: BackendFactory) throws {
         guard !factory.loadsLibrary || options[BackendFactory.libraryOption] != nil else {
-            throw ValidationError("the backend \"\(factory.type)\" needs a library; add --option library=PATH")
+            throw ValidationError("the backend \"\(factory.type)\" needs a library; add --plugin LIBRARY")
         }
         let rejected = factory.rejectedOptions(options, try factory.describe(options))
         guard rejected.isEmpty else { throw ValidationError(rejected.map(\.message).joined(separator: "; ")) }

@@ -84,7 +84,10 @@ import Testing
         #expect(json.hasPrefix(#"{"backends":[{"installed":true,"options":[{"default":16,"maximum":64,"minimum":1,"#))
     }
 
-    @Test(arguments: [["plugin"], ["lmdb", "--option", "map_bytes=1GiB"]])
+    @Test(arguments: [
+        ["plugin"], ["lmdb", "--option", "map_bytes=1GiB"], [], ["--plugin", ""], ["lmdb", "--plugin", "a.so"],
+        ["--plugin", "a.so", "--option", "library=b.so"],
+    ])
     func `verify rejects unusable options before it runs a case`(arguments: [String]) async throws {
         let command = try VerifyBackend.parse(arguments + ["--path", "/dev/null/unused"])
         await #expect(throws: ValidationError.self) { try await command.run() }

@@ -13,11 +13,14 @@ package struct CompareCandidate: Sendable {
         (self.name, self.type, self.library, self.options) = (name, type, library, options)
     }
 
+    /// The configuration to paste, with an example path.
+    package var configuration: String { configuration(path: "data/worker1") }
+
     /// The value of a node's `backend` field, as JSON.
-    package var configuration: String {
+    package func configuration(path: String) -> String {
         var fields = [("type", CompareCandidate.json(.string(type)))]
         if let library { fields.append(("library", CompareCandidate.json(.string(library)))) }
-        fields.append(("path", "\"data/worker1\""))
+        fields.append(("path", CompareCandidate.json(.string(path))))
         if !options.isEmpty {
             let sorted = options.sorted { $0.key < $1.key }.map { ($0.key, CompareCandidate.json($0.value)) }
             fields.append(("options", CompareCandidate.object(sorted)))

@@ -1,0 +1,111 @@
+import KVBackendBench
+import KVClient
+import KVConformance
+import KVProtocols
+import KVServer
+
+/// The last case of `kv backend verify`. It finds disagreements between the node and a backend that the conformance
+/// suite cannot, because the suite does not depend on the node.
+struct NodeCase {
+    static let name = "a real node keeps its data across a clean stop and a kill"
+
+    private enum Action {
+        case start, flush, stop, kill
+        case write(round: Int)
+        case check(afterRound: Int)
+    }
+
+    /// Rounds 1 and 3 change keys that are in the backend, and the stop and the kill follow them without a flush.
+    private static let steps: [(title: String, action: Action)] = [
+        ("starting on an empty directory", .start),
+        ("writing the first keys", .write(round: 0)),
+        ("flushing the first keys", .flush),
+        ("overwriting and deleting keys", .write(round: 1)),
+        ("stopping with SIGTERM", .stop),
+        ("restarting after SIGTERM", .start),
+        ("reading after SIGTERM", .check(afterRound: 1)),
+        ("writing after the restart", .write(round: 2)),
+        ("flushing after the restart", .flush),
+        ("writing before SIGKILL", .write(round: 3)),
+        ("killing with SIGKILL", .kill),
+        ("restarting after SIGKILL", .start),
+        ("flushing after SIGKILL", .flush),
+        ("reading after SIGKILL", .check(afterRound: 3)),
+        ("stopping at the end", .stop),
+    ]
+
+    /// Supplies the backend, its options, the directory and the seed.
+    let suite: ConformanceSuite
+
+    func run() async -> ConformanceVerification.Result {
+        let start = ContinuousClock.now
+        var outcome: ConformanceOutcome?
+        var failure = ""
+        do {
+            // Only an open store is certain to report whether it is durable.
+            let precondition = try suite.run(ConformanceCase(NodeCase.name, needs: .durability) { _ in })
+            if precondition == .passed { try await runSteps() }
+            outcome = precondition
+        } catch let error as ConformanceFailure {
+            failure = error.message
+        } catch {
+            failure = "\(suite.factory.type): \(NodeCase.name): \(NodeCase.message(of: error))"
+        }
+        return ConformanceVerification.Result(
+            name: NodeCase.name, outcome: outcome, failure: failure, figures: ConformanceFigures(),
+            duration: ContinuousClock.now - start)
+    }
+
+    private var backend: CompareCandidate {
+        var options = suite.options
+        let library = suite.factory.loadsLibrary ? options.removeValue(forKey: BackendFactory.libraryOption) : nil
+        return CompareCandidate(
+            name: suite.factory.type, type: suite.factory.type, library: library?.text, options: options)
+    }
+
+    private func runSteps() async throws {
+        let node = try TrialNode(backend, in: suite.temporaryFolder)
+        let workload = NodeWorkload(store: try node.probe.endpoint.store(fallbacks: []), seed: suite.seed)
+        for step in NodeCase.steps {
+            do {
+                try await perform(step.action, node, workload)
+            } catch {
+                throw CommandFailure(.error, "\(step.title): \(await explain(error, node))")
+            }
+        }
+    }
+
+    private func perform(_ action: Action, _ node: TrialNode, _ workload: NodeWorkload) async throws {
+        let probe = node.probe
+        switch action {
+        case .start: try await node.start()
+        case .stop: try await node.stop()
+        case .kill: try await node.kill()
+        case .flush: try await node.supervising { try await probe.waitUntilFlushed() }
+        case .write(let round): try await node.supervising { try await workload.write(round: round) }
+        case .check(let round):
+            try await node.supervising {
+                try await workload.check(afterRound: round)
+                try await probe.checkHealth()
+            }
+        }
+    }
+
+    /// Kills the node, and returns the error with the node's last log lines.
+    private func explain(_ error: any Error, _ node: TrialNode) async -> String {
+        var reason = NodeCase.message(of: error)
+        do {
+            // A request can fail before the exit that caused it is noticed.
+            if let ending = try await node.discard(), !reason.hasSuffix(ending.description) {
+                reason += "; the node \(ending)"
+            }
+        } catch {
+            reason += "; waiting for the killed node: \(NodeCase.message(of: error))"
+        }
+        let lines = node.log.lastLines.map { "\n    \($0)" }
+        return reason + (lines.isEmpty ? "\n  the node logged nothing" : "\n  the node's last log lines:")
+            + lines.joined()
+    }
+
+    private static func message(of error: any Error) -> String { CommandFailure(error)?.message ?? "\(error)" }
+}

@@ -1,0 +1,34 @@
+import Foundation
+import KVServer
+import Logging
+import Synchronization
+
+/// The output of the node of `kv backend verify`, across its restarts. For any thread.
+final class NodeLog: Sendable {
+    private static let keptLines = 10
+    private static let longestLine = 600
+
+    private let state = Mutex<(lines: [String], corruption: String?)>(([], nil))
+
+    var lastLines: [String] { state.locked { $0.lines } }
+
+    /// The first line that reported corruption or a quarantine. `/health` shows only those that persist.
+    var corruption: String? { state.locked { $0.corruption } }
+
+    func append(_ line: Substring) {
+        guard !line.isEmpty else { return }
+        let shown = Terminal.printable(String(line.prefix(NodeLog.longestLine)))
+        let isCorruption = NodeLog.reportsCorruption(line)
+        state.locked { state in
+            state.lines = Array(state.lines.suffix(NodeLog.keptLines - 1)) + [shown]
+            if isCorruption, state.corruption == nil { state.corruption = shown }
+        }
+    }
+
+    private static func reportsCorruption(_ line: Substring) -> Bool {
+        guard let level = LogLine.level(of: line), level >= .warning else { return false }
+        // The fields after the message contain the user's paths.
+        let message = line.split(separator: " ").prefix { !$0.contains("=") }
+        return message.contains { $0.hasPrefix("corrupt") || $0.hasPrefix("quarantine") }
+    }
+}

@@ -1,0 +1,54 @@
+import Foundation
+import KVClient
+import KVDocuments
+
+/// Reads the state of the node of `kv backend verify` over HTTP. The caller limits the waits.
+struct NodeProbe: Sendable {
+    static let interval = Duration.milliseconds(20)
+
+    /// The reason codes of `/health` that a slow machine cannot cause.
+    private static let faults: Set = [
+        "backend_corrupt", "records_corrupt", "replica_quarantined", "replicas_checking", "replicas_rebuilding",
+        "scrub_unreadable", "storage_failed",
+    ]
+
+    let endpoint: Endpoint
+
+    /// Returns when the node leads all its partitions.
+    func waitUntilReady() async throws {
+        while true {
+            do throws(CommandFailure) {
+                let health = try await checkHealth()
+                if health.verdict != "failed", health.partitions.leading > 0, health.partitions.leaderless == 0 {
+                    return
+                }
+            } catch  where error.isTransient {
+                // The node is not listening yet.
+            }
+            try await Task.sleep(for: NodeProbe.interval)
+        }
+    }
+
+    /// Returns when the backend has received all writes.
+    func waitUntilFlushed() async throws {
+        while true {
+            try await checkHealth()
+            let metrics = String(decoding: try await endpoint.request(.get, "/metrics").body, as: UTF8.self)
+            let gauge = metrics.split(separator: "\n").first { $0.hasPrefix("kv_overlay_bytes") }
+            guard let gauge else { throw CommandFailure(.error, "the node's metrics lack kv_overlay_bytes") }
+            if gauge.hasSuffix(" 0") { return }
+            try await Task.sleep(for: NodeProbe.interval)
+        }
+    }
+
+    /// - Throws: also if the node reports corruption, a quarantine or failed storage.
+    @discardableResult
+    func checkHealth() async throws(CommandFailure) -> NodeHealthDocument {
+        // A node that is not ready sends the same document with status 503.
+        let health = try endpoint.decode(NodeHealthDocument.self, from: try await endpoint.send(.get, "/health"))
+        for (code, reason) in zip(health.reasonCodes ?? [], health.reasons) where NodeProbe.faults.contains(code) {
+            throw CommandFailure(.error, "the node reports \(code): \(reason)")
+        }
+        return health
+    }
+}

@@ -1,0 +1,77 @@
+import KVClient
+
+/// The writes of the node case in rounds, and the content that each round leaves.
+struct NodeWorkload: Sendable {
+    private static let keysPerRound = 100
+    private static let largeKey = "large"
+    /// The default limit of a node, which every backend has to support.
+    private static let largeBytes = 1 << 20
+
+    let store: StoreClient
+    let seed: UInt64
+
+    /// Applies one round. Rounds are numbered from 0.
+    func write(round: Int) async throws {
+        let changes = changes(in: round)
+        let operations = changes.map { key, value in
+            value.map { BatchOperation.put(key, $0) } ?? BatchOperation.delete(key)
+        }
+        for (change, result) in zip(changes, try await store.batch(operations)) {
+            if let error = result.error { throw CommandFailure(.error, "cannot write \(change.key): \(error)") }
+        }
+    }
+
+    /// Reads every key that was ever written, and lists all keys.
+    func check(afterRound last: Int) async throws {
+        let latest = Dictionary((0...last).flatMap(changes(in:)).map { ($0.key, $0.value) }) { _, later in later }
+        let expected = latest.sorted { $0.key < $1.key }
+        for ((key, value), result) in zip(expected, try await store.batch(expected.map { .get($0.key) })) {
+            if let error = result.error { throw CommandFailure(.error, "cannot read \(key): \(error)") }
+            try NodeWorkload.compare(result.entry?.value, with: value, "a read of \(key)")
+        }
+        var unlisted = latest.compactMapValues { $0 }
+        for try await entry in store.entries() {
+            let value = unlisted.removeValue(forKey: entry.key)
+            try NodeWorkload.compare(entry.value, with: value, "the listing of \(entry.key)")
+        }
+        guard let missing = unlisted.keys.min() else { return }
+        throw CommandFailure(.error, "the listing lacks \(counted(unlisted.count, "key")), such as \(missing)")
+    }
+
+    /// Adds keys, and overwrites, deletes or recreates some of the earlier ones. `nil` is a delete.
+    private func changes(in round: Int) -> [(key: String, value: [UInt8]?)] {
+        let old = round * NodeWorkload.keysPerRound
+        var changes: [(key: String, value: [UInt8]?)] = []
+        for index in 0..<old + NodeWorkload.keysPerRound {
+            let key = "keys/\(index % 7)/\(index)"
+            if index >= old || (index + round) % 4 == 0 {
+                changes.append((key, bytes(index * (round + 1) * 37 % 1500, salt: index << 8 | round)))
+            } else if (index + round) % 5 == 0 {
+                changes.append((key, nil))
+            }
+        }
+        if round == 0 { changes.append((NodeWorkload.largeKey, bytes(NodeWorkload.largeBytes, salt: 255))) }
+        return changes
+    }
+
+    /// Pseudorandom, so that a backend that compresses still has to store a large value.
+    private func bytes(_ count: Int, salt: Int) -> [UInt8] {
+        var state = seed &+ UInt64(salt)
+        var bytes: [UInt8] = []
+        while bytes.count < count {
+            state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+            withUnsafeBytes(of: state ^ state >> 32) { bytes.append(contentsOf: $0) }
+        }
+        bytes.removeLast(bytes.count - count)
+        return bytes
+    }
+
+    private static func compare(_ found: [UInt8]?, with expected: [UInt8]?, _ source: String) throws {
+        guard found != expected else { return }
+        let describe = { (value: [UInt8]?) in value.map { "a value of \(counted($0.count, "byte"))" } ?? "no value" }
+        let difference =
+            found?.count == expected?.count
+            ? "a value with the right length but other bytes" : "\(describe(found)) instead of \(describe(expected))"
+        throw CommandFailure(.error, "\(source) returned \(difference)")
+    }
+}

@@ -1,0 +1,112 @@
+import Foundation
+import KVBackendBench
+import KVClient
+import KVServer
+
+/// A cluster of one node with an embedded controller, which runs as a child process on loopback.
+final class TrialNode {
+    /// The limit of each step. Only a node that hangs should reach it.
+    static let limit = Duration.seconds(120)
+
+    let log = NodeLog()
+    let probe: NodeProbe
+    private let ports: [ReservedPort]
+    private let configurationPath: String
+    /// `nil` before the start and after an exit that was asked for.
+    private var child: ChildProcess?
+
+    /// - Parameter directory: an existing directory for the configuration and the data.
+    init(_ backend: CompareCandidate, in directory: String) throws {
+        let (client, peer, control) = (try ReservedPort(), try ReservedPort(), try ReservedPort())
+        ports = [client, peer, control]
+        // The default transport would use KV_TOKEN and KV_CA.
+        let transport = Transport(Access(), timeout: TrialNode.limit, traces: false)
+        probe = NodeProbe(
+            endpoint: Endpoint(
+                url: "http://\(client.address)", timeout: TrialNode.limit, transport: .success(transport))
+        )
+        configurationPath = "\(directory)/node.json"
+        // Frequent heartbeats shorten the start, and the limits let the node run on a small test disk.
+        let configuration = """
+            {"cluster": {"name": "verify", "partitions": 8, "heartbeat_ms": 100},
+             "controller": {"embedded": true},
+             "nodes": [{"name": "verify", "listen": "\(client.address)", "peer_listen": "\(peer.address)",
+                        "control_listen": "\(control.address)",
+                        "limits": {"disk_reserve_bytes": 0, "journal_segment_bytes": 4194304},
+                        "backend": \(backend.configuration(path: "\(directory)/node"))}]}
+            """
+        try Data(configuration.utf8).write(to: URL(filePath: configurationPath))
+    }
+
+    /// Returns when the node can serve.
+    func start() async throws {
+        child = try ChildProcess(
+            executable: "/proc/self/exe", arguments: [ParentWatch.flag, "node", "--config", configurationPath],
+            environment: ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("KV_") }
+        ) { [log] in log.append($0) }
+        try await supervising { [probe] in try await probe.waitUntilReady() }
+    }
+
+    /// Runs `work`, and cancels it if the node exits or reports corruption, or the limit is reached.
+    func supervising(_ work: @escaping @Sendable () async throws -> Void) async throws {
+        try await withThrowingTaskGroup(of: Void.self) { [child, log] group in
+            group.addTask { try await work() }
+            group.addTask {
+                try await TrialNode.poll {
+                    try TrialNode.checkLog(log)
+                    guard let ending = child?.knownEnding else { return false }
+                    throw CommandFailure(.error, "the node \(ending)")
+                }
+            }
+            defer { group.cancelAll() }
+            try await group.next()
+        }
+        try TrialNode.checkLog(log)
+    }
+
+    /// Sends SIGTERM, and expects a clean exit.
+    func stop() async throws {
+        child?.terminate()
+        try await awaitExit(expecting: .status(0))
+    }
+
+    func kill() async throws {
+        child?.destroy()
+        try await awaitExit(expecting: .signal(SIGKILL))
+    }
+
+    /// Kills the node after a failure, so that its log is complete and its files can be removed.
+    /// - Returns: how the node exited, if that was not this call's doing.
+    func discard() async throws -> ChildProcess.Ending? {
+        child?.destroy()
+        let ending = try await awaitExit()
+        return ending == .signal(SIGKILL) ? nil : ending
+    }
+
+    private func awaitExit(expecting expected: ChildProcess.Ending) async throws {
+        if let ending = try await awaitExit(), ending != expected { throw CommandFailure(.error, "the node \(ending)") }
+        try TrialNode.checkLog(log)
+    }
+
+    private func awaitExit() async throws -> ChildProcess.Ending? {
+        guard let running = child else { return nil }
+        try await TrialNode.poll { running.knownEnding != nil }
+        child = nil
+        return running.knownEnding
+    }
+
+    private static func checkLog(_ log: NodeLog) throws {
+        guard let line = log.corruption else { return }
+        throw CommandFailure(.error, "the node reported corruption: \(line)")
+    }
+
+    private static func poll(until isDone: @Sendable () throws -> Bool) async throws {
+        let deadline = ContinuousClock.now + limit
+        while try !isDone() {
+            guard ContinuousClock.now < deadline else {
+                throw CommandFailure(.error, "timed out after \(limit.components.seconds) s")
+            }
+            try await Task.sleep(for: NodeProbe.interval)
+        }
+    }
+}
