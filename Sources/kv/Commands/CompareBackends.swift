@@ -14,6 +14,10 @@ struct CompareBackends: AsyncParsableCommand {
             Use the disk that will hold your data, on an otherwise idle machine. The default run takes about a \
             minute. It prints a table, the best backend for each column, and the configuration to paste. \
             Differences within the noise are reported as ties. -o raw prints only the recommended backend's name.
+
+            A plugin must first pass a durability check, which simulates power cuts and needs permission to use \
+            ptrace. If it fails or the check cannot run, the plugin is marked with * and is not ranked or \
+            recommended. `kv backend verify` runs all checks. Exits with status 1 if no backend can be recommended.
             """)
 
     /// Below this number of keys, a backend's fixed overhead distorts the results.
@@ -93,9 +97,20 @@ struct CompareBackends: AsyncParsableCommand {
                 plan: plan, data: data, rows: rows, machine: directory.machine, warnings: warnings)
         else { throw CommandFailure(.error, "no backend was measured") }
         for warning in report.warnings.dropFirst(warnings.count) { Output.note("warning: \(warning)") }
+        try show(report)
+        if report.choice == nil {
+            throw CommandFailure(.error, "cannot recommend a backend: none is known to be durable")
+        }
+    }
+
+    private func show(_ report: CompareReport) throws {
+        // The text has these notes below its table.
+        if output.output == .json || output.output == .raw {
+            for note in report.exclusionNotes { Output.note("warning: \(note)") }
+        }
         switch output.output {
         case .json: Terminal.write(Output.json(Array(try report.json())))
-        case .raw: Output.line(report.choice.name)
+        case .raw: if let choice = report.choice { Output.line(choice.name) }
         case .table, nil: Terminal.write(Array(report.text.utf8))
         }
         if let html { try Bench.write(Data(report.html.utf8), to: html) }

@@ -39,7 +39,8 @@ struct CompareRunner: Sendable {
         }
     }
 
-    private func measure(in workspace: String) async throws -> [CompareRow] {
+    /// Checks the plugins' durability, and rejects bad libraries and options before the long work starts.
+    private func prepare(in workspace: String) async throws -> [CompareRow] {
         var rows = try backends.map { CompareRow(try $0.candidate) }
         do {
             try data.write(to: "\(workspace)/data")
@@ -51,7 +52,31 @@ struct CompareRunner: Sendable {
         } catch {
             throw CommandFailure(.error, "cannot write to \(workspace): \(error.localizedDescription)")
         }
-        for index in backends.indices { _ = try await run(.probe, index, in: workspace) { _ in } }
+        for index in backends.indices {
+            if backends[index].library != nil {
+                rows[index].durability = try await checkDurability(index, in: workspace)
+            }
+            guard rows[index].durability != .notDurable else {
+                rows[index].failure = "the comparison restarts each backend, which would lose its data"
+                continue
+            }
+            let outcome = try await run(.measure(.probe), index, in: workspace) { _ in }
+            if outcome.figures == nil { throw failure(index, outcome) }
+        }
+        return rows
+    }
+
+    private func checkDurability(_ index: Int, in workspace: String) async throws -> CompareDurability {
+        progress.note("checking that \(backends[index].name) is durable")
+        let outcome = try await run(.checkDurability, index, in: workspace) { _ in }
+        if outcome.ending == .signal(SIGALRM) {
+            return .notChecked("it timed out after \(DurabilityCheck.limitSeconds) s")
+        }
+        return outcome.durability ?? .failed(outcome.reason)
+    }
+
+    private func measure(in workspace: String) async throws -> [CompareRow] {
+        var rows = try await prepare(in: workspace)
         let phases: [(title: String, steps: [CompareStep])] = [
             ("loading \(data.summary)", [.load]),
             ("measuring reads and writes in \(plan.rounds) rounds", (0..<plan.rounds).map(CompareStep.round)),
@@ -64,34 +89,46 @@ struct CompareRunner: Sendable {
                 for turn in backends.indices {
                     // Each round starts with another backend, so that none always runs first.
                     let index = (round + turn) % backends.count
+                    guard rows[index].failure == nil else { continue }
                     let done = Double(round * backends.count + turn)
-                    let figures = try await run(step, index, in: workspace) { share in
+                    let outcome = try await run(.measure(step), index, in: workspace) { share in
                         progress.show(backends[index].name, share: (done + share) / total)
                     }
-                    rows[index].add(figures)
+                    if let figures = outcome.figures {
+                        rows[index].add(figures)
+                    } else if rows[index].durability.isEstablished {
+                        throw failure(index, outcome)
+                    } else {
+                        // The recommendation does not depend on this backend, so the others are still worth measuring.
+                        (rows[index].samples, rows[index].failure) = ([:], outcome.reason)
+                    }
                 }
             }
         }
         return rows
     }
 
+    private func failure(_ index: Int, _ outcome: Outcome) -> CommandFailure {
+        CommandFailure(.error, "cannot measure \(backends[index].name): \(outcome.reason)")
+    }
+
     private func run(
-        _ step: CompareStep, _ index: Int, in workspace: String, onProgress: @escaping @Sendable (Double) -> Void
-    ) async throws -> CompareFigures {
+        _ work: CompareWorker.Work, _ index: Int, in workspace: String, onProgress: @escaping @Sendable (Double) -> Void
+    ) async throws -> Outcome {
         try Task.checkCancellation()
         onProgress(0)
+        // The check creates its own subdirectories, and a crash must not leave them in the measured store.
+        let directory = if case .checkDurability = work { workspace } else { "\(workspace)/\(index)" }
         let job = CompareWorker.Job(
-            backend: backends[index], step: step, plan: plan, dataFile: "\(workspace)/data",
-            directory: "\(workspace)/\(index)")
-        let outcome = Outcome()
+            backend: backends[index], work: work, plan: plan, dataFile: "\(workspace)/data", directory: directory)
+        let reports = Reports()
         // This path still names the running binary if an upgrade replaces the file.
         let child = try ChildProcess(executable: "/proc/self/exe", arguments: CompareWorker.arguments(for: job)) {
             line in
             switch CompareWorker.message(in: line) {
             case .progress(let share): onProgress(share)
-            case .finished(let figures): outcome.state.locked { $0.figures = figures }
-            case .failed(let message): outcome.state.locked { $0.failure = message }
-            case nil: if !line.isEmpty { outcome.state.locked { $0.lastLine = String(line.prefix(500)) } }
+            case .some(let message): reports.state.locked { $0.result = message }
+            case nil: if !line.isEmpty { reports.state.locked { $0.lastLine = String(line.prefix(500)) } }
             }
         }
         let ending = await withTaskCancellationHandler {
@@ -100,15 +137,34 @@ struct CompareRunner: Sendable {
             child.destroy()
         }
         try Task.checkCancellation()
-        let state = outcome.state.locked { $0 }
-        if let figures = state.figures, ending == .status(0) { return figures }
-        let reason = state.failure ?? "its process \(ending)" + (state.lastLine.map { ": \($0)" } ?? "")
-        throw CommandFailure(.error, "cannot measure \(backends[index].name): \(reason)")
+        let state = reports.state.locked { $0 }
+        return Outcome(ending: ending, result: state.result, lastLine: state.lastLine)
     }
 
-    /// What a child has reported.
-    private final class Outcome: Sendable {
-        let state = Mutex<(figures: CompareFigures?, failure: String?, lastLine: String?)>((nil, nil, nil))
+    /// What a running child has reported.
+    private final class Reports: Sendable {
+        let state = Mutex<(result: CompareWorker.Message?, lastLine: String?)>((nil, nil))
+    }
+
+    /// The result of a child. It is valid only if the child also exited cleanly.
+    private struct Outcome {
+        let ending: ChildProcess.Ending
+        let result: CompareWorker.Message?
+        let lastLine: String?
+
+        var figures: CompareFigures? {
+            if ending == .status(0), case .finished(let figures) = result { figures } else { nil }
+        }
+
+        var durability: CompareDurability? {
+            if ending == .status(0), case .checked(let durability) = result { durability } else { nil }
+        }
+
+        /// Why there is no valid result.
+        var reason: String {
+            if case .failed(let message) = result { return message }
+            return "its process \(ending)" + (lastLine.map { ": \($0)" } ?? "")
+        }
     }
 }
 

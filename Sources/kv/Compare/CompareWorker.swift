@@ -6,9 +6,14 @@ import KVServer
 
 /// The child process that runs one step of `kv backend compare` and reports on standard output.
 enum CompareWorker {
+    enum Work: Codable {
+        case measure(CompareStep)
+        case checkDurability
+    }
+
     struct Job: Codable {
         let backend: CompareSelection.Backend
-        let step: CompareStep
+        let work: Work
         let plan: ComparePlan
         let dataFile: String
         let directory: String
@@ -17,6 +22,7 @@ enum CompareWorker {
     enum Message: Codable {
         case progress(Double)
         case finished(CompareFigures)
+        case checked(CompareDurability)
         case failed(String)
     }
 
@@ -38,13 +44,8 @@ enum CompareWorker {
     static func runIfAsked(_ arguments: [String]) {
         guard arguments.count == 3, arguments[1] == flag else { return }
         do {
-            // The input closes if the parent is killed.
-            try WorkerThread.detach("kv-parent") {
-                var byte: UInt8 = 0
-                while read(STDIN_FILENO, &byte, 1) < 0, errno == EINTR {}
-                _exit(1)
-            }
-            send(.finished(try run(JSONDecoder().decode(Job.self, from: Data(arguments[2].utf8)))))
+            try ParentWatch.start()
+            send(try run(JSONDecoder().decode(Job.self, from: Data(arguments[2].utf8))))
             exit(0)
         } catch {
             send(.failed(CommandFailure(error)?.message ?? "\(error)"))
@@ -53,10 +54,13 @@ enum CompareWorker {
         }
     }
 
-    private static func run(_ job: Job) throws -> CompareFigures {
+    private static func run(_ job: Job) throws -> Message {
         // A backend gets the same limit on open files as in a node.
         ProcessLimits.prepare()
         let candidate = try job.backend.candidate
+        guard case .measure(let step) = job.work else {
+            return .checked(try DurabilityCheck.run(candidate, in: job.directory))
+        }
         let factory = BackendFactory(type: candidate.name, summary: "") { context throws(StorageError) in
             var context = context
             context.options = candidate.options
@@ -64,9 +68,8 @@ enum CompareWorker {
             return try BackendRegistry.open(type: candidate.type, context)
         }
         let data = try CompareData(contentsOf: job.dataFile)
-        return try CompareStore(factory, path: job.directory, plan: job.plan, data: data).run(job.step) {
-            send(.progress($0))
-        }
+        let store = CompareStore(factory, path: job.directory, plan: job.plan, data: data)
+        return .finished(try store.run(step) { send(.progress($0)) })
     }
 
     private static func send(_ message: Message) {

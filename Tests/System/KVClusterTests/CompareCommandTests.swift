@@ -87,6 +87,36 @@ import Testing
         #expect(result.output.isEmpty && !result.errors.contains("[1/3]"))
     }
 
+    @Test func `only a plugin that passes the durability check is recommended`() async throws {
+        let library = try await FlawedPlugin.compile(in: logs)
+        let volatile = try await FlawedPlugin.compile(in: logs, name: "volatile", flags: ["-DVOLATILE"])
+        // The first copy of the library is called flawed, and has no fault.
+        let faults = ["no sync", "untraceable", "crash"].enumerated().flatMap { index, fault in
+            ["--plugin", library, "--option", "flawed-\(index + 2).fault=\(fault)"]
+        }
+        let result = try await compare(
+            Self.quick + ["--backends", ",", "--keys", "20", "-o", "json", "--plugin", library] + faults
+                + ["--plugin", volatile])
+        try #require(result.status == 0, "\(result.errors)")
+        let json = try JSON(Array(result.output.utf8))
+        let backends = json["backends"].list
+        let statuses = backends.map { $0["durability"]["status"].string }
+        #expect(statuses == ["passed", "failed", "not_checked", "failed", "not_durable"], "\(result.errors)")
+        #expect(backends.map { $0["median"]["writes_per_second"] != .null } == [true, true, true, false, false])
+        #expect(json["recommended"]["name"].string == "flawed")
+        #expect(json["best"]["writes_per_second"].strings == ["flawed"])
+        #expect(result.errors.contains("could not run: the trace is incomplete: symbolic links cannot be traced"))
+    }
+
+    @Test func `a plugin that never syncs is not recommended even if it is the only backend`() async throws {
+        let library = try await FlawedPlugin.compile(in: logs)
+        let arguments = ["--backends", ",", "--keys", "20", "--plugin", library, "--option", "flawed.fault=no sync"]
+        let result = try await compare(Self.quick + arguments + ["-o", "raw"])
+        #expect(result.status == 1 && result.output.isEmpty)
+        #expect(result.errors.contains("failed the durability check"), "\(result.errors)")
+        #expect(result.errors.contains("kv backend verify --plugin \(library) --option 'fault=no sync'"))
+    }
+
     @Test func `an interrupted comparison removes its files`() async throws {
         let arguments = ["--path", disk.path, "--backends", "lmdb", "--keys", "10", "--duration", "60s"]
         let process = try TestProcess(Executable.path(), ["backend", "compare"] + arguments, log: logs.path + "/kv")

@@ -12,7 +12,9 @@ import FoundationXML
     private static let odd = "<b>&\"a-plugin-with-a-long-name"
 
     /// The figures are chosen, not measured. Many have the widest form of their column.
-    private func report() throws -> CompareReport {
+    private func report(plugin durability: CompareDurability = .passed, rows kept: Range<Int> = 0..<3) throws
+        -> CompareReport
+    {
         let plugin = CompareCandidate(
             name: Self.odd, type: "plugin", library: "/opt/\"x\"\u{1B}.so",
             options: ["cache": .integer(5), "fast": .boolean(true)])
@@ -21,8 +23,9 @@ import FoundationXML
             (plugin, [2e5, 9e6, 999_900, 9e5, 1.2e6, 9e6, 1_048_000, 999_900, 9e5]),
             (CompareCandidate(name: "file", type: "file"), [1e5, 4e3, 999_900, 9e7, 99_999, 1_048_000, 9e6, 2e6, 3e4]),
         ]
-        let rows = figures.map { candidate, values in
+        let rows = figures[kept].map { candidate, values in
             var row = CompareRow(candidate)
+            if candidate.library != nil { row.durability = durability }
             for _ in 0..<3 { row.add(Dictionary(uniqueKeysWithValues: zip(CompareMetric.allCases, values))) }
             return row
         }
@@ -60,6 +63,59 @@ import FoundationXML
         #expect(json["backends"].list[0]["median"]["disk_bytes_per_key"].integer == 262)
         #expect(json["backends"].list[0]["rounds"]["open_ns"].list.count == 3)
         #expect(json["workload"]["deleted_keys"].integer == 180)
+    }
+
+    @Test(arguments: [
+        (
+            CompareDurability.failed("key <b> is\n  trace\n  missing\u{1B}"), "failed",
+            "power cuts: key <b> is missing\\u{1b}."
+        ),
+        (.notDurable, "not_durable", "it declares that it is not durable."),
+        (.notChecked("no ptrace"), "not_checked", "the durability check could not run: no ptrace."),
+    ])
+    func `every format marks a plugin that is not known to be durable`(
+        durability: CompareDurability, status: String, reason: String
+    ) throws {
+        let report = try report(plugin: durability)
+        let command = #"kv backend verify --plugin '/opt/"x"\u{1b}.so' --option cache=5 --option fast=true"#
+        let text = report.text.replacing("\n", with: " ")
+        #expect(text.contains("\(Self.odd)* ") && text.contains(reason) && text.contains(command), "\(report.text)")
+        #expect(!text.contains("Writes are synced") && !text.contains("\u{1B}"))
+        #expect(!report.findings.joined().contains(Self.odd) && !report.findings.joined().contains("All tie"))
+        #expect(report.recommendation.hasPrefix("Use lmdb: with 90% reads, it is the fastest of the ranked backends"))
+
+        let json = try JSON(Array(report.json()))
+        let plugin = json["backends"].list[1]
+        #expect(json["backends"].list.map { $0["ranked"].boolean } == [true, false, true])
+        #expect(plugin["durability"]["status"].string == status && plugin["median"]["writes_per_second"] != .null)
+        #expect(plugin["durability"]["reason"].string?.contains(reason) == true)
+        #expect(json["best"]["writes_per_second"].strings == ["lmdb"] && json["recommended"]["name"].string == "lmdb")
+        #expect(json["warnings"].strings.last?.hasSuffix(command) == true)
+
+        let page = report.html.replacing("<!doctype html>", with: "").replacing(#/<meta [^>]*>/#, with: "")
+        for document in [page, report.svg] {
+            #expect(XMLParser(data: Data(document.utf8)).parse())
+            #expect(document.contains("…*</text>") && document.contains("kv backend verify"))
+            #expect(!document.contains("<b>") && !document.contains("Writes are synced"))
+        }
+        let bars = report.svg.matches(of: #/<rect class="(best|rest)"/#).map { String($0.1) }
+        #expect(stride(from: 1, to: 8 * 3, by: 3).allSatisfy { bars[$0] == "rest" })
+    }
+
+    @Test func `the only durable backend is recommended without being called the fastest`() throws {
+        let report = try report(plugin: .failed("lost"), rows: 1..<3)
+        #expect(report.recommendation == "Use file: it is the only one of these known to be durable.")
+        #expect(report.findings.isEmpty)
+    }
+
+    @Test func `without a durable backend there is no recommendation or configuration`() throws {
+        let report = try report(plugin: .notChecked("no ptrace"), rows: 1..<2)
+        #expect(report.choice == nil && !report.svg.contains(#"class="best""#))
+        for document in [report.text, report.html] {
+            #expect(document.contains("No backend is recommended") && !document.contains("data/worker1"))
+        }
+        let json = try JSON(Array(report.json()))
+        #expect(json["recommended"] == .null && json["best"]["reads_per_second"] == .list([]))
     }
 
     @Test func `the page opens with the chart, and both are well-formed`() throws {

@@ -47,6 +47,20 @@ import Testing
         #expect(best(.openTime, [1e6, 1e6, 1e6], [9e6, 9e6, 9e6], [4e8, 4e8, 4e8]) == [0, 1])
     }
 
+    @Test func `a plugin competes only after it has passed the durability check`() {
+        let slow = row("slow", [.mixed: [100]])
+        var plugin = CompareRow(CompareCandidate(name: "fast", type: "plugin", library: "libfast.so"))
+        plugin.samples = [.mixed: [900]]
+        for durability in [plugin.durability, .failed("lost"), .notDurable, .notChecked("no ptrace")] {
+            plugin.durability = durability
+            #expect(CompareVerdict.best(at: .mixed, among: [plugin, slow]).map(\.candidate.name) == ["slow"])
+            #expect(CompareVerdict.choice(among: [plugin, slow], readPercent: 90)?.row.candidate.name == "slow")
+            #expect(CompareVerdict.choice(among: [plugin], readPercent: 90) == nil)
+        }
+        plugin.durability = .passed
+        #expect(CompareVerdict.choice(among: [plugin, slow], readPercent: 90)?.row.candidate.name == "fast")
+    }
+
     @Test func `the mixed workload decides the choice, and ties are broken in order`() {
         func choice(_ readPercent: Int, _ rows: CompareRow...) -> String? {
             CompareVerdict.choice(among: rows, readPercent: readPercent).map {

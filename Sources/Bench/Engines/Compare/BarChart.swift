@@ -5,6 +5,8 @@ import KVMeasure
 struct BarChart {
     struct Bar {
         let label: String
+        /// Follows the label, even if that is shortened.
+        let mark: String
         let value: Double
         /// The value as it is printed after the bar.
         let text: String
@@ -18,6 +20,8 @@ struct BarChart {
     }
 
     let caption: String
+    /// Lines below the caption.
+    let notes: [String]
     let panels: [Panel]
 
     private static let margin = 16
@@ -26,6 +30,7 @@ struct BarChart {
     private static let labelLength = 13
     private static let barWidth = 250.0
     private static let rowHeight = 21
+    private static let noteHeight = 16
     private static let style = """
         .bars{font-family:system-ui,sans-serif;min-width:640px;--ink:#1b1f24;--faint:#59636e;--paper:#fff;\
         --best:#0b63c5;--rest:#afb8c1}
@@ -39,7 +44,12 @@ struct BarChart {
     var svg: String {
         let panelHeight = (panels.map(\.bars.count).max() ?? 0) * BarChart.rowHeight + 40
         let width = 2 * (BarChart.panelWidth + BarChart.margin)
-        let height = (panels.count + 1) / 2 * panelHeight + 2 * BarChart.margin + 8
+        let captionY = (panels.count + 1) / 2 * panelHeight + BarChart.margin + 8
+        let height = captionY + notes.count * BarChart.noteHeight + BarChart.margin
+        let footer = ([caption] + notes).enumerated().map { index, line in
+            let y = captionY + index * BarChart.noteHeight
+            return "<text class=\"hint\" x=\"\(BarChart.margin)\" y=\"\(y)\">\(HTMLText.escape(line))</text>\n"
+        }
         let drawn = panels.enumerated().map { index, panel in
             let x = BarChart.margin + index % 2 * BarChart.panelWidth
             let y = BarChart.margin + index / 2 * panelHeight
@@ -50,9 +60,7 @@ struct BarChart {
             viewBox="0 0 \(width) \(height)" role="img" aria-label="\(HTMLText.escape(caption))">
             <style>\(BarChart.style)</style>
             <rect class="paper" width="\(width)" height="\(height)"/>
-            \(drawn.joined())<text class="hint" x="\(BarChart.margin)" y="\(height - BarChart.margin)">\
-            \(HTMLText.escape(caption))</text>
-            </svg>
+            \(drawn.joined())\(footer.joined())</svg>
 
             """
     }
@@ -62,10 +70,10 @@ struct BarChart {
         let bars = panel.bars.enumerated().map { row, bar in
             let y = 24 + row * BarChart.rowHeight
             let length = max(1, longest > 0 ? Int(bar.value / longest * BarChart.barWidth) : 0)
-            let isLong = bar.label.count > BarChart.labelLength
-            let label = isLong ? bar.label.prefix(BarChart.labelLength - 1) + "…" : bar.label
+            let space = BarChart.labelLength - bar.mark.count
+            let label = (bar.label.count > space ? "\(bar.label.prefix(space - 1))…" : bar.label) + bar.mark
             return """
-                <g><title>\(HTMLText.escape("\(bar.label): \(bar.text)"))</title>\
+                <g><title>\(HTMLText.escape("\(bar.label)\(bar.mark): \(bar.text)"))</title>\
                 <text x="\(BarChart.labelWidth - 8)" y="\(y + 12)" text-anchor="end">\(HTMLText.escape(label))</text>\
                 <rect class="\(bar.isHighlighted ? "best" : "rest")" x="\(BarChart.labelWidth)" y="\(y)" \
                 width="\(length)" height="16"/>\

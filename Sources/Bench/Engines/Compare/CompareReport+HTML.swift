@@ -5,17 +5,22 @@ extension CompareReport {
     package var html: String {
         let paragraph = { (text: String) in text.isEmpty ? "" : "<p>\(HTMLText.escape(text))</p>\n" }
         let head = ["backend"] + CompareMetric.shown.map { "\($0.heading.top) \($0.heading.bottom)" }
+        let code = { (text: String) in "<pre>\(HTMLText.escape(text))</pre>\n" }
+        let excluded = exclusions.map { exclusion in
+            let text = HTMLText.escape("\(CompareExclusion.mark) \(exclusion.introduction)")
+            return "<p class=\"warning\">\(text)</p>\n\(code(exclusion.command))"
+        }
+        let configuration = snippet.map { paragraph(CompareReport.pasteHint) + code($0) } ?? ""
         return HTMLText.page(
             title: "Storage backend comparison", colours: ("", ""),
             style: "body{max-width:62rem}pre{white-space:pre-wrap;overflow-wrap:anywhere}.warning{color:var(--bad)}",
             body: """
                 <div class="scroll">\(svg)</div>
                 \(warnings.map { "<p class=\"warning\">Warning: \(HTMLText.escape($0))</p>" }.joined())\
-                <h2>Recommendation</h2>
-                \(paragraph(findings.joined(separator: " ")))\(paragraph(recommendation))\(paragraph(CompareReport.pasteHint))\
-                <pre>\(HTMLText.escape(snippet))</pre>
+                \(excluded.joined())<h2>Recommendation</h2>
+                \(paragraph(findings.joined(separator: " ")))\(paragraph(recommendation))\(configuration)\
                 <h2>Results</h2>
-                \(HTMLText.table(head, rows.map { [$0.candidate.name] + cells($0) }))\
+                \(HTMLText.table(head, rows.map { [label($0)] + cells($0) }))\
                 <h2>Method</h2>
                 \(paragraph(workload))\(paragraph(legend))\(paragraph(CompareReport.method))\(HTMLText.facts(machine))
                 """)
@@ -27,14 +32,17 @@ extension CompareReport {
             let best = best(at: metric)
             let bars = rows.map { row in
                 BarChart.Bar(
-                    label: row.candidate.name, value: row.median(metric) ?? 0,
+                    label: row.candidate.name, mark: mark(row), value: row.median(metric) ?? 0,
                     text: row.median(metric).map(metric.format) ?? "n/a",
                     isHighlighted: best.contains(row.candidate.name))
             }
             return BarChart.Panel(
                 title: title(metric), hint: metric.isHigherBetter ? "higher is better" : "lower is better", bars: bars)
         }
-        return BarChart(caption: "\(workload) Blue is best, or tied for best.", panels: panels).svg
+        let notes = exclusions.flatMap {
+            CompareText.wrapped("\(CompareExclusion.mark) \($0.summary)") + ["To test it, run kv backend verify."]
+        }
+        return BarChart(caption: "\(workload) Blue is best, or tied for best.", notes: notes, panels: panels).svg
     }
 
     private func title(_ metric: CompareMetric) -> String {

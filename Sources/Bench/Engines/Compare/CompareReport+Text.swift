@@ -1,12 +1,20 @@
 import KVMeasure
 
 extension CompareReport {
-    /// The table and the conclusions in 80 columns. Only the JSON to paste is never wrapped.
+    /// The table and the conclusions in 80 columns. Commands and the JSON to paste are never wrapped.
     package var text: String {
-        let paragraphs = [
-            CompareText.wrapped(workload), table, CompareText.wrapped(legend), findings.flatMap(CompareText.wrapped),
-            CompareText.wrapped(recommendation) + CompareText.wrapped(CompareReport.pasteHint), ["  " + snippet],
-        ]
+        var paragraphs = [CompareText.wrapped(workload), table, CompareText.wrapped(legend)]
+        for exclusion in exclusions {
+            let lines = CompareText.wrapped("\(CompareExclusion.mark) \(exclusion.introduction)")
+            paragraphs.append(lines + ["  " + exclusion.command])
+        }
+        paragraphs.append(findings.flatMap(CompareText.wrapped))
+        let advice = CompareText.wrapped(recommendation)
+        if let snippet {
+            paragraphs += [advice + CompareText.wrapped(CompareReport.pasteHint), ["  " + snippet]]
+        } else {
+            paragraphs.append(advice)
+        }
         return paragraphs.filter { !$0.isEmpty }.map { $0.joined(separator: "\n") }.joined(separator: "\n\n") + "\n"
     }
 
@@ -14,7 +22,7 @@ extension CompareReport {
         let headings = CompareMetric.shown.map(\.heading)
         let cells = [headings.map(\.top), headings.map(\.bottom)] + rows.map(cells)
         let figures = BenchFormat.aligned(cells.map { [""] + $0 })
-        let names = ["", "backend"] + rows.map(\.candidate.name)
+        let names = ["", "backend"] + rows.map(label)
         let available = CompareText.width - (figures.first?.count ?? 0)
         let width = names.map(\.count).filter { $0 <= available }.max() ?? 0
         return zip(names, figures).flatMap { name, figures -> [String] in

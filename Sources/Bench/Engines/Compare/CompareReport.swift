@@ -4,8 +4,8 @@ import KVMeasure
 package struct CompareReport: Sendable {
     package let plan: ComparePlan
     package let rows: [CompareRow]
-    /// The recommended backend.
-    package let choice: CompareCandidate
+    /// The recommended backend; `nil` if none is known to be durable.
+    package let choice: CompareCandidate?
     let machine: [(String, String)]
     /// The given warnings, followed by those about the results.
     package let warnings: [String]
@@ -19,16 +19,24 @@ package struct CompareReport: Sendable {
     package init?(
         plan: ComparePlan, data: CompareData, rows: [CompareRow], machine: [(String, String)], warnings: [String]
     ) {
-        guard let chosen = CompareVerdict.choice(among: rows, readPercent: plan.readPercent) else { return nil }
+        guard !rows.isEmpty else { return nil }
+        let chosen = CompareVerdict.choice(among: rows, readPercent: plan.readPercent)
         (self.plan, self.rows, self.machine) = (plan, rows, machine)
         self.warnings = warnings + [CompareVerdict.noiseWarning(rows)].compactMap(\.self)
-        (choice, tieBreak) = (chosen.row.candidate, chosen.tieBreak)
+        (choice, tieBreak) = (chosen?.row.candidate, chosen?.tieBreak)
         (keys, bytes, dataSummary) = (data.count, data.bytes, data.summary)
         batchSize = CompareBatches(data).size
     }
 
     var deletedKeys: Int { CompareBatches.deletedKeys(of: keys) }
     var deletedPercent: Int { Int((100 * Double(deletedKeys) / Double(keys)).rounded()) }
+
+    var exclusions: [CompareExclusion] { rows.compactMap { CompareExclusion($0) } }
+
+    /// For each backend that is not ranked: why, and how to test it.
+    package var exclusionNotes: [String] { exclusions.map(\.text) }
+
+    private var ranked: [CompareRow] { CompareVerdict.ranked(rows) }
 
     /// The names of the best backends; more than one is a tie.
     func best(at metric: CompareMetric) -> [String] {
@@ -39,17 +47,21 @@ package struct CompareReport: Sendable {
 
     /// What a reader needs to interpret the columns.
     var legend: String {
-        """
-        Reads use one thread and a warm cache. Writes are synced in batches of up to \(batchSize). "After deletes" \
-        is the disk space with \(deletedPercent)% of the keys deleted. Memory is private memory, without the page cache.
-        """
+        let writes =
+            exclusions.isEmpty
+            ? "Writes are synced in batches of up to \(batchSize)."
+            : "Writes come in batches of up to \(batchSize); backends with \(CompareExclusion.mark) might not sync them."
+        return """
+            Reads use one thread and a warm cache. \(writes) "After deletes" is the disk space with \
+            \(deletedPercent)% of the keys deleted. Memory is private memory, without the page cache.
+            """
     }
 
     /// Which backend is best at what, in sentences.
     package var findings: [String] {
-        guard rows.count > 1 else { return [] }
+        guard ranked.count > 1 else { return [] }
         var groups: [(names: [String], metrics: [String])] = []
-        for metric in CompareMetric.shown where rows.contains(where: { $0.samples[metric] != nil }) {
+        for metric in CompareMetric.shown where ranked.contains(where: { $0.samples[metric] != nil }) {
             let names = best(at: metric)
             if let index = groups.firstIndex(where: { $0.names == names }) {
                 groups[index].metrics.append(metric.phrase)
@@ -57,24 +69,31 @@ package struct CompareReport: Sendable {
                 groups.append((names, [metric.phrase]))
             }
         }
-        return groups.sorted { $0.names.count < $1.names.count }.map { names, metrics in
+        let scope = exclusions.isEmpty ? [] : ["Only the backends without \(CompareExclusion.mark) are ranked."]
+        let sentences = groups.sorted { $0.names.count < $1.names.count }.map { names, metrics -> String in
             let subject =
                 names.count == 1
                 ? "\(names[0]) is best at"
                 : names.count == rows.count ? "All tie on" : "\(CompareText.list(names)) tie for best at"
             return "\(subject) \(CompareText.list(metrics))."
         }
+        return scope + sentences
     }
 
     /// Which backend to use, and why.
     package var recommendation: String {
+        guard let choice else { return "No backend is recommended, because none of these is known to be durable." }
         guard rows.count > 1 else { return "Only \(choice.name) was measured." }
+        guard ranked.count > 1 else { return "Use \(choice.name): it is the only one of these known to be durable." }
         let fastest = best(at: .mixed)
         let rate = { (name: String) in
             CompareText.count(rows.first { $0.candidate.name == name }?.median(.mixed) ?? 0)
         }
         let start = "Use \(choice.name): with \(plan.readPercent)% reads, it"
-        guard fastest.count > 1 else { return "\(start) is the fastest, at \(rate(choice.name)) operations/s." }
+        let scope = exclusions.isEmpty ? "" : " of the ranked backends"
+        guard fastest.count > 1 else {
+            return "\(start) is the fastest\(scope), at \(rate(choice.name)) operations/s."
+        }
         let others = CompareText.list(fastest.filter { $0 != choice.name })
         let reason =
             tieBreak.map { "and it is better at \($0.phrase)" }
@@ -84,7 +103,11 @@ package struct CompareReport: Sendable {
 
     static let pasteHint = "Put this in each node's configuration, keeping the node's own path:"
 
-    var snippet: String { "\"backend\": \(choice.configuration)" }
+    var snippet: String? { choice.map { "\"backend\": \($0.configuration)" } }
+
+    func mark(_ row: CompareRow) -> String { row.durability.isEstablished ? "" : CompareExclusion.mark }
+
+    func label(_ row: CompareRow) -> String { row.candidate.name + mark(row) }
 
     func cells(_ row: CompareRow) -> [String] {
         CompareMetric.shown.map { metric in row.median(metric).map(metric.format) ?? "n/a" }

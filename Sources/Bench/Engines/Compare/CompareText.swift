@@ -25,6 +25,14 @@ enum CompareText {
         return items.dropLast().joined(separator: ", ") + " and " + last
     }
 
+    /// Escapes the control characters, which a terminal would interpret.
+    static func printable(_ text: String) -> String {
+        text.unicodeScalars.map { scalar -> String in
+            let isControl = scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value)
+            return isControl ? "\\u{\(String(scalar.value, radix: 16))}" : String(scalar)
+        }.joined()
+    }
+
     /// Breaks at spaces. A word that is longer than a line stays whole.
     static func wrapped(_ text: String) -> [String] {
         var lines: [String] = []

@@ -5,8 +5,14 @@ package struct CompareRow: Sendable {
     package let candidate: CompareCandidate
     /// One value per round, in order. Disk space has a single value.
     package var samples: [CompareMetric: [Double]] = [:]
+    package var durability: CompareDurability
+    /// Why the backend has no samples. Only a backend that is not ranked can fail without ending the comparison.
+    package var failure: String?
 
-    package init(_ candidate: CompareCandidate) { self.candidate = candidate }
+    package init(_ candidate: CompareCandidate) {
+        self.candidate = candidate
+        durability = candidate.library == nil ? .builtIn : .notChecked("it was not started")
+    }
 
     package mutating func add(_ figures: CompareFigures) {
         for (metric, value) in figures { samples[metric, default: []].append(value) }
@@ -21,8 +27,12 @@ package struct CompareRow: Sendable {
 /// A machine's speed drifts, so only values of the same round are compared. One backend beats another if it is ahead
 /// in at least four fifths of the rounds, and by the metric's margin in the median round. Everything else is a tie.
 package enum CompareVerdict {
-    /// The rows that no other row beats, in their original order. More than one is a tie.
-    package static func best(at metric: CompareMetric, among rows: [CompareRow]) -> [CompareRow] {
+    /// The rows that compete: those known to be durable.
+    package static func ranked(_ rows: [CompareRow]) -> [CompareRow] { rows.filter(\.durability.isEstablished) }
+
+    /// The ranked rows that no other ranked row beats, in their original order. More than one is a tie.
+    package static func best(at metric: CompareMetric, among all: [CompareRow]) -> [CompareRow] {
+        let rows = ranked(all)
         let unbeaten = rows.filter { row in !rows.contains { beats($0, row, at: metric) } }
         // Different rounds can decide different pairs, so the relation can have a cycle.
         return unbeaten.isEmpty ? rows : unbeaten
@@ -30,7 +40,7 @@ package enum CompareVerdict {
 
     /// The best backend in the mixed workload. Ties are broken by its more frequent operation, by disk space and by
     /// memory, and finally in favour of the default backend.
-    /// - Returns: `nil` without rows. `tieBreak` is the metric that decided a tie, if one did.
+    /// - Returns: `nil` without ranked rows. `tieBreak` is the metric that decided a tie, if one did.
     package static func choice(
         among rows: [CompareRow], readPercent: Int
     ) -> (row: CompareRow, tieBreak: CompareMetric?)? {
@@ -44,7 +54,7 @@ package enum CompareVerdict {
 
     /// A warning if a backend's speed varied so much that ties may hide real differences.
     package static func noiseWarning(_ rows: [CompareRow]) -> String? {
-        let isNoisy = rows.contains { row in
+        let isNoisy = ranked(rows).contains { row in
             let rates = (row.samples[.mixed] ?? []).sorted()
             // A win survives this many disturbed rounds.
             let usual = rates.dropFirst(rates.count / 5)

@@ -1,0 +1,44 @@
+/// Whether a backend keeps acknowledged writes through a power cut. One that does not sync wins every write benchmark,
+/// so a plugin is ranked only after it has passed a check.
+package enum CompareDurability: Codable, Hashable, Sendable {
+    /// The backend comes with kvstore, whose tests cover it.
+    case builtIn
+    case passed
+    /// The backend declares that it keeps no data on disk.
+    case notDurable
+    case failed(String)
+    /// The check could not run, for this reason.
+    case notChecked(String)
+
+    /// Whether the backend may be ranked and recommended.
+    package var isEstablished: Bool { self == .builtIn || self == .passed }
+
+    /// The value in the JSON output.
+    var status: String {
+        switch self {
+        case .builtIn: "built_in"
+        case .passed: "passed"
+        case .notDurable: "not_durable"
+        case .failed: "failed"
+        case .notChecked: "not_checked"
+        }
+    }
+
+    /// Why the backend is not recommended, as a clause; `nil` if it may be.
+    var objection: String? {
+        switch self {
+        case .builtIn, .passed: nil
+        case .notDurable: "it declares that it is not durable"
+        case .failed: "it failed the durability check, which simulates power cuts"
+        case .notChecked: "the durability check could not run"
+        }
+    }
+
+    /// The check's own message. It can contain a plugin's text.
+    var detail: String? {
+        switch self {
+        case .builtIn, .passed, .notDurable: nil
+        case .failed(let text), .notChecked(let text): text
+        }
+    }
+}

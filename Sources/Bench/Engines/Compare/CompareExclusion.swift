@@ -1,0 +1,48 @@
+import KVProtocols
+
+/// The explanation for a backend that is shown but not ranked. All its text is safe to print.
+struct CompareExclusion {
+    /// Follows the backend's name in tables and charts.
+    static let mark = "*"
+    private static let longestDetail = 400
+
+    /// One sentence without details.
+    let summary: String
+    /// Sentences with the details.
+    let reason: String
+    /// The command that tests the backend, quoted for a shell.
+    let command: String
+
+    /// `nil` for a backend that is ranked.
+    init?(_ row: CompareRow) {
+        guard let objection = row.durability.objection else { return nil }
+        let start = "\(row.candidate.name) is not ranked or recommended, because \(objection)"
+        let detail = row.durability.detail.map { ": \(CompareExclusion.shortened($0))" } ?? ""
+        let failure = row.failure.map { " It could not be measured: \(CompareExclusion.shortened($0))." } ?? ""
+        summary = CompareText.printable("\(start).")
+        reason = CompareText.printable("\(start)\(detail).\(failure)")
+        let backend = row.candidate.library.map { ["--plugin", $0] } ?? [row.candidate.type]
+        let options = row.candidate.options.sorted { $0.key < $1.key }.flatMap { name, value in
+            ["--option", "\(name)=\(value.text)"]
+        }
+        let arguments = (backend + options).map(CompareExclusion.quoted).joined(separator: " ")
+        command = CompareText.printable("kv backend verify \(arguments)")
+    }
+
+    /// The explanation without the command, which is never wrapped.
+    var introduction: String { "\(reason) To test it, run:" }
+
+    var text: String { "\(introduction) \(command)" }
+
+    /// The first and the last line. A trace of system calls lies between them, which `kv backend verify` prints.
+    private static func shortened(_ text: String) -> String {
+        let lines = text.split(separator: "\n").map { $0.drop { $0 == " " } }
+        let line = (Array(lines.prefix(1)) + Array(lines.dropFirst().suffix(1))).joined(separator: " ")
+        return line.count > longestDetail ? "\(line.prefix(longestDetail))…" : line
+    }
+
+    private static func quoted(_ word: String) -> String {
+        let isPlain = word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "/._-+=:,".contains($0)) }
+        return isPlain ? word : "'" + word.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+    }
+}

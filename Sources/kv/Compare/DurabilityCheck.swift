@@ -1,0 +1,41 @@
+import Glibc
+import KVBackendBench
+import KVBackends
+import KVConformance
+import KVProtocols
+
+/// Runs the conformance suite's power-cut case on a plugin. It loads the plugin, so only a `CompareWorker` calls it.
+enum DurabilityCheck {
+    /// After this time, SIGALRM terminates a process whose plugin hangs.
+    static let limitSeconds: UInt32 = 600
+
+    /// - Parameter directory: an existing directory on the disk to test.
+    static func run(_ candidate: CompareCandidate, in directory: String) throws -> CompareDurability {
+        alarm(limitSeconds)
+        let factory = try BackendRegistry.factory(type: candidate.type)
+        var options = candidate.options
+        options[BackendFactory.libraryOption] = candidate.library.map(OptionValue.string)
+        guard try factory.describe(options).durable != false else { return .notDurable }
+        let suite = ConformanceSuite(
+            confined(factory, to: directory), options: options, temporaryFolder: directory, worker: .thisProgram)
+        let test = ConformanceSuite.powerCutCase
+        do throws(ConformanceFailure) {
+            switch try suite.run(test) {
+            case .passed: return .passed
+            case .skipped(let reason): return .notChecked(reason)
+            }
+        } catch {
+            return .failed(String(error.message.trimmingPrefix("\(factory.type): \(test.name): ")))
+        }
+    }
+
+    /// The suite prefers /dev/shm for a backend that opens there, but a crash or Ctrl-C would leave those files behind.
+    private static func confined(_ factory: BackendFactory, to directory: String) -> BackendFactory {
+        BackendFactory(type: factory.type, summary: factory.summary) { context throws(StorageError) in
+            guard context.path.hasPrefix(directory) else {
+                throw StorageError(.unsupported, "the path is outside the comparison's directory", path: context.path)
+            }
+            return try factory.open(context)
+        }
+    }
+}
