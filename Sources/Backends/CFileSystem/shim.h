@@ -1,5 +1,7 @@
 // Calls of Linux that Swift's Glibc module leaves out.
 #if defined(__linux__)
+#include <sys/fsuid.h>
+#include <sys/prctl.h>
 #include <sys/types.h>
 #include <sys/xattr.h>
 
@@ -16,4 +18,15 @@ extern int syncfs(int descriptor);
 // From stdio.h, likewise.
 extern int renameat2(int folder, const char *name, int newFolder, const char *newName, unsigned int flags);
 enum { KV_RENAME_EXCHANGE = 2 };
+
+// Sets the owner of the files that the calling thread creates. SECBIT_NO_SETUID_FIXUP keeps its capabilities during
+// the change. Where that is not permitted, the thread has only the new user's permissions.
+static inline void kv_create_files_as(uid_t user, gid_t group) {
+    const int keep_capabilities = 1 << 2;
+    const int bits = prctl(PR_GET_SECUREBITS, 0, 0, 0, 0);
+    if (bits >= 0) prctl(PR_SET_SECUREBITS, bits | keep_capabilities, 0, 0, 0);
+    setfsgid(group);
+    setfsuid(user);
+    if (bits >= 0) prctl(PR_SET_SECUREBITS, bits, 0, 0, 0);
+}
 #endif

@@ -18,7 +18,7 @@ public final class FileBackend: StorageBackend {
         type: "file", summary: "one plain file per key, readable with ls and cat"
     ) { context throws(StorageError) in
         try FileBackend(context)
-    }
+    }.owning(.everyFile)
 
     /// Constant. Batches are applied in order but not atomically; scans cost O(limit). After a power cut a prefix of
     /// the last batch remains if the file system keeps the order of new names across folders (ext4, XFS); otherwise any
@@ -165,7 +165,11 @@ public final class FileBackend: StorageBackend {
         try close()
         for index in indexes {
             for key in index.page(after: nil, prefix: [], limit: .max).keys {
-                try folders.values.remove(FileName.name(of: key))
+                // A user's file is listed like a key, but has no header.
+                let name = FileName.name(of: key)
+                let header = try folders.values.file(name)?
+                    .attribute(OpenFile.headerAttribute, limit: RecordHeader.length)
+                if header != nil { try folders.values.remove(name) }
             }
         }
         for (folder, name) in zip([folders.tombstones, folders.metadata, folders.temporary], FileFolders.hidden) {

@@ -20,7 +20,9 @@ public final class LMDBBackend: StorageBackend {
         type: "lmdb", summary: "memory-mapped B+tree: the fastest reads", declaring: [mapOption]
     ) { context throws(StorageError) in
         try LMDBBackend(context)
-    }
+    }.owning(.named(fileNames))
+
+    private static let fileNames: Set = ["data.mdb", "lock.mdb"]
 
     private static let mapOption = OptionDeclaration(
         "map_bytes", .integer(Int64(smallestMap)...1 << 46), default: .integer(1 << 30),
@@ -167,7 +169,7 @@ public final class LMDBBackend: StorageBackend {
     public func destroy() throws(StorageError) {
         try environment.read { _ throws(LMDBError) in }
         environment.shut()
-        for name in ["data.mdb", "lock.mdb"] where unlink("\(environment.path)/\(name)") != 0 && errno != ENOENT {
+        for name in Self.fileNames.sorted() where unlink("\(environment.path)/\(name)") != 0 && errno != ENOENT {
             throw LMDBError(code: errno).storageError("cannot remove \(name)", path: environment.path)
         }
     }

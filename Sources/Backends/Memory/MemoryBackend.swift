@@ -11,7 +11,8 @@ public final class MemoryBackend: StorageBackend {
     public static let factory = BackendFactory(
         type: "memory", summary: "in memory only, for tests: data is lost when the process exits", declaring: [],
         describe: { _ in BackendDescription(durable: false) },
-        open: { context in MemoryBackend(partitions: context.partitions) })
+        open: { context in MemoryBackend(partitions: context.partitions) }
+    ).owning(.named([]))
 
     /// Constant: not durable, everything else at its best.
     public let capabilities = BackendCapabilities(

@@ -60,7 +60,8 @@ public enum RocksDBPlugin {
                 var context = context
                 context.options[BackendFactory.libraryOption] = .string(try library(in: directories).name)
                 return try PluginBackend(context)
-            })
+            }
+        ).owning(.named(["rocksdb"]))
     }
 
     private static func library(in directories: [String]) throws(StorageError) -> PluginLibrary {

@@ -60,6 +60,11 @@ public enum BackendRegistry {
         return try PluginBackend.folderType(BackendContext(path: "", partitions: 1, options: options))
     }
 
+    /// The files of the backend with this `FolderMarker`.
+    package static func files(marker: String, in list: [BackendFactory] = standard) -> BackendFiles {
+        list.first { $0.type == type(forMarker: marker) }?.files ?? .unknown
+    }
+
     /// Backends that exist but may have been left out when the program was compiled: type and package trait.
     private static let traits = ["sqlite": "SQLite", "lmdb": "LMDB"]
 

@@ -25,7 +25,7 @@ public final class SQLiteBackend: StorageBackend {
         declaring: [readersOption]
     ) { context throws(StorageError) in
         try SQLiteBackend(context)
-    }
+    }.owning(.named(Set(([""] + SQLiteSchema.sideFileSuffixes).map { SQLiteSchema.fileName + $0 })))
 
     private static let readersOption = OptionDeclaration(
         "readers", .integer(1...64), default: .integer(16), summary: "the number of read connections")

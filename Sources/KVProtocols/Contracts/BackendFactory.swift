@@ -16,6 +16,7 @@ public struct BackendFactory: Sendable {
     public let open: @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
     /// Reports what is known about the backend without opening a store. It may load a library, but writes nothing.
     public let describe: Describe
+    package private(set) var files = BackendFiles.unknown
 
     /// Takes the configured options. Throws if the backend is unavailable on this machine, as when its library is
     /// missing.
@@ -57,7 +58,13 @@ public struct BackendFactory: Sendable {
     public func opening(
         with open: @escaping @Sendable (BackendContext) throws(StorageError) -> any StorageBackend
     ) -> BackendFactory {
-        BackendFactory(type, summary, options, declaredOptions, loadsLibrary, describe, open)
+        BackendFactory(type, summary, options, declaredOptions, loadsLibrary, describe, open).owning(files)
+    }
+
+    package func owning(_ files: BackendFiles) -> BackendFactory {
+        var factory = self
+        factory.files = files
+        return factory
     }
 
     /// The options that the declarations reject, sorted by name. Each message names its option.
@@ -100,7 +107,8 @@ public struct BackendDescription: Hashable, Sendable {
 /// The parameters with which an engine is opened.
 public struct BackendContext: Sendable {
     /// The data folder. Entries that start with `.kv` belong to the node (journal, lock), not to the engine. An engine
-    /// that needs hidden files names them `.backend...`.
+    /// that needs hidden files names them `.backend...`. Its files may be moved to another directory while it is
+    /// closed, and a user's files may be next to them.
     public var path: String
     /// The number of partitions of the cluster; the same at every open of a folder.
     public var partitions: Int

@@ -1,4 +1,5 @@
 internal import Glibc
+package import KVProtocols
 
 /// The real path of a folder. People keep data behind links (`/var/lib/kv` on another disk, macOS's `/tmp`). Links
 /// above the folder, and one in place of it, are resolved once, here. Inside a data folder no link is followed.
@@ -18,6 +19,19 @@ extension DataFolder {
         above.removeLast(name.count)
         let parent = place(of: above.isEmpty ? "." : String(above))
         return parent.hasSuffix("/") ? parent + name : "\(parent)/\(name)"
+    }
+
+    /// Rejects a new data directory below another one, because wiping the outer one would delete it too.
+    /// - Throws: `.invalid`.
+    package static func requireOutsideOthers(_ path: String) throws(StorageError) {
+        var inner = place(of: path)
+        while case let outer = parentFolder(of: inner), outer != inner {
+            guard !isThere("\(outer)/.kv/\(markerName)") else {
+                throw StorageError(
+                    .invalid, "the directory is inside the data directory \(outer); choose one outside it", path: path)
+            }
+            inner = outer
+        }
     }
 
     private static func realPath(_ path: String) -> String? {

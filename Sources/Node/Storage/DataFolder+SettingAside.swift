@@ -6,6 +6,8 @@ extension DataFolder {
     /// A file in `.kv` that exists while a folder's content is being set aside, and holds the name of the target
     /// folder.
     static let asideName = "set-aside"
+    /// A file in `.kv` with the names of the `ForeignEntries` that stay in the directory, separated by slashes.
+    private static let keptName = "kept"
     static let oldPrefix = ".kv-old-"
     private static let maximumOldFolders = 1_000
 
@@ -17,7 +19,7 @@ extension DataFolder {
 
     /// Moves the whole content of the folder, its journal and identity included, into a subfolder `.kv-old-TYPE`, so
     /// that a node can begin there with nothing. The subfolder is a complete data folder: a node opens it under the old
-    /// type.
+    /// type. Mount points and other nodes' directories stay.
     ///
     /// A crash leaves the folder unchanged or half moved. Then the next `setAside` or `DataFolder(path:backendType:)`
     /// moves the rest, and `isBeingSetAside` returns `true` until that is done. Costs one rename for each entry at the
@@ -27,7 +29,12 @@ extension DataFolder {
     ///   `.readOnly`, `.full`, `.io`.
     @discardableResult
     public static func setAside(_ path: String) throws(StorageError) -> String {
-        try setAside(place(of: path), SystemDisk())
+        try setAside(path, files: .unknown)
+    }
+
+    /// Like `setAside(_:)`, but of the directory's other entries it moves only `files`.
+    package static func setAside(_ path: String, files: BackendFiles) throws(StorageError) -> String {
+        try setAside(place(of: path), files: files, SystemDisk())
     }
 
     /// Locks a folder with data before `setAside`, and reports early what that would refuse. Release the lock before
@@ -90,7 +97,9 @@ extension DataFolder {
             """, path: path)
     }
 
-    static func setAside(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> String {
+    static func setAside(
+        _ path: String, files: BackendFiles = .unknown, _ disk: any StorageDisk
+    ) throws(StorageError) -> String {
         let hidden = "\(path)/.kv"
         let lock = try disk.lock("\(hidden)/lock")
         defer { lock.release() }
@@ -101,11 +110,22 @@ extension DataFolder {
             guard let type = try occupant(of: path, disk) else {
                 throw StorageError(.foreign, "the directory contains no node data", path: path)
             }
+            let foreign = try ForeignEntries(in: path, besides: files, disk).names
+            if try Set(foreign) != keptEntries(in: path, disk) {
+                try writeText(foreign.joined(separator: "/"), hidden, keptName, disk)
+            }
             try writeText(try freeName(path, type: type, disk), hidden, asideName, disk)
         }
         let old = try asidePath(path, disk)
         try finishSettingAside(path, disk)
         return old
+    }
+
+    /// The entries that the latest `setAside` has left in the directory. `.kv` must exist.
+    static func keptEntries(in path: String, _ disk: any StorageDisk) throws(StorageError) -> Set<String> {
+        guard try disk.names(in: "\(path)/.kv").contains(keptName) else { return [] }
+        let text = try readText("\(path)/.kv/\(keptName)", disk, limit: 64 << 20)
+        return Set(text.utf8.split(separator: UInt8(ascii: "/")).map { String(decoding: $0, as: UTF8.self) })
     }
 
     /// The target folder that the note names.
@@ -132,7 +152,8 @@ extension DataFolder {
         try disk.syncFolder(hidden)
         try makeDurable(old, disk)
         try makeDurable("\(old)/.kv", disk)
-        for entry in try disk.names(in: path).sorted() where isContent(entry) {
+        let kept = try keptEntries(in: path, disk)
+        for entry in try disk.names(in: path).sorted() where isContent(entry) && !kept.contains(entry) {
             try disk.rename("\(path)/\(entry)", to: "\(old)/\(entry)")
         }
         // The marker moves last: without it the remaining entries would have no known owner.

@@ -143,10 +143,11 @@ public final class DataFolder: Sendable {
 
     /// A folder without a marker must be empty, because the file backend would take any file in it for a key.
     private static func requireOwn(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
-        let names = try disk.names(in: path)
+        var names = try disk.names(in: path)
         if names.contains(".kv") {
             let hidden = try disk.names(in: "\(path)/.kv")
             if [markerName, asideName, convertingName].contains(where: hidden.contains) { return }
+            names.removeAll(where: try keptEntries(in: path, disk).contains)
         }
         guard let first = names.filter({ isContent($0) }).sorted().first else { return }
         throw StorageError(
@@ -197,10 +198,10 @@ public final class DataFolder: Sendable {
         try FolderMark(readText(path, disk), path: path)
     }
 
-    static func readText(_ path: String, _ disk: any StorageDisk) throws(StorageError) -> String {
+    static func readText(_ path: String, _ disk: any StorageDisk, limit: Int = 4096) throws(StorageError) -> String {
         let file = try disk.open(path)
         defer { file.close() }
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 4096, alignment: 1)
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: min(max(file.length, 1), limit), alignment: 1)
         defer { buffer.deallocate() }
         let count = try file.read(at: 0, into: buffer)
         return String(decoding: buffer[..<count], as: UTF8.self)

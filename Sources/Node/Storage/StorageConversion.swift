@@ -51,6 +51,9 @@ public struct StorageConversion {
     private let partitions: Int
     private let disk: any StorageDisk
     private let limits: FlushJob.Limits
+    /// Copies what else the node needs from the old directory. It runs before that directory is retired, and again if
+    /// the conversion is resumed.
+    package var copyOtherFiles: () throws(StorageError) -> Void = {}
 
     /// - Parameter partitions: the number in the cluster, for which the folder was made.
     public init(from source: Place, to target: Place, partitions: Int) {
@@ -88,6 +91,7 @@ public struct StorageConversion {
         try old.close()
         let (summary, lock) = try result.get()
         defer { lock.release() }
+        try copyOtherFiles()
         try handOver(folder.identity)
         return summary
     }
@@ -175,6 +179,7 @@ public struct StorageConversion {
                 finish it with --to \(note.targetType):\(target.path)
                 """, path: target.path)
         }
+        try copyOtherFiles()
         try handOver(identity)
         return true
     }

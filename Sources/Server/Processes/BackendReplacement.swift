@@ -21,17 +21,22 @@ struct BackendReplacement {
     let security: ServerSecurity
     let logger: Logger
 
+    var setup: BackendSetup {
+        BackendSetup(
+            configuration: configuration.backend, engines: engines, partitions: cluster.partitions, logger: logger)
+    }
+
     /// Does nothing unless the folder holds another backend's data, or is being set aside. Otherwise it first waits,
     /// without a timeout, until the other replicas can do without that data.
     /// - Throws: `StorageError` when the folder is in use or was converted, the new engine can't be opened here, or the
     ///   old data can't be moved; `CancellationError`.
     func prepare() async throws {
         let (path, type) = (configuration.backend.path, configuration.backend.type)
-        let old = try DataFolder.occupant(of: path)
+        let old = try setup.otherBackend()?.name
         // An earlier process may have moved half of the data. Opening the folder would then move the rest, whatever the
         // type is now.
         let isInterrupted = try DataFolder.isBeingSetAside(path)
-        guard isInterrupted || (old != nil && old != type) else { return }
+        guard isInterrupted || old != nil else { return }
         logger.notice(
             """
             backend change detected: the data directory belongs to another backend, or moving its data aside was \
@@ -44,9 +49,10 @@ struct BackendReplacement {
         // A folder that can't be set aside is refused now, not after a possibly endless wait.
         let claim = try DataFolder.claim(path)
         try tryEngine()
+        if !isInterrupted { try setup.requireRoomAfterSettingAside() }
         claim.release()
         try await awaitOthers()
-        let aside = try DataFolder.setAside(path)
+        let aside = try setup.setAside()
         logger.notice(
             """
             old data moved aside, resyncing from the other replicas; delete the old data when the cluster is \

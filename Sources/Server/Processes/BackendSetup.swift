@@ -35,16 +35,7 @@ struct BackendSetup: Sendable {
     /// - Throws: `.invalid` or `.unsupported` if the configured backend or its options are unusable; `.damaged` or
     ///   `.foreign` for an unreadable marker.
     func previousBackend() throws(StorageError) -> Selection? {
-        let path = configuration.path
-        guard let type = try DataFolder.occupant(of: path), try !DataFolder.isBeingSetAside(path) else { return nil }
-        let wanted = try configured()
-        let stored = try FolderMarker.type(of: DataFolder.backendPath(of: path))
-        guard type != wanted.type || stored.map({ $0.hasPrefix("plugin:") && $0 != wanted.marker }) == true else {
-            return nil
-        }
-        guard try isDurable(wanted) else { return nil }
-        let marker = stored ?? type
-        let previous = Selection(type: type, options: saved.options(type: type, marker: marker), marker: marker)
+        guard let previous = try otherBackend(), try isDurable(configured()) else { return nil }
         do throws(StorageError) {
             return try isDurable(previous) ? previous : nil
         } catch {
@@ -54,6 +45,39 @@ struct BackendSetup: Sendable {
             return nil
         }
     }
+
+    /// The backend that owns the directory, unless it is the configured one or its data is being set aside.
+    func otherBackend() throws(StorageError) -> Selection? {
+        let path = configuration.path
+        guard let type = try DataFolder.occupant(of: path), try !DataFolder.isBeingSetAside(path) else { return nil }
+        let wanted = try configured()
+        let marker = try FolderMarker.type(of: DataFolder.backendPath(of: path)) ?? type
+        guard type != wanted.type || marker.hasPrefix("plugin:") && marker != wanted.marker else { return nil }
+        return selection(type: type, marker: marker)
+    }
+
+    private func selection(type: String, marker: String) -> Selection {
+        Selection(type: type, options: saved.options(type: type, marker: marker), marker: marker)
+    }
+
+    /// The files of the backend at the top of the data directory.
+    func storedFiles() throws(StorageError) -> BackendFiles {
+        let path = DataFolder.place(of: configuration.path)
+        // An unreadable marker may be the very corruption for which the data is set aside.
+        if let marker = try? FolderMarker.type(of: path) { return BackendRegistry.files(marker: marker, in: engines) }
+        guard let type = try DataFolder.occupant(of: path) else { return .unknown }
+        let isStaged = try DataFolder.backendPath(of: path) != path
+        return isStaged ? .named([]) : BackendRegistry.files(marker: type, in: engines)
+    }
+
+    /// Checks that the configured backend can start beside the entries that `setAside` would leave.
+    func requireRoomAfterSettingAside() throws(StorageError) {
+        try ForeignEntries(in: configuration.path, besides: storedFiles())
+            .requireRoom(for: BackendRegistry.files(marker: configured().marker, in: engines))
+    }
+
+    /// See `DataFolder.setAside`.
+    func setAside() throws(StorageError) -> String { try DataFolder.setAside(configuration.path, files: storedFiles()) }
 
     /// True if that is unknown before the backend is opened.
     private func isDurable(_ selection: Selection) throws(StorageError) -> Bool {
@@ -74,11 +98,15 @@ struct BackendSetup: Sendable {
     ) async throws -> BackendChanger {
         let wanted = try configured()
         var settings = BackendChanger.Settings(partitions: partitions, metadataNames: metadataNames) {
-            path throws(StorageError) in try openLeftover(at: path, folder)
+            path throws(StorageError) in try leftover(at: path, folder)
         }
         (settings.reserveBytes, settings.isIdle, settings.notify) = (reserveBytes, isIdle, { log($0) })
-        // Leftovers may hold the disk space that opening needs.
-        try folder.removeLeftovers(open: settings.openLeftover)
+        do {
+            // Leftovers may hold the disk space that opening needs.
+            try folder.removeLeftovers(find: settings.findLeftover)
+        } catch {
+            logger.warning("failed to remove the leftovers of a backend change", metadata: ["error": "\(error)"])
+        }
         let current = choice(previous ?? wanted, folder)
         let backend = try await EngineOpening.open(in: folder, logger: logger, with: current.open)
         do {
@@ -94,20 +122,27 @@ struct BackendSetup: Sendable {
     }
 
     private func choice(_ selection: Selection, _ folder: DataFolder) -> BackendChanger.Choice {
-        BackendChanger.Choice(type: selection.type, name: selection.name) { path throws(StorageError) in
+        let files = BackendRegistry.files(marker: selection.marker, in: engines)
+        return BackendChanger.Choice(type: selection.type, name: selection.name, files: files) {
+            path throws(StorageError) in
             var context = BackendContext(path: path, partitions: partitions, options: selection.options)
             context.level = folder.currentLevel
             return try BackendRegistry.open(type: selection.type, context, in: engines)
         }
     }
 
-    private func openLeftover(at path: String, _ folder: DataFolder) throws(StorageError) -> any StorageBackend {
-        guard let marker = try FolderMarker.type(of: path) else {
-            throw StorageError(.foreign, "the directory contains no backend's marker", path: path)
+    private func leftover(at path: String, _ folder: DataFolder) throws(StorageError) -> DataFolder.Leftover? {
+        guard let marker = try FolderMarker.type(of: path) else { return nil }
+        // RocksDB has the same marker under both of its types, and only `plugin` knows where the library is.
+        let hasLibrary = saved.options(type: "plugin", marker: marker)[BackendFactory.libraryOption] != nil
+        let type = hasLibrary ? "plugin" : BackendRegistry.type(forMarker: marker) ?? "plugin"
+        let leftover = choice(selection(type: type, marker: marker), folder)
+        var files = leftover.files
+        if [.unknown, .everyFile].contains(files), try FolderMarker.type(of: folder.backendPath) == marker {
+            // The store that holds the data shows which names this backend uses.
+            files = .named(Set(try SystemDisk().names(in: folder.backendPath).filter { !$0.hasPrefix(".backend") }))
         }
-        let type = BackendRegistry.type(forMarker: marker) ?? "plugin"
-        let selection = Selection(type: type, options: saved.options(type: type, marker: marker), marker: marker)
-        return try choice(selection, folder).open(path)
+        return DataFolder.Leftover(files: files) { () throws(StorageError) in try leftover.open(path) }
     }
 
     private func log(_ change: BackendChange) {

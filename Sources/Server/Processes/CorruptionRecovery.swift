@@ -24,7 +24,9 @@ struct CorruptionRecovery {
         self.peers = peers
         self.logger = logger
         marker = CorruptionMarker(dataDirectory: peers.configuration.backend.path)
-        quarantine = DataQuarantine(path: peers.configuration.backend.path, logger: logger)
+        quarantine = DataQuarantine(path: peers.configuration.backend.path, logger: logger) {
+            [setup = peers.setup] () throws(StorageError) in try setup.storedFiles()
+        }
     }
 
     /// With a write quorum of 1, the peers may lack writes that only this node has acknowledged.

@@ -10,6 +10,8 @@ struct DataQuarantine {
 
     let path: String
     let logger: Logger
+    /// The entries of the directory that are the backend's.
+    var files: @Sendable () throws(StorageError) -> BackendFiles = { .unknown }
 
     /// Remembers the finding across restarts. A failure is only logged, because the rebuild does not depend on it.
     func record(_ reason: String) {
@@ -30,7 +32,7 @@ struct DataQuarantine {
             logger.warning("failed to delete old corrupt data", metadata: ["error": "\(error)"])
         }
         record(reason)
-        let aside = try DataFolder.setAside(path)
+        let aside = try DataFolder.setAside(path, files: files())
         logger.warning(
             "corrupt data quarantined, rebuilding from the other replicas; delete it when the cluster is healthy",
             metadata: ["folder": "\(aside)"])

@@ -13,7 +13,7 @@ extension NodeProcess {
             do {
                 return try await serve(stopOnEndOfInput: stopOnEndOfInput)
             } catch let end as NodeSucceeded {
-                let aside = try DataFolder.setAside(configuration.backend.path)
+                let aside = try replacement(security).setup.setAside()
                 logger.warning(
                     """
                     rejoining as a new node and resyncing from the other replicas; delete the old data when the \

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
+import KVBackendBench
 import KVBackends
-import KVNode
 import KVProtocols
 import KVServer
 import KVStorage
@@ -40,44 +40,47 @@ struct ConvertBackend: AsyncParsableCommand {
                 "--to and --from must be different directories, because the old data is kept until the copy is verified"
             )
         }
-        let old = try BackendOption.parse(fromOption)
-        let new = try BackendOption.parse(option)
-        let bar = ProgressBar()
-        let conversion = StorageConversion(
-            from: source.place(options: old), to: target.place(options: new), partitions: partitions)
-        let names = { (backend: any StorageBackend) throws(StorageError) in try Node.metadataNames(in: backend) }
-        let summary: StorageConversion.Summary
-        do {
-            summary = try conversion.run(nodeNames: names) { progress in
-                bar.show(progress.stage.rawValue, progress.records, of: max(progress.total, progress.records))
-            }
-        } catch {
-            bar.end()
-            throw error
+        if access("\(target.path)/.kv", F_OK) != 0 { try DataFolder.requireOutsideOthers(target.path) }
+        let options = try BackendOption.parse(option)
+        let summary = try DirectoryOwner.creatingFiles(asOwnerOf: source.path) {
+            try convert(source, to: target, options: options, partitions: partitions)
         }
-        bar.end()
-        let joined = JoinedDirectory(target.path)
-        try JoinedDirectory(source.path).copy(to: joined, backend: target.type, options: new)
-        let records = summary.records == 1 ? "1 record" : "\(summary.records) records"
         Output.note(
             summary.records == 0 && summary.wasResumed
-                ? "completed the interrupted conversion" : "copied \(records) to \(target.path) and verified the copy"
-        )
+                ? "completed the interrupted conversion"
+                : "copied \(counted(summary.records, "record")) to \(target.path) and verified the copy")
+        var fate = "\(source.path) is no longer needed and cannot be opened again"
         if summary.inconsistentPartitions > 0 {
-            let partitions =
-                summary.inconsistentPartitions == 1 ? "1 partition" : "\(summary.inconsistentPartitions) partitions"
             Output.note(
-                "the records of \(partitions) did not match their digest: the node quarantines corrupt replicas when it "
-                    + "starts, and they are rebuilt from their peers")
+                "the records of \(counted(summary.inconsistentPartitions, "partition")) did not match their digest: "
+                    + "the node quarantines corrupt replicas when it starts, and they are rebuilt from their peers")
+            fate = "keep \(source.path) until then, because its files may hold the missing records"
         }
-        guard !joined.hasJoined else {
-            return Output.note("now run `kv node --data \(target.path)`; \(source.path) is no longer needed")
+        guard !JoinedDirectory(target.path).hasJoined else {
+            return Output.note("now run `kv node --data \(target.path)`; \(fate)")
         }
-        Output.note(
-            """
-            now set \"backend\": {\"type\": \"\(target.type)\", \"path\": \"\(target.path)\"} in the \
-            configuration; \(source.path) is no longer needed and cannot be opened again
-            """)
+        Output.note("now set \"backend\": \(target.configuration(options)) in the configuration; \(fate)")
+    }
+
+    private func convert(
+        _ source: BackendPlace, to target: BackendPlace, options: [String: OptionValue], partitions: Int
+    ) throws -> StorageConversion.Summary {
+        var conversion = StorageConversion(
+            from: source.place(options: try BackendOption.parse(fromOption)), to: target.place(options: options),
+            partitions: partitions)
+        conversion.copyOtherFiles = { () throws(StorageError) in
+            do {
+                try JoinedDirectory(source.path)
+                    .copy(to: JoinedDirectory(target.path), backend: target.type, options: options)
+            } catch {
+                throw StorageError(.io, "cannot copy the node's tokens and enrollment", cause: "\(error)")
+            }
+        }
+        let bar = ProgressBar()
+        defer { bar.end() }
+        return try conversion.run(nodeNames: StoredMetadata.names) { progress in
+            bar.show(progress.stage.rawValue, progress.records, of: max(progress.total, progress.records))
+        }
     }
 }
 
@@ -132,6 +135,13 @@ struct BackendPlace {
             context.level = level
             return try BackendRegistry.open(type: type, context)
         }
+    }
+
+    /// The value of a node's `backend` field, as JSON.
+    func configuration(_ options: [String: OptionValue]) -> String {
+        var options = options
+        let library = options.removeValue(forKey: BackendFactory.libraryOption)?.text
+        return CompareCandidate(name: type, type: type, library: library, options: options).configuration(path: path)
     }
 
     /// Makes the path absolute, so that it names the same folder in any later working directory: a converted folder

@@ -83,9 +83,11 @@ struct SaveSnapshot: AsyncParsableCommand {
         var writer = try SnapshotWriter(head, write: output.write)
         let bar = ProgressBar()
         defer { bar.end() }
-        try place.place(options: BackendOption.parse(option)).records(partitions) { page in
-            for (key, record) in page { try writer.add(key, record) }
-            bar.show("saving", writer.counts.records, of: 0)
+        try DirectoryOwner.creatingFiles(asOwnerOf: place.path) {
+            try place.place(options: BackendOption.parse(option)).records(partitions) { page in
+                for (key, record) in page { try writer.add(key, record) }
+                bar.show("saving", writer.counts.records, of: 0)
+            }
         }
         return try writer.finish()
     }

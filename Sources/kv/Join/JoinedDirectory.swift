@@ -35,6 +35,7 @@ struct JoinedDirectory {
     }
 
     func requireEmpty() throws {
+        try DataFolder.requireOutsideOthers(path)
         guard FileManager.default.fileExists(atPath: path) else { return }
         let names = try FileManager.default.contentsOfDirectory(atPath: path)
         guard try DataFolder.occupant(of: path) == nil, names.allSatisfy({ [".kv", "lost+found"].contains($0) }) else {

@@ -1,8 +1,9 @@
 """Measures the disk space that compaction returns, and checks every request meanwhile.
 
-Each node holds all keys. The scenario loads random values in random order, deletes 90% of the keys, and runs
+Each node holds all keys. The scenario loads random values in random order, deletes some of the keys, and runs
 `kv backend compact --all` while a client per node writes and reads back its own keys. It compares the result with a
-new cluster that was loaded with only the remaining keys. It fails if a request does, or a remaining key has changed.
+new cluster that was loaded with only the remaining keys. It fails if a request does, a remaining key has changed, or a
+node reports a problem during the compaction.
 """
 
 import concurrent.futures
@@ -27,6 +28,7 @@ MIB = 1 << 20
 def add_options(parser):
     options.number(parser, "--keys", 1_000_000, minimum=10)
     options.number(parser, "--size", 100, "bytes per value")
+    options.number(parser, "--keep", 10, "the percentage of keys that remain")
     parser.add_argument("--backends", nargs="+", default=["lmdb"], help="one for each of up to three nodes (lmdb)")
     options.folder(parser)
 
@@ -77,24 +79,33 @@ def check_requests(address, name, stop):
     return 2 * count, longest
 
 
+def check_health(cluster, stop):
+    """Raises OSError at the first problem that the controller or a node reports."""
+    while not stop.wait(0.2):
+        if problem := cluster.find_problem():
+            raise OSError(f"during the compaction: {problem}")
+
+
 def compact_under_load(cluster):
     stop, began = threading.Event(), time.monotonic()
-    with concurrent.futures.ThreadPoolExecutor(len(cluster.nodes)) as pool:
+    with concurrent.futures.ThreadPoolExecutor(len(cluster.nodes) + 1) as pool:
+        health = pool.submit(check_health, cluster, stop)
         clients = [pool.submit(check_requests, cluster.http[name], name, stop) for name in cluster.nodes]
         try:
             processes.output([cluster.executable, "backend", "compact", "--all", "--url", cluster.url()])
         finally:
             stop.set()
+    health.result()
     counts, longest = zip(*(client.result() for client in clients), strict=True)
     print(
-        f"Compacting all nodes took {time.monotonic() - began:.1f} s. None of {sum(counts):,} requests failed; "
-        f"the slowest write and read took {max(longest) * 1000:.0f} ms."
+        f"Compacting all nodes took {time.monotonic() - began:.1f} s, without an alarm. "
+        f"None of {sum(counts):,} requests failed; the slowest write and read took {max(longest) * 1000:.0f} ms."
     )
 
 
 def measure(given, folder):
     numbers = random.Random(1).sample(range(given.keys), given.keys)
-    kept, deleted = [n for n in numbers if n % 10 == 0], [n for n in numbers if n % 10]
+    kept, deleted = [n for n in numbers if n % 100 < given.keep], [n for n in numbers if n % 100 >= given.keep]
     backends = dict(zip(node_names(len(given.backends)), given.backends, strict=True)) | {CONTROLLER: "lmdb"}
     kv = program.executable()
     with Cluster(kv, os.path.join(folder, "fresh"), len(given.backends), backends) as cluster:

@@ -16,9 +16,10 @@ import Testing
     private final class Watched: StorageBackend {
         let backend: any StorageBackend
         let hook: @Sendable () -> Void
+        let canDestroy: Bool
 
-        init(_ backend: any StorageBackend, hook: @escaping @Sendable () -> Void) {
-            (self.backend, self.hook) = (backend, hook)
+        init(_ backend: any StorageBackend, canDestroy: Bool = true, hook: @escaping @Sendable () -> Void) {
+            (self.backend, self.canDestroy, self.hook) = (backend, canDestroy, hook)
         }
 
         var capabilities: BackendCapabilities { backend.capabilities }
@@ -36,6 +37,7 @@ import Testing
             hook()
         }
         func destroy() throws(StorageError) {
+            guard canDestroy else { throw StorageError(.io, "cannot delete a file") }
             hook()
             try backend.destroy()
             hook()
@@ -58,14 +60,15 @@ import Testing
     }
 
     /// Opens the directory, completes any change, and closes it after `body`.
-    private func run(_ setup: BackendSetup, _ body: (BackendChanger) throws -> Void) async throws {
+    private func run(_ setup: BackendSetup, mayFail: Bool = false, _ body: (BackendChanger) throws -> Void) async throws
+    {
         let previous = try setup.previousBackend()
         let folder = try DataFolder(
             path: setup.configuration.path, backendType: previous?.type ?? setup.configuration.type)
         defer { folder.release() }
         let changer = try await setup.open(in: folder, previous: previous, isIdle: true) { _ in ["note"] }
         changer.finishNow()
-        #expect(changer.change?.error == nil)
+        #expect(mayFail || changer.change?.error == nil, "\(changer.change?.error ?? "")")
         try body(changer)
         try changer.backend.close()
     }
@@ -116,12 +119,110 @@ import Testing
         }
     }
 
-    @Test func `a user's file in the data directory is kept`() async throws {
+    private func names(_ path: String) throws -> [String] {
+        try FileManager.default.contentsOfDirectory(atPath: path).filter { $0 != ".kv" }.sorted()
+    }
+
+    /// Returns the error of a change, after checking that the data is served.
+    private func failure(_ setup: BackendSetup) async throws -> String {
+        var error = ""
+        try await run(setup, mayFail: true) { changer in
+            error = changer.change?.error ?? ""
+            try check(changer)
+        }
+        return error
+    }
+
+    @Test func `a user's files stay where they are`() async throws {
         let folder = try TestFolder(in: TestFolder.buildDirectory)
         try await run(setup(folder.path, "lmdb"), fill)
         try Data("mine".utf8).write(to: URL(filePath: "\(folder.path)/notes.txt"))
-        try await run(setup(folder.path, "file"), check)
-        #expect(try String(contentsOfFile: "\(folder.path)/.kv-old-files/notes.txt", encoding: .utf8) == "mine")
+        try FileManager.default.createDirectory(atPath: "\(folder.path)/backups", withIntermediateDirectories: false)
+        try await run(setup(folder.path, "sqlite"), check)
+        try await run(setup(folder.path, "lmdb"), check)
+        #expect(try names(folder.path) == [".backend-type", "backups", "data.mdb", "lock.mdb", "notes.txt"])
+        #expect(try String(contentsOfFile: "\(folder.path)/notes.txt", encoding: .utf8) == "mine")
+    }
+
+    @Test(arguments: [("lmdb", "file", "notes.txt"), ("sqlite", "lmdb", "data.mdb")])
+    func `a file in the new backend's way stops the change before the first copy`(
+        old: String, new: String, name: String
+    )
+        async throws
+    {
+        let folder = try TestFolder(in: TestFolder.buildDirectory)
+        try await run(setup(folder.path, old), fill)
+        try Data("mine".utf8).write(to: URL(filePath: "\(folder.path)/\(name)"))
+        #expect(try await failure(setup(folder.path, new)).contains("also contains '\(name)'"))
+        #expect(try FolderMarker.type(of: folder.path) == old)
+        #expect(try String(contentsOfFile: "\(folder.path)/\(name)", encoding: .utf8) == "mine")
+        try FileManager.default.removeItem(atPath: "\(folder.path)/\(name)")
+        try await run(setup(folder.path, new), check)
+        #expect(try FolderMarker.type(of: folder.path) == new)
+    }
+
+    /// Like a plugin, it does not say which files are its own.
+    private var opaque: [BackendFactory] {
+        BackendRegistry.standard.map { $0.type == "sqlite" ? $0.owning(.unknown) : $0 }
+    }
+
+    @Test func `a file that is noticed only before the second copy leaves a directory that opens`() async throws {
+        let folder = try TestFolder(in: TestFolder.buildDirectory)
+        try await run(setup(folder.path, "sqlite", engines: opaque), fill)
+        try Data("mine".utf8).write(to: URL(filePath: "\(folder.path)/notes.txt"))
+        for _ in 0..<2 {
+            #expect(try await failure(setup(folder.path, "file", engines: opaque)).contains("'notes.txt'"))
+            #expect(try names(folder.path) == ["notes.txt"])
+        }
+        try await run(setup(folder.path, "lmdb", engines: opaque), check)
+        #expect(try names(folder.path) == [".backend-type", "data.mdb", "lock.mdb", "notes.txt"])
+    }
+
+    @Test func `a store that cannot be deleted stops the change, but not the start`() async throws {
+        let folder = try TestFolder(in: TestFolder.buildDirectory)
+        try await run(setup(folder.path, "sqlite", engines: opaque), fill)
+        let stubborn = opaque.map { factory in
+            guard factory.type == "sqlite" else { return factory }
+            return factory.opening { context throws(StorageError) in
+                Watched(try factory.open(context), canDestroy: false) {}
+            }
+        }
+        for _ in 0..<2 {
+            let error = try await failure(setup(folder.path, "lmdb", engines: stubborn))
+            #expect(error.contains("cannot delete the previous backend's files"))
+        }
+        for name in try names(folder.path) { try FileManager.default.removeItem(atPath: "\(folder.path)/\(name)") }
+        try await run(setup(folder.path, "lmdb"), check)
+    }
+
+    @Test func `the data directory never holds a part of the records`() async throws {
+        let folder = try TestFolder(in: TestFolder.buildDirectory)
+        try await run(setup(folder.path, "sqlite"), fill)
+        let path = DataFolder.place(of: folder.path)
+        let counts = Mutex<[UInt64]>([])
+        let counting = BackendRegistry.standard.map { factory in
+            factory.opening { context throws(StorageError) in
+                let backend = try factory.open(context)
+                let keys = try backend.statistics().keys
+                if context.path == path { counts.withLock { $0.append(keys) } }
+                return backend
+            }
+        }
+        try await run(setup(folder.path, "lmdb", engines: counting), check)
+        #expect(counts.withLock { $0 } == [6, 6])
+    }
+
+    @Test(arguments: ["lmdb", "sqlite", "file"])
+    func `setting data aside moves only the backend's files`(type: String) async throws {
+        let folder = try TestFolder(in: TestFolder.buildDirectory)
+        try await run(setup(folder.path, type), fill)
+        try FileManager.default.createDirectory(atPath: "\(folder.path)/backups", withIntermediateDirectories: false)
+        try Data("mine".utf8).write(to: URL(filePath: "\(folder.path)/.notes"))
+        let aside = try setup(folder.path, type).setAside()
+        #expect(try names(folder.path) == [".kv-old-\(type)", ".notes", "backups"])
+        try await run(setup(folder.path, type)) { changer throws in #expect(try changer.backend.statistics().keys == 0)
+        }
+        try await run(setup(aside, type), check)
     }
 
     @Test func `the previous backend is opened with the options that it had`() async throws {

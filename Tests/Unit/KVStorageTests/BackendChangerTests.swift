@@ -15,8 +15,14 @@ private final class Stores: Sendable {
     /// Decides what reaches a store.
     let filter = Mutex<Filter?>(nil)
 
+    /// Called before a store is opened again.
+    let beforeReopening = Mutex<(@Sendable () -> Void)?>(nil)
+
     func open(_ path: String) -> any StorageBackend {
+        if paths.contains(path) || paths.contains("\(path)/.kv/returning") { beforeReopening.withLock { $0 }?() }
         let store = stores.withLock { stores in
+            // These stores have no files for the changer to move.
+            if let moved = stores.removeValue(forKey: "\(path)/.kv/returning") { stores[path] = moved }
             let store = stores[path]?.reopened() ?? FakeBackend(pageLimit: path.hasSuffix("staging") ? 2 : 5)
             stores[path] = store
             return store
@@ -56,7 +62,8 @@ private final class Stores: Sendable {
 }
 
 /// A directory of the type `old` that is being changed to `new`, and a model of its content.
-private final class World {
+/// `@unchecked Sendable`: one thread at a time calls `flush`.
+private final class World: @unchecked Sendable {
     static let partitions = 3
 
     let place: TestFolder
@@ -65,6 +72,7 @@ private final class World {
     let model = FakeBackend()
     let changer: BackendChanger
     var random: SplitMix64
+    var digestSeed: UInt64 = 1
     private var sequence: UInt64 = 0
 
     init(seed: UInt64 = 1, disk: any StorageDisk = SystemDisk(), reserveBytes: Int = 0) throws {
@@ -75,8 +83,7 @@ private final class World {
             BackendChanger.Choice(type: type, name: type) { stores.open($0) }
         }
         var settings = BackendChanger.Settings(
-            partitions: Self.partitions, metadataNames: { _ in ["note"] }, openLeftover: { [stores] in stores.open($0) }
-        )
+            partitions: Self.partitions, metadataNames: { _ in ["note"] }, findLeftover: { _ in nil })
         (settings.limits, settings.reserveBytes) = (FlushJob.Limits(operations: 3, bytes: 1 << 10), reserveBytes)
         changer = BackendChanger(
             stores.open(place.path), as: choice("old", stores), changingTo: choice("new", stores), in: folder,
@@ -88,9 +95,45 @@ private final class World {
     func flush(wipes: Bool = true) throws {
         for isLast in [false, true] {
             var batch = try (0..<3).map { _ in try operation(wipes: wipes) }
-            if isLast { batch.append(.metadata(.node, StorageCheckpoint.name, Array("\(sequence)".utf8))) }
+            if isLast { batch += try ending(after: batch) }
             try changer.backend.apply(batch)
             try model.apply(batch)
+        }
+    }
+
+    /// The digests and the checkpoint.
+    private func ending(after batch: [StorageOperation]) throws -> [StorageOperation] {
+        let next = model.reopened()
+        try next.apply(batch)
+        let digests = (0..<Self.partitions).map { number in
+            let partition = PartitionID(UInt16(number))
+            var digest = PartitionDigest()
+            for (key, record) in next.state.withLock({ $0.content.records[partition] ?? [:] }) {
+                digest.update(key, from: nil, to: record.version, seed: digestSeed)
+            }
+            return StorageOperation.metadata(
+                .partition(partition), StorageCheckpoint.digestName, DigestCodec.encode(digest))
+        }
+        let checkpoint = StorageCheckpoint(position: sequence, folder: 7, seed: digestSeed, partitions: Self.partitions)
+        return digests + [.metadata(.node, StorageCheckpoint.name, checkpoint.bytes)]
+    }
+
+    /// Takes the steps of a copy to the staging directory, with `between` after each.
+    func stage(between: () throws -> Void) throws {
+        let (backend, path) = (changer.backend, folder.stagingPath)
+        try backend.beginCopy(
+            to: stores.open(path), partitions: Self.partitions, limits: FlushJob.Limits(operations: 3, bytes: 1 << 10))
+        while true {
+            switch try backend.withCopy({ $0.stage }) {
+            case .copied: try backend.reopenCopy { stores.open(path) }
+            case .verified:
+                let previous = try backend.switchToCopy(nodeNames: { _ in ["note"] }) { () throws(StorageError) in
+                    try folder.switchPlace(toBackend: "new")
+                }
+                if previous != nil { return }
+            default: try backend.withCopy { copy throws(StorageError) in try copy.step() }
+            }
+            try between()
         }
     }
 
@@ -104,8 +147,7 @@ private final class World {
         case 0 where wipes: .wipe(partition)
         case 1...2: .metadata(.node, "note", bytes)
         case 3...4: .metadata(.partition(partition), StorageCheckpoint.stateName, bytes)
-        case 5...6: .metadata(.partition(partition), StorageCheckpoint.digestName, bytes)
-        case 7...14: .purge(partition, key)
+        case 5...14: .purge(partition, key)
         case 15...18: .put(partition, key, Record(key: key, version: version, value: nil))
         default: .put(partition, key, Record(key: key, version: version, value: bytes))
         }
@@ -145,25 +187,17 @@ private final class World {
     @Test(arguments: 1...30 as ClosedRange<UInt64>)
     func `a copy equals its source after writes between all its steps`(seed: UInt64) throws {
         let world = try World(seed: seed)
-        let (backend, path) = (world.changer.backend, world.folder.stagingPath)
-        try backend.beginCopy(partitions: World.partitions, limits: FlushJob.Limits(operations: 3, bytes: 1 << 10)) {
-            world.stores.open(path)
-        }
-        while try !backend.withCopy({ $0.isVerified }) {
-            try backend.withCopy { copy throws(StorageError) in try copy.step() }
-            try world.flush()
-        }
-        let previous = try backend.switchToCopy(nodeNames: { _ in ["note"] }) { () throws(StorageError) in
-            try world.folder.switchPlace(toBackend: "new")
-        }
-        #expect(previous != nil)
+        // This would deadlock if the copy kept the backend's turn while it reopens.
+        world.stores.beforeReopening.withLock { $0 = { [unowned world] in for _ in 0..<8 { try! world.flush() } } }
+        try world.stage { try world.flush() }
         #expect(try world.stored() == ("new", true))
     }
 
     @Test func `the switch waits for the end of a flush`() throws {
         let world = try World()
         try world.changer.backend.apply([.metadata(.node, "note", [1])])
-        try world.changer.backend.beginCopy(partitions: World.partitions, limits: LiveCopy.stepLimits) { FakeBackend() }
+        try world.changer.backend.beginCopy(
+            to: FakeBackend(), partitions: World.partitions, limits: LiveCopy.stepLimits)
         let previous = try world.changer.backend.switchToCopy(nodeNames: { _ in [] }) { Issue.record("it switched") }
         #expect(previous == nil)
     }
@@ -180,10 +214,10 @@ private final class World {
     @Test(arguments: Fault.allCases, [false, true])
     func `a faulty copy is deleted instead of its source, and the retry succeeds`(fault: Fault, isSecond: Bool) throws {
         let world = try World()
-        let faulty = isSecond ? world.place.path : world.folder.stagingPath
+        let faulty = isSecond ? [world.folder.returningPath, world.place.path] : [world.folder.stagingPath]
         world.stores.filter.withLock { filter in
             filter = { path, batch throws(StorageError) in
-                guard path == faulty else { return batch }
+                guard faulty.contains(path) else { return batch }
                 switch (fault, batch.last) {
                 case (.isFull, _): throw StorageError(.full, "the disk is full")
                 case (.losesRecord, .put?), (.losesMetadata, .metadata?): return batch.dropLast()
@@ -210,7 +244,7 @@ private final class World {
     @Test func `a failed write to the copy ends the copy, not the node's batch`() throws {
         let world = try World()
         let (backend, target) = (world.changer.backend, FakeBackend())
-        try backend.beginCopy(partitions: World.partitions, limits: LiveCopy.stepLimits) { target }
+        try backend.beginCopy(to: target, partitions: World.partitions, limits: LiveCopy.stepLimits)
         target.state.withLock { $0.failures = [StorageError(.full, "the disk is full")] }
         try backend.apply([.wipe(PartitionID(0))])
         #expect(code { try backend.withCopy { _ in } } == .full)
@@ -223,6 +257,38 @@ private final class World {
         world.changer.finishNow()
         #expect(world.changer.change?.error?.hasPrefix("damaged") == true)
         #expect(try world.stored() == ("old", true))
+    }
+
+    @Test(arguments: [false, true])
+    func `a source that hides a record from its scans is kept`(isReverted: Bool) throws {
+        let world = try World()
+        let source = try #require(world.stores.stores.withLock { $0[world.place.path] })
+        source.state.withLock { state in
+            let (partition, records) = state.content.records.first { !$1.isEmpty }!
+            let key = records.keys.min()!
+            state.content.records[partition]?[key] = isReverted ? Record(key: key, version: .zero, value: [1]) : nil
+        }
+        world.changer.finishNow()
+        #expect(world.changer.change?.error?.contains("do not match their digest") == true)
+        #expect(world.stores.paths == [world.place.path])
+        #expect(try DataFolder.occupant(of: world.place.path) == "old")
+    }
+
+    @Test func `a copy is verified again when the seed of the digests changes`() throws {
+        let world = try World()
+        try world.stage {
+            if try world.changer.backend.withCopy({ $0.stage }) == .verified { world.digestSeed = 2 }
+            try world.flush()
+        }
+        #expect(try world.stored() == ("new", true))
+    }
+
+    @Test func `a backend whose copy shares its data is neither copied nor destroyed`() throws {
+        let world = try World()
+        world.stores.stores.withLock { $0[world.folder.stagingPath] = $0[world.place.path] }
+        world.changer.finishNow()
+        #expect(world.changer.change?.error?.contains("outside its directory") == true)
+        #expect(world.stores.paths.count == 2)
     }
 
     @Test func `nothing is written when the disk has too little space`() throws {

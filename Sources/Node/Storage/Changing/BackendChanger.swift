@@ -5,21 +5,23 @@ internal import Synchronization
 ///
 /// The data is copied twice: to `.kv/staging`, and then back to the data directory, where users and older releases
 /// expect it. Moving the files would be faster, but a backend must be closed for that, and reads would have to wait
-/// until it has opened again. Each copy is verified before its source is deleted. After a crash, the copy that was in
-/// progress starts over.
+/// until it has opened again. Each copy is compared with its source and with the stored digests before the source is
+/// deleted. After a crash, the copy that was in progress starts over.
 package final class BackendChanger: Sendable {
     /// A type of backend with its options.
     package struct Choice: Sendable {
         package var type: String
         /// The name to show, which a plugin chooses itself.
         package var name: String
+        package var files: BackendFiles
         /// Opens or creates the store in a directory.
         package var open: @Sendable (_ path: String) throws(StorageError) -> any StorageBackend
 
         package init(
-            type: String, name: String, open: @escaping @Sendable (String) throws(StorageError) -> any StorageBackend
+            type: String, name: String, files: BackendFiles = .unknown,
+            open: @escaping @Sendable (String) throws(StorageError) -> any StorageBackend
         ) {
-            (self.type, self.name, self.open) = (type, name, open)
+            (self.type, self.name, self.files, self.open) = (type, name, files, open)
         }
     }
 
@@ -32,16 +34,16 @@ package final class BackendChanger: Sendable {
         /// The names of the metadata in the node's scope, apart from the storage's own.
         package var metadataNames: @Sendable (any StorageBackend) throws(StorageError) -> [String]
         /// See `DataFolder.removeLeftovers`.
-        package var openLeftover: @Sendable (String) throws(StorageError) -> any StorageBackend
+        package var findLeftover: @Sendable (String) throws(StorageError) -> DataFolder.Leftover?
         /// Called when a change starts, finishes or fails.
         package var notify: @Sendable (BackendChange) -> Void = { _ in }
         var limits = LiveCopy.stepLimits
 
         package init(
             partitions: Int, metadataNames: @escaping @Sendable (any StorageBackend) throws(StorageError) -> [String],
-            openLeftover: @escaping @Sendable (String) throws(StorageError) -> any StorageBackend
+            findLeftover: @escaping @Sendable (String) throws(StorageError) -> DataFolder.Leftover?
         ) {
-            (self.partitions, self.metadataNames, self.openLeftover) = (partitions, metadataNames, openLeftover)
+            (self.partitions, self.metadataNames, self.findLeftover) = (partitions, metadataNames, findLeftover)
         }
     }
 
@@ -156,11 +158,11 @@ package final class BackendChanger: Sendable {
         guard try !backend.dropCopy().isNeeded else {
             throw StorageError(.poisoned, "an earlier attempt could not be recorded; restart the node")
         }
-        try folder.removeLeftovers(open: settings.openLeftover)
+        try folder.removeLeftovers(find: settings.findLeftover)
         let previous: any StorageBackend
         do throws(StorageError) {
-            try copy(to: target, percents: percents)
-            previous = try switchOver(to: target)
+            try beginCopy(to: target)
+            previous = try completeCopy(to: target, percents: percents)
         } catch {
             let (copy, isNeeded) = try backend.dropCopy()
             if isNeeded { try copy?.close() } else { try discard(copy) }
@@ -170,51 +172,73 @@ package final class BackendChanger: Sendable {
         try discard(previous)
     }
 
-    private func copy(to target: Choice, percents: Range<Int>) throws(StorageError) {
-        let space = SpaceCheck(folder: folder, reserveBytes: settings.reserveBytes)
+    private var space: SpaceCheck { SpaceCheck(folder: folder, reserveBytes: settings.reserveBytes) }
+
+    /// Creates the empty copy, and makes every check that needs no records in it.
+    private func beginCopy(to target: Choice) throws(StorageError) {
         try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))
-        let work = 2 * Double(max(1, try backend.statistics().keys))
-        let path = try folder.sparePath()
-        try backend.beginCopy(partitions: settings.partitions, limits: settings.limits) { () throws(StorageError) in
-            try target.open(path)
+        let path = try folder.makeCopyPath()
+        let copy = try target.open(path)
+        do throws(StorageError) {
+            // Discarding such a copy would destroy the data that it shares with the source.
+            guard try StorageOpening.checkpoint(of: copy) == nil else {
+                throw StorageError(
+                    .unsupported, "the backend keeps its data outside its directory, so it cannot be copied")
+            }
+        } catch {
+            try copy.close()
+            throw error
         }
-        guard backend.capabilities.durable, try backend.withCopy({ $0.target.capabilities.durable }) else {
+        try backend.beginCopy(to: copy, partitions: settings.partitions, limits: settings.limits)
+        guard backend.capabilities.durable, copy.capabilities.durable else {
             throw StorageError(.unsupported, "both backends must store their data on disk; restore the previous type")
         }
-        while try !backend.withCopy({ $0.isVerified }) {
-            if state.look({ $0.isStopping }) { throw Self.stopped }
+        try folder.requireRoom(forCopyIn: path, of: target.files, replacing: current.files)
+    }
+
+    /// Fills and verifies the copy, and switches to it at the end of a flush. Returns the previous backend.
+    private func completeCopy(to target: Choice, percents: Range<Int>) throws(StorageError) -> any StorageBackend {
+        let work = 2 * Double(max(1, try backend.statistics().keys))
+        while !state.look({ $0.isStopping }) {
             try space.require(0)
-            let handled = try backend.withCopy { copy throws(StorageError) in
+            let (stage, handled) = try backend.withCopy { copy throws(StorageError) in
                 try copy.step()
-                return copy.handledRecords
+                return (copy.stage, copy.handledRecords)
             }
             let share = min(1, Double(handled) / work)
             state.look { $0.change?.percent = percents.lowerBound + Int(share * Double(percents.count - 1)) }
+            if stage == .copied {
+                try backend.reopenCopy { () throws(StorageError) in
+                    try target.open(folder.moveCopyToSparePlace(target.files))
+                }
+            } else if stage == .verified {
+                if let previous = try switchOver(to: target) { return previous }
+                _ = state.wait(milliseconds: 2) { $0.isStopping ? () : nil }
+            }
         }
-        guard !folder.currentMark.isStaged else { return }
-        // The second copy is as large as the first, and gets the space of the original.
-        let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
-        try space.require(size - min(size, backend.statistics().bytesOnDisk))
+        throw Self.stopped
     }
 
-    /// Waits for the end of a flush. Returns the previous backend.
-    private func switchOver(to target: Choice) throws(StorageError) -> any StorageBackend {
-        while true {
-            let previous = try backend.switchToCopy(nodeNames: settings.metadataNames) { () throws(StorageError) in
-                try folder.switchPlace(toBackend: target.type)
-            }
-            if let previous { return previous }
-            if state.wait(milliseconds: 2, { $0.isStopping ? () : nil }) != nil { throw Self.stopped }
+    private func switchOver(to target: Choice) throws(StorageError) -> (any StorageBackend)? {
+        if !folder.currentMark.isStaged {
+            // The second copy is as large as the first, and gets the space of the original.
+            let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }
+            try space.require(size - min(size, backend.statistics().bytesOnDisk))
+        }
+        return try backend.switchToCopy(nodeNames: settings.metadataNames) { () throws(StorageError) in
+            try folder.switchPlace(toBackend: target.type)
         }
     }
 
     private func discard(_ unused: (any StorageBackend)?) throws(StorageError) {
+        var find = settings.findLeftover
         do throws(StorageError) {
             try unused?.destroy()
+            if unused != nil { find = { _ in nil } }
         } catch {
             // A backend that has failed cannot delete itself. Its files are removed as leftovers.
             try unused?.close()
         }
-        try folder.removeLeftovers(open: settings.openLeftover)
+        try folder.removeLeftovers(find: find)
     }
 }

@@ -31,6 +31,8 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     private let served: Mutex<Served>
     private let level: @Sendable () -> Int
     private let turns = Monitor((next: 0, current: 0))
+    /// Set while a closed copy has missed as many changes as it can remember.
+    private let isPaused = Monitor(false)
     private let beforeClose = Mutex<(@Sendable () -> Void)?>(nil)
     private let gains = Atomic(false)
     private var writing: Writing
@@ -104,6 +106,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     /// A failure of the copy does not fail the batch; it ends the copy.
     package func apply(_ batch: [StorageOperation]) throws(StorageError) {
+        isPaused.wait { $0 ? nil : () }
         try inTurn { () throws(StorageError) in
             if let poison = writing.poison { throw poison }
             writing.isBetweenFlushes = false
@@ -118,6 +121,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
             if case .metadata(.node, StorageCheckpoint.name, _)? = batch.last { writing.isBetweenFlushes = true }
             guard writing.copyFailure == nil else { return }
             do throws(StorageError) { try writing.copy?.repeatInTarget(batch) } catch { writing.copyFailure = error }
+            if writing.copy?.isOverwhelmed == true { isPaused.update { $0 = true } }
         }
     }
 
@@ -148,11 +152,22 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     func onClose(_ stop: @escaping @Sendable () -> Void) { beforeClose.locked { $0 = stop } }
 
     /// Begins a copy, which must end with `switchToCopy` or `dropCopy`.
-    func beginCopy(
-        partitions: Int, limits: FlushJob.Limits, open: @escaping () throws(StorageError) -> any StorageBackend
-    ) throws(StorageError) {
-        let copy = try LiveCopy(from: current, partitions: partitions, limits: limits, openTarget: open)
+    func beginCopy(to target: any StorageBackend, partitions: Int, limits: FlushJob.Limits) throws(StorageError) {
+        let copy = LiveCopy(from: current, to: target, partitions: partitions, limits: limits)
         try inTurn { (writing.copy, writing.copyFailure) = (copy, nil) }
+    }
+
+    /// Closes the copy and continues with the result of `open`. Batches are applied meanwhile.
+    func reopenCopy(_ open: () throws(StorageError) -> any StorageBackend) throws(StorageError) {
+        try withCopy { $0.detach() }.close()
+        let reopened = try open()
+        do throws(StorageError) {
+            try withCopy { copy throws(StorageError) in try copy.attach(reopened) }
+        } catch {
+            try reopened.close()
+            throw error
+        }
+        isPaused.update { $0 = false }
     }
 
     /// Runs `body` while no batch is being applied.
@@ -172,13 +187,13 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     /// Completes a verified copy and serves from it.
     /// - Parameter commit: durably records the switch; `.poisoned` means that it may have.
-    /// - Returns: the previous backend, which no call uses any more; `nil` during a flush, when nothing was done.
+    /// - Returns: the previous backend, which no call uses any more; `nil` if it is too early, as during a flush.
     func switchToCopy(
         nodeNames: (any StorageBackend) throws(StorageError) -> [String], commit: () throws(StorageError) -> Void
     ) throws(StorageError) -> (any StorageBackend)? {
         let previous = try withCopy { copy throws(StorageError) -> Served? in
             guard writing.isBetweenFlushes else { return nil }
-            try copy.copyMetadata(nodeNames: nodeNames(current))
+            guard try copy.finish(nodeNames: nodeNames(current)) else { return nil }
             do throws(StorageError) {
                 try commit()
             } catch {
@@ -198,8 +213,12 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     }
 
     /// Ends the copy without switching to it.
-    /// - Returns: its backend, if one was opened, and whether it must be kept because a later start may use it.
+    /// - Returns: its backend, if that is open, and whether it must be kept because a later start may use it.
     func dropCopy() throws(StorageError) -> (target: (any StorageBackend)?, isNeeded: Bool) {
-        try inTurn { (writing.copy.take()?.target, writing.poison != nil) }
+        defer { isPaused.update { $0 = false } }
+        return try inTurn {
+            let copy = writing.copy.take()
+            return (copy?.stage == .closed ? nil : copy?.target, writing.poison != nil)
+        }
     }
 }

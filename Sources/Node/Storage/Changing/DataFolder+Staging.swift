@@ -6,7 +6,20 @@ package import KVProtocols
 extension DataFolder {
     static let stagingName = "staging"
 
+    /// A store that no longer holds the data, or never did.
+    package struct Leftover {
+        /// What to delete if the store cannot be opened.
+        var files: BackendFiles
+        var open: () throws(StorageError) -> any StorageBackend
+
+        package init(files: BackendFiles, open: @escaping () throws(StorageError) -> any StorageBackend) {
+            (self.files, self.open) = (files, open)
+        }
+    }
+
     var stagingPath: String { "\(path)/.kv/\(Self.stagingName)" }
+    /// Holds the copy for the data directory until it has all records.
+    var returningPath: String { "\(path)/.kv/returning" }
 
     /// The directory in which to open the backend.
     package var backendPath: String { currentMark.isStaged ? stagingPath : path }
@@ -22,40 +35,70 @@ extension DataFolder {
 
     /// Removes the files of an interrupted or replaced copy. No backend may be open in that place.
     ///
-    /// The data directory can also contain a user's files. A store there is therefore deleted by its own backend, and
-    /// anything else is moved to `.kv-old-files`.
-    /// - Parameter open: opens the store in a directory, whatever its backend. It throws if there is none.
-    package func removeLeftovers(open: (String) throws(StorageError) -> any StorageBackend) throws(StorageError) {
+    /// The data directory can also contain a user's files, so a store there is deleted by its own backend, or else by
+    /// the names of its files.
+    /// - Parameter find: describes the store in a directory; `nil` if there is none.
+    /// - Throws: `.foreign` if the store remains. The data itself is never affected.
+    package func removeLeftovers(find: (String) throws(StorageError) -> Leftover?) throws(StorageError) {
+        try removeTree(returningPath)
         guard currentMark.isStaged else { return try removeTree(stagingPath) }
-        func entries() throws(StorageError) -> [String] { try disk.names(in: path).filter(Self.isContent) }
-        func belongsToBackend(_ name: String) -> Bool { name.hasPrefix(".backend") }
-        if try !entries().allSatisfy(belongsToBackend) {
-            do {
-                try open(path).destroy()
-            } catch {
-                // What remains is moved aside below, and the cluster's status reports it.
-            }
+        func isHidden(_ name: String) -> Bool { name.hasPrefix(".backend") }
+        if try disk.names(in: path).contains(where: { Self.isContent($0) && !isHidden($0) }),
+            let leftover = try find(path)
+        {
+            try remove(leftover)
+            try disk.syncFolder(path)
         }
-        let remaining = try entries()
-        if remaining.allSatisfy(belongsToBackend) {
-            for name in remaining { try removeTree("\(path)/\(name)") }
-        } else {
-            let aside = "\(path)/\(try Self.freeName(path, type: "files", disk))"
-            try Self.makeDurable(aside, disk)
-            // The backend's marker goes last: until then it stops another backend from adopting these files.
-            for name in remaining.filter({ !belongsToBackend($0) }) + remaining.filter(belongsToBackend) {
-                try disk.rename("\(path)/\(name)", to: "\(aside)/\(name)")
-            }
-            try disk.syncFolder(aside)
-        }
+        // The backend's marker goes last: until then it stops another backend from adopting the files.
+        for name in try disk.names(in: path).filter(isHidden) { try removeTree("\(path)/\(name)") }
         try disk.syncFolder(path)
     }
 
-    /// The place that does not hold the data, created if necessary. Call `removeLeftovers` first.
-    func sparePath() throws(StorageError) -> String {
-        guard !currentMark.isStaged else { return path }
-        try Self.makeDurable(stagingPath, disk)
-        return stagingPath
+    private func remove(_ leftover: Leftover) throws(StorageError) {
+        do throws(StorageError) {
+            try leftover.open().destroy()
+        } catch {
+            guard case .named(let names) = leftover.files else {
+                throw StorageError(
+                    .foreign,
+                    """
+                    cannot delete the previous backend's files; delete them and .backend-type yourself, but keep .kv, \
+                    which holds the data
+                    """, cause: error.description, path: path)
+            }
+            for name in names { try removeTree("\(path)/\(name)") }
+        }
+    }
+
+    /// Creates the directory in which the next copy is written. Call `removeLeftovers` first.
+    func makeCopyPath() throws(StorageError) -> String {
+        let copy = currentMark.isStaged ? returningPath : stagingPath
+        try Self.makeDurable(copy, disk)
+        return copy
+    }
+
+    /// Checks that the copy in `copyPath` will fit into the data directory beside a user's entries.
+    /// - Parameter current: the files of the backend that serves now.
+    func requireRoom(
+        forCopyIn copyPath: String, of files: BackendFiles, replacing current: BackendFiles
+    ) throws(StorageError) {
+        try ForeignEntries(in: path, besides: currentMark.isStaged ? .named([]) : current, disk)
+            .requireRoom(for: files, created: disk.names(in: copyPath))
+    }
+
+    /// Moves a complete and closed copy to the spare place, so that other tools never find a partial database there.
+    /// - Returns: the spare place.
+    func moveCopyToSparePlace(_ files: BackendFiles) throws(StorageError) -> String {
+        guard currentMark.isStaged else { return stagingPath }
+        try requireRoom(forCopyIn: returningPath, of: files, replacing: files)
+        let names = try disk.names(in: returningPath)
+        // The marker goes first, because it makes the other files a leftover after a crash.
+        for group in [names.filter { $0.hasPrefix(".backend") }, names.filter { !$0.hasPrefix(".backend") }] {
+            for name in group { try disk.rename("\(returningPath)/\(name)", to: "\(path)/\(name)") }
+            try disk.syncFolder(path)
+        }
+        try disk.syncFolder(returningPath)
+        return path
     }
 
     /// Declares that the data is now in the spare place, in a backend of this type. Durable on return.

@@ -3,50 +3,55 @@ internal import KVProtocols
 /// Copies a backend that is in use into an empty one, and verifies the result.
 ///
 /// Its steps alternate with the source's batches and never overlap them. A batch is repeated in the target for the keys
-/// that have been copied, so the target always equals the source up to the copy's position.
+/// that have been copied, so the target always equals the source up to the copy's position. Verification must see what
+/// a restarted node would see, so the owner reopens the target in between. That can take long, and batches continue.
 final class LiveCopy {
     /// The size of one step, during which the node cannot flush.
     static let stepLimits = FlushJob.Limits(operations: 4_000, bytes: 4 << 20)
 
-    private enum Stage { case copying, verifying, verified }
+    enum Stage { case copying, copied, closed, catchingUp, verifying, verified }
 
     private let source: any StorageBackend
-    private let openTarget: () throws(StorageError) -> any StorageBackend
     private let partitions: Int
     private let limits: FlushJob.Limits
-    private var stage = Stage.copying
+    private(set) var stage = Stage.copying
     private var partition = 0
     /// The last key of `partition` that the current stage has handled.
     private var lastKey: Key?
+    private var missed = MissedChanges()
+    private var outdated: [(partition: PartitionID, key: Key)] = []
+    /// `nil` for a source without digests, such as the controller's.
+    private var digests: CopyDigests?
+    /// Must not be used in the stage `closed`.
     private(set) var target: any StorageBackend
     /// Each record counts twice: when it is copied, and when it is verified.
     private(set) var handledRecords: UInt64 = 0
 
-    init(
-        from source: any StorageBackend, partitions: Int, limits: FlushJob.Limits,
-        openTarget: @escaping () throws(StorageError) -> any StorageBackend
-    ) throws(StorageError) {
-        (self.source, self.partitions, self.limits, self.openTarget) = (source, partitions, limits, openTarget)
-        target = try openTarget()
+    init(from source: any StorageBackend, to target: any StorageBackend, partitions: Int, limits: FlushJob.Limits) {
+        (self.source, self.target, self.partitions, self.limits) = (source, target, partitions, limits)
     }
 
-    var isVerified: Bool { stage == .verified }
+    /// Whether further batches must wait until the target is open again.
+    var isOverwhelmed: Bool { missed.isFull }
 
-    /// Call after the source has applied `batch`. Metadata is left to `copyMetadata`.
+    /// Call after the source has applied `batch`. Metadata is left to `finish`.
     func repeatInTarget(_ batch: [StorageOperation]) throws(StorageError) {
+        guard stage != .closed else { return missed.add(batch) }
         let copied = batch.filter { operation in
             switch operation {
-            case .put(let partition, let key, _), .purge(let partition, let key): hasCopied(key, of: partition)
+            case .put(let partition, let key, _), .purge(let partition, let key):
+                stage != .copying || hasPassed(key, of: partition)
             case .wipe: true
             case .metadata: false
             }
         }
-        if !copied.isEmpty { try target.apply(copied) }
+        guard !copied.isEmpty else { return }
+        try digests?.follow(copied, in: target, isCounted: hasPassed)
+        try target.apply(copied)
     }
 
-    private func hasCopied(_ key: Key, of id: PartitionID) -> Bool {
-        guard stage == .copying, Int(id.rawValue) >= partition else { return true }
-        return Int(id.rawValue) == partition && lastKey.map { key <= $0 } == true
+    private func hasPassed(_ key: Key, of id: PartitionID) -> Bool {
+        Int(id.rawValue) < partition || Int(id.rawValue) == partition && lastKey.map { key <= $0 } == true
     }
 
     /// Copies or verifies the next records.
@@ -59,16 +64,42 @@ final class LiveCopy {
                 return page.count
             }
             if !batch.isEmpty { try target.apply(batch) }
-            guard partition == partitions else { return }
-            // Verification must see what a restarted node would see.
-            try target.close()
-            target = try openTarget()
-            (stage, partition) = (.verifying, 0)
+            if partition == partitions { stage = .copied }
+        case .catchingUp:
+            try catchUp()
+            if outdated.isEmpty { try beginVerification() }
         case .verifying:
             try walk(verify)
             if partition == partitions { stage = .verified }
-        case .verified: break
+        case .copied, .closed, .verified: break
         }
+    }
+
+    /// Call in the stage `copied`. The caller closes the result, and passes its successor to `attach`.
+    func detach() -> any StorageBackend {
+        stage = .closed
+        return target
+    }
+
+    func attach(_ reopened: any StorageBackend) throws(StorageError) {
+        let (wipes, keys) = missed.work
+        if !wipes.isEmpty { try reopened.apply(wipes) }
+        (target, stage, outdated, missed) = (reopened, .catchingUp, keys, MissedChanges())
+    }
+
+    private func catchUp() throws(StorageError) {
+        var (batch, bytes) = ([StorageOperation](), 0)
+        while batch.count < limits.operations, bytes < limits.bytes, let (id, key) = outdated.popLast() {
+            let record = try source.read(id, key)
+            batch.append(record.map { .put(id, key, $0) } ?? .purge(id, key))
+            bytes += key.bytes.count + (record?.value?.count ?? 0)
+        }
+        if !batch.isEmpty { try target.apply(batch) }
+    }
+
+    private func beginVerification() throws(StorageError) {
+        digests = try StorageOpening.checkpoint(of: source).map { CopyDigests(seed: $0.seed, partitions: partitions) }
+        (stage, partition, lastKey) = (.verifying, 0, nil)
     }
 
     private typealias Page = [(key: Key, record: Record)]
@@ -105,12 +136,26 @@ final class LiveCopy {
         guard expected.isEmpty == found.isEmpty, zip(expected, found).allSatisfy({ $0 == $1 }) else {
             throw Self.mismatch("partition \(id)")
         }
-        return min(expected.count, found.count)
+        let count = min(expected.count, found.count)
+        for (key, record) in found.prefix(count) { digests?.add(key, record.version, to: id) }
+        return count
     }
 
-    /// Copies and verifies all metadata. Call it last and between two flushes, when no value is half written.
+    /// Compares a verified copy with the source's digests, and copies and verifies all metadata. Call it between two
+    /// flushes, when no value is half written.
     /// - Parameter nodeNames: the names in the node's scope, apart from the storage's own.
-    func copyMetadata(nodeNames: [String]) throws(StorageError) {
+    /// - Returns: `false` if the verification starts over, because the first flush has changed the digests' seed.
+    func finish(nodeNames: [String]) throws(StorageError) -> Bool {
+        guard try StorageOpening.checkpoint(of: source)?.seed == digests?.seed else {
+            try beginVerification()
+            return false
+        }
+        try digests?.require(storedIn: source)
+        try copyMetadata(nodeNames: nodeNames)
+        return true
+    }
+
+    private func copyMetadata(nodeNames: [String]) throws(StorageError) {
         var batch: [StorageOperation] = []
         var bytes = 0
         for index in 0..<partitions {

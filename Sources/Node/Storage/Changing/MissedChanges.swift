@@ -1,0 +1,39 @@
+internal import KVProtocols
+
+/// The keys and partitions that changed while a copy was closed. Their records are read from the source afterwards, so
+/// that no value is held in memory.
+struct MissedChanges {
+    private struct Change: Hashable {
+        let partition: PartitionID
+        let key: Key
+    }
+
+    /// The estimated memory at which the source's batches must wait for the copy.
+    private static let limitBytes = 64 << 20
+
+    private var wipes: Set<PartitionID> = []
+    private var changes: Set<Change> = []
+    private var bytes = 0
+
+    var isFull: Bool { bytes >= Self.limitBytes }
+
+    mutating func add(_ batch: [StorageOperation]) {
+        for operation in batch {
+            switch operation {
+            case .put(let partition, let key, _), .purge(let partition, let key):
+                if changes.insert(Change(partition: partition, key: key)).inserted { bytes += key.bytes.count + 96 }
+            case .wipe(let partition): wipes.insert(partition)
+            case .metadata: break
+            }
+        }
+    }
+
+    /// The operations that must precede all later batches, and the keys to copy again, in descending order.
+    var work: (wipes: [StorageOperation], keys: [(partition: PartitionID, key: Key)]) {
+        let keys = changes.map { (partition: $0.partition, key: $0.key) }
+        return (
+            wipes.sorted { $0.rawValue < $1.rawValue }.map(StorageOperation.wipe),
+            keys.sorted { ($0.partition.rawValue, $0.key) > ($1.partition.rawValue, $1.key) }
+        )
+    }
+}

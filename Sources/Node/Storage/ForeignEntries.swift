@@ -1,0 +1,57 @@
+internal import Glibc
+package import KVProtocols
+
+/// The entries of a data directory that belong to neither the node nor its backend: a user's files, a mounted volume,
+/// another node's directory. Maintenance never moves or deletes them.
+package struct ForeignEntries {
+    let names: [String]
+    private let path: String
+
+    /// - Parameter files: those of the backend in the directory.
+    package init(in path: String, besides files: BackendFiles) throws(StorageError) {
+        try self.init(in: DataFolder.place(of: path), besides: files, SystemDisk())
+    }
+
+    init(in path: String, besides files: BackendFiles, _ disk: any StorageDisk) throws(StorageError) {
+        self.path = path
+        let candidates = try disk.names(in: path).filter { DataFolder.isContent($0) && !$0.hasPrefix(".backend") }
+        names = candidates.sorted().filter { name in
+            switch files {
+            case .named(let own): !own.contains(name)
+            case .everyFile: name.hasPrefix(".") || !Self.isFile(name, in: path)
+            case .unknown: Self.isSomeoneElses(name, in: path)
+            }
+        }
+    }
+
+    /// Checks that a backend can move in beside these entries.
+    /// - Parameter created: the entries that the backend has created in another directory.
+    /// - Throws: `.foreign`, with the entries that are in its way.
+    package func requireRoom(for files: BackendFiles, created: [String] = []) throws(StorageError) {
+        var needed = Set(created)
+        if case .named(let own) = files { needed.formUnion(own) }
+        let obstacles = names.filter { needed.contains($0) || files == .everyFile && !$0.hasPrefix(".") }
+        guard !obstacles.isEmpty else { return }
+        let listed = obstacles.prefix(3).map { "'\($0)'" }.joined(separator: ", ")
+        let more = obstacles.count > 3 ? " and \(obstacles.count - 3) more" : ""
+        let reason = files == .everyFile ? "uses every name in it for a key" : "needs the same names"
+        throw StorageError(
+            .foreign,
+            "the data directory also contains \(listed)\(more), but the backend \(reason); move them elsewhere",
+            path: path)
+    }
+
+    private static func isFile(_ name: String, in path: String) -> Bool {
+        var status = stat()
+        return lstat("\(path)/\(name)", &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+    }
+
+    /// A mount point, a data directory, or a directory that this user cannot write.
+    private static func isSomeoneElses(_ name: String, in path: String) -> Bool {
+        var (parent, status) = (stat(), stat())
+        let entry = "\(path)/\(name)"
+        guard stat(path, &parent) == 0, lstat(entry, &status) == 0 else { return false }
+        if status.st_dev != parent.st_dev { return true }
+        return status.st_mode & S_IFMT == S_IFDIR && (access(entry, W_OK) != 0 || access("\(entry)/.kv", F_OK) == 0)
+    }
+}
