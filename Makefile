@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 CONFIG ?=
-SOURCES := Sources Tests Package.swift
+SOURCES := Sources Tests Package.swift $(wildcard Examples/*/Package.swift Examples/*/Sources Examples/*/Tests)
 
 # Without it the order of the package's trait flags changes from run to run, and everything is compiled anew every other
 # time. It is for the compiler's driver alone: tests and servers run with random hashing, as users do.

@@ -67,6 +67,7 @@ let package = Package(
         .library(name: "KVServer", targets: ["KVServer"]),
         .library(name: "KVConformance", targets: ["KVConformance"]),
         .library(name: "KVBackends", targets: ["KVBackends"]),
+        .library(name: "KVByteStore", targets: ["KVByteStore"]),
         .library(name: "KVBackendExport", targets: ["KVBackendExport"]),
         .library(name: "kv_swift_plugin", type: .dynamic, targets: ["KVSwiftPlugin"]),
     ],
@@ -122,8 +123,9 @@ let package = Package(
             ["KVProtocols", "CFaults", .target(name: "CLMDB", condition: .when(traits: ["LMDB"]))]),
         // Seen by the plugin backend here, and by whoever writes an engine elsewhere.
         .systemLibrary(name: "CPlugin", path: "Sources/Backends/CPlugin"),
-        room("KVPluginBackend", "Backends/Plugin", ["KVProtocols", "CPlugin"]),
-        room("KVBackendExport", "Backends/Export", ["KVProtocols", "CPlugin"]),
+        room("KVByteStore", "Backends/Bytes", ["KVProtocols", "KVSystem"]),
+        room("KVPluginBackend", "Backends/Plugin", ["KVProtocols", "KVByteStore", "CPlugin"]),
+        room("KVBackendExport", "Backends/Export", ["KVProtocols", "KVByteStore", "CPlugin"]),
         room(
             "KVBackends", "Backends/Registry",
             [
@@ -288,7 +290,7 @@ let package = Package(
             "KVBackendsTests",
             [
                 "KVProtocols", "KVConformance", "KVBackends", "KVFileBackend", "KVPluginBackend", "KVStorage",
-                "KVBrokenEngine", "kv-conformance-worker",
+                "KVBrokenEngine", "kv-conformance-worker", "KVByteStore",
                 .target(name: "KVSQLiteBackend", condition: .when(traits: ["SQLite"])),
                 .target(name: "KVLMDBBackend", condition: .when(traits: ["LMDB"])),
             ], resources: [.copy("Fixtures")]),

@@ -1,29 +1,46 @@
 public import CPlugin
+public import KVByteStore
 public import KVProtocols
 
-/// Exports an engine written in Swift as a plugin that any `kv` loads. `docs/writing-a-backend.md` has the code around
-/// it.
+/// Exports a backend written in Swift as a plugin that any `kv` loads. See docs/writing-a-backend.md.
 ///
 ///     @_cdecl("kv_backend_plugin")
-///     public func plugin(_ hostABI: UInt32) -> UnsafePointer<kv_backend_table>? {
-///         ExportedBackend.table(of: MyBackend.factory, capabilities: capabilities, for: hostABI)
+///     public func plugin(_ hostABI: UInt32) -> UnsafeRawPointer? {
+///         ExportedBackend.table(of: MyStore.self, for: hostABI)
 ///     }
 ///
-/// The engine sees what the node stores as plain bytes, each item as a record with a version of zero. Records of the
-/// node's partition `p` are in the engine's partition `p`, metadata of `p` in `P + p`, the node's own in `2 P`. So the
-/// engine is opened with `2 P + 1` partitions, and counts metadata among its keys.
+/// A library can hold only one backend, because the functions of a table have no way to name another. The table is
+/// created at the first call, and is `nil` if the host has another ABI version.
 public enum ExportedBackend {
-    /// More partitions than any cluster has would not fit twice into the engine's numbers.
-    static let maximumPartitions: UInt32 = 1 << 15 - 1
+    /// The table of a `ByteStore`. Its data has the same format as with its `factory`.
+    public static func table(of store: (some ByteStore).Type, for hostABI: UInt32) -> UnsafeRawPointer? {
+        let source = ByteStoreDefinition(store)
+        var capabilities = ByteStoreDefinition.capabilities
+        // The host puts the record's header in front of the value.
+        capabilities.maximumValueLength += RecordHeader.length
+        let definition = ExportedTable.Definition(factory: store.factory, capabilities: capabilities, open: source.open)
+        return UnsafeRawPointer(ExportedTable.pointer(definition, for: hostABI))
+    }
 
-    /// The table for the host, created at the first call; `nil` when the host has another ABI version. A library can
-    /// hold only one engine, because the functions of a table have no way to name another.
-    /// - Parameter capabilities: the engine's own, which don't depend on how it is opened. `maximumValueLength` must
+    /// The table of a `StorageBackend`.
+    ///
+    /// The backend sees what the node stores as plain bytes, each item as a record with a version of zero. Records of
+    /// the node's partition `p` are in the backend's partition `p`, metadata of `p` in `P + p`, the node's own in
+    /// `2 P`. So the backend is opened with `2 P + 1` partitions, and counts metadata among its keys.
+    /// - Parameter capabilities: the backend's own, which don't depend on how it is opened. `maximumValueLength` must
     ///   leave room for the 64 bytes with which a node describes a value of 1 MiB.
     public static func table(
         of factory: BackendFactory, capabilities: BackendCapabilities, for hostABI: UInt32
     ) -> UnsafePointer<kv_backend_table>? {
-        guard hostABI == UInt32(KV_BACKEND_ABI) else { return nil }
-        return ExportedTable.shared.pointer(factory, capabilities)
+        let definition = ExportedTable.Definition(factory: factory, capabilities: capabilities) {
+            context throws(StorageError) in try ExportedStore(factory, context)
+        }
+        return ExportedTable.pointer(definition, for: hostABI)
+    }
+
+    /// The result for the optional function `kv_backend_options`, with which `kv config check` validates options before
+    /// a node starts. It is created at the first call.
+    public static func options(_ declarations: [OptionDeclaration]) -> UnsafeRawPointer? {
+        ExportedOptions.pointer(declarations)
     }
 }

@@ -1,92 +1,152 @@
 internal import CPlugin
+internal import KVByteStore
 internal import KVProtocols
 internal import Synchronization
 
 /// The table that a host keeps as long as the process runs, so none of it is ever freed.
-final class ExportedTable: Sendable {
-    private struct State {
-        var factory: BackendFactory?
-        /// The address as a number, which can be sent between threads.
-        var address: UInt?
+enum ExportedTable {
+    /// The library's one backend.
+    struct Definition: Sendable {
+        /// Supplies the name and the options. Its `open` is not used.
+        let factory: BackendFactory
+        let capabilities: BackendCapabilities
+        let open: @Sendable (BackendContext) throws(StorageError) -> any RawStore
     }
 
-    static let shared = ExportedTable()
-    private let state = Mutex(State())
+    /// The address is a number, which can be sent between threads.
+    private static let exported = Mutex<(definition: Definition, address: UInt)?>(nil)
 
-    var factory: BackendFactory? { state.withLock { $0.factory } }
-
-    func pointer(_ factory: BackendFactory, _ capabilities: BackendCapabilities) -> UnsafePointer<kv_backend_table>? {
-        let address = state.withLock { state -> UInt in
-            if let address = state.address { return address }
-            let table = UnsafeMutablePointer<kv_backend_table>.allocate(capacity: 1)
-            table.initialize(to: ExportedTable.make(factory, capabilities))
-            let address = UInt(bitPattern: table)
-            (state.factory, state.address) = (factory, address)
+    /// Creates the table at the first call.
+    static func pointer(_ definition: Definition, for hostABI: UInt32) -> UnsafePointer<kv_backend_table>? {
+        guard hostABI == UInt32(KV_BACKEND_ABI) else { return nil }
+        let address = exported.withLock { exported in
+            let address = exported?.address ?? UInt(bitPattern: lasting([make(definition)]))
+            exported = exported ?? (definition, address)
             return address
         }
         return UnsafePointer(bitPattern: address)
     }
 
-    private static func make(_ factory: BackendFactory, _ capabilities: BackendCapabilities) -> kv_backend_table {
-        var bits: UInt64 = 0
-        if capabilities.atomicBatches { bits |= UInt64(KV_ATOMIC_BATCHES) }
-        if capabilities.durable { bits |= UInt64(KV_DURABLE) }
-        if capabilities.orderedScan { bits |= UInt64(KV_ORDERED_SCAN) }
-        if capabilities.blockChecksums { bits |= UInt64(KV_BLOCK_CHECKSUMS) }
-        return kv_backend_table(
-            abi: UInt32(KV_BACKEND_ABI), table_size: UInt32(MemoryLayout<kv_backend_table>.size),
-            type: lasting(factory.type), summary: lasting(factory.summary), capabilities: bits,
-            maximum_value_length: UInt64(capabilities.maximumValueLength),
-            open: { request, store, error in
-                answer(error) { () throws(StorageError) in
-                    guard let request, let store else { throw ExportedStore.missing }
-                    store.pointee = try ExportedStore(request.pointee).retained()
-                }
-            },
-            read: { store, space, partition, key, _, sink, context, error in
-                answer(error) { () throws(StorageError) in
-                    guard let sink else { throw ExportedStore.missing }
-                    let store = try ExportedStore.of(store)
-                    let value = try store.backend.read(store.place(space, partition), Key(key))?.value
-                    value?.withUnsafeBytes { sink(context, kv_span($0)) }
-                }
-            },
-            scan: { store, request, visit, context, error in
-                answer(error) { () throws(StorageError) in
-                    guard let request, let visit else { throw ExportedStore.missing }
-                    try ExportedStore.of(store).scan(request.pointee) { visit(context, $0, $1) == 0 }
-                }
-            },
-            apply: { store, operations, count, error in
-                answer(error) { () throws(StorageError) in
-                    let store = try ExportedStore.of(store)
-                    let batch = UnsafeBufferPointer(start: operations, count: count)
-                    try store.backend.apply(batch.flatMap(store.operations))
-                }
-            },
-            statistics: { store, statistics, error in
-                answer(error) { () throws(StorageError) in
-                    guard let statistics else { throw ExportedStore.missing }
-                    let found = try ExportedStore.of(store).backend.statistics()
-                    statistics.pointee.keys = found.keys
-                    statistics.pointee.bytes_on_disk = found.bytesOnDisk
-                }
-            },
-            close: { store, error in
-                answer(error) { () throws(StorageError) in try ExportedStore.taken(store).backend.close() }
-            },
-            destroy: { store, error in
-                answer(error) { () throws(StorageError) in try ExportedStore.taken(store).backend.destroy() }
-            })
+    private static func make(_ definition: Definition) -> kv_backend_table {
+        let capabilities = definition.capabilities
+        var table = kv_backend_table()
+        (table.abi, table.table_size) = (UInt32(KV_BACKEND_ABI), UInt32(MemoryLayout<kv_backend_table>.size))
+        (table.type, table.summary) = (lasting(definition.factory.type), lasting(definition.factory.summary))
+        if capabilities.atomicBatches { table.capabilities |= UInt64(KV_ATOMIC_BATCHES) }
+        if capabilities.durable { table.capabilities |= UInt64(KV_DURABLE) }
+        if capabilities.orderedScan { table.capabilities |= UInt64(KV_ORDERED_SCAN) }
+        if capabilities.blockChecksums { table.capabilities |= UInt64(KV_BLOCK_CHECKSUMS) }
+        table.maximum_value_length = UInt64(capabilities.maximumValueLength)
+        table.open = { request, store, error in
+            answer(error) { () throws(StorageError) in
+                guard let request, let store else { throw missing }
+                store.pointee = Handle(try ExportedTable.open(request.pointee)).retained()
+            }
+        }
+        table.close = { store, error in answer(error) { () throws(StorageError) in try Handle.take(store).close() } }
+        table.destroy = { store, error in
+            answer(error) { () throws(StorageError) in try Handle.take(store).destroy() }
+        }
+        addOperations(to: &table)
+        return table
     }
 
-    /// The text with a terminating NUL, never freed.
-    private static func lasting(_ text: String) -> UnsafePointer<CChar> {
-        let bytes = Array(text.utf8CString)
-        let copy = UnsafeMutablePointer<CChar>.allocate(capacity: bytes.count)
-        copy.initialize(from: bytes, count: bytes.count)
-        return UnsafePointer(copy)
+    private static func addOperations(to table: inout kv_backend_table) {
+        table.read = { store, space, partition, key, maximumBytes, sink, context, error in
+            answer(error) { () throws(StorageError) in
+                guard let sink else { throw missing }
+                try Handle.store(store).read(RawPlace(space, partition), key.buffer, maximumBytes: maximumBytes) {
+                    sink(context, kv_span($0))
+                }
+            }
+        }
+        table.scan = { store, request, visit, context, error in
+            answer(error) { () throws(StorageError) in
+                guard let scan = request?.pointee, let visit else { throw missing }
+                let range = RawRange(
+                    partition: scan.partition, after: scan.after.buffer, prefix: scan.prefix.buffer,
+                    maximumBytes: scan.max_bytes)
+                try Handle.store(store).scan(range) { visit(context, kv_span($0), kv_span($1)) == 0 }
+            }
+        }
+        table.apply = { store, operations, count, error in
+            answer(error) { () throws(StorageError) in
+                try Handle.store(store).apply(
+                    UnsafeBufferPointer(start: operations, count: count).map(RawOperation.init))
+            }
+        }
+        table.statistics = { store, statistics, error in
+            answer(error) { () throws(StorageError) in
+                guard let statistics else { throw missing }
+                let found = try Handle.store(store).statistics()
+                (statistics.pointee.keys, statistics.pointee.bytes_on_disk) = (found.keys, found.bytesOnDisk)
+            }
+        }
     }
+
+    private static func open(_ request: kv_open) throws(StorageError) -> any RawStore {
+        guard let definition = exported.withLock({ $0?.definition }), let path = request.path else { throw missing }
+        var context = BackendContext(path: String(cString: path), partitions: Int(request.partitions))
+        for option in UnsafeBufferPointer(start: request.options, count: Int(request.option_count)) {
+            guard let name = option.name.map({ String(cString: $0) }), let text = option.value else { throw missing }
+            context.options[name] = try ExportedOptions.value(String(cString: text), of: name, definition.factory)
+        }
+        return try definition.open(context)
+    }
+}
+
+private let missing = StorageError(.invalid, "the host passed NULL for a required pointer")
+
+/// What the host's pointer to a store refers to.
+private final class Handle {
+    private let store: any RawStore
+
+    init(_ store: any RawStore) { self.store = store }
+
+    func retained() -> OpaquePointer { OpaquePointer(Unmanaged.passRetained(self).toOpaque()) }
+
+    static func store(_ pointer: OpaquePointer?) throws(StorageError) -> any RawStore {
+        guard let pointer else { throw missing }
+        return Unmanaged<Handle>.fromOpaque(UnsafeRawPointer(pointer)).takeUnretainedValue().store
+    }
+
+    /// The host's pointer is invalid afterwards.
+    static func take(_ pointer: OpaquePointer?) throws(StorageError) -> any RawStore {
+        guard let pointer else { throw missing }
+        return Unmanaged<Handle>.fromOpaque(UnsafeRawPointer(pointer)).takeRetainedValue().store
+    }
+}
+
+/// A copy that is never freed.
+func lasting<Element>(_ elements: [Element]) -> UnsafePointer<Element> {
+    let copy = UnsafeMutablePointer<Element>.allocate(capacity: elements.count)
+    copy.initialize(from: elements, count: elements.count)
+    return UnsafePointer(copy)
+}
+
+/// A C string that is never freed.
+func lasting(_ text: String) -> UnsafePointer<CChar> { lasting(Array(text.utf8CString)) }
+
+extension RawPlace {
+    fileprivate init(_ space: UInt32, _ partition: UInt32) {
+        self.init(isMetadata: space == UInt32(KV_METADATA), partition: partition)
+    }
+}
+
+extension RawOperation {
+    fileprivate init(_ operation: kv_operation) {
+        let value = operation.kind == UInt32(KV_PUT) ? operation.value.buffer : nil
+        self =
+            operation.kind == UInt32(KV_WIPE)
+            ? .wipe(partition: operation.partition)
+            : .write(RawPlace(operation.space, operation.partition), key: operation.key.buffer, value: value)
+    }
+}
+
+extension kv_span {
+    fileprivate var buffer: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: bytes, count: count) }
+
+    fileprivate init(_ buffer: UnsafeRawBufferPointer) { self.init(bytes: buffer.baseAddress, count: buffer.count) }
 }
 
 /// Runs a call and converts its result to the C interface.

@@ -1,109 +1,120 @@
 import CPlugin
+import KVByteStore
 import KVProtocols
-import Synchronization
 
-#if canImport(Glibc)
-import Glibc
-#else
-import Darwin
-#endif
-
-/// The open store of an engine, behind a gate: many calls run at once, but none beside or after the one that closes the
-/// store, and after a failure that leaves the disk's state unknown only closing is let through.
+/// The open store of a library. It converts calls and results; `RecordAdapter` decides when a call may be made.
 ///
-/// `@unchecked Sendable`: `handle` is read while `lock` is held at least for reading, and changed while it is held for
-/// writing. The engine itself must allow calls from several threads at once.
-final class PluginStore: @unchecked Sendable {
-    let library: PluginLibrary
-    let path: String
+/// `@unchecked Sendable`: `handle` never changes, and `kv_backend.h` requires the library to allow concurrent calls.
+final class PluginStore: RawStore, @unchecked Sendable {
+    private let library: PluginLibrary
+    private let path: String
+    private let handle: OpaquePointer
 
-    /// `nil` once closed.
-    private var handle: OpaquePointer?
-    private let lock: UnsafeMutablePointer<pthread_rwlock_t>
-    /// Set before `lock` is requested, so that a stream of new calls can't hold up the closing one.
-    private let isClosing = Atomic<Bool>(false)
-    private let isPoisoned = Atomic<Bool>(false)
-
-    /// A call of the engine: its answer is the code.
-    typealias Call = (OpaquePointer, UnsafeMutablePointer<kv_error>) -> Int32
-
-    /// - Throws: the engine's error, and `.io` when it reports success without a store.
+    /// - Throws: the library's error, and `.io` when it reports success without a store.
     init(_ library: PluginLibrary, _ context: BackendContext) throws(StorageError) {
-        let handle = try PluginOpening.open(library, context)
-        self.library = library
-        path = context.path
-        self.handle = handle
-        lock = .allocate(capacity: 1)
-        PluginStore.require(pthread_rwlock_init(lock, nil))
+        handle = try PluginOpening.open(library, context)
+        (self.library, path) = (library, context.path)
     }
 
-    deinit {
-        if let handle {
-            var error = kv_error()
-            // The result can't be reported to anyone; the data has been durable since `apply` returned.
-            _ = library.functions.close(handle, &error)
+    /// How an error begins for a result that the interface does not allow.
+    var violation: String { "the plugin \(library.type) violates the contract in kv_backend.h" }
+
+    func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+        struct Sink { let found: (Bytes) -> Void }
+        let callback: kv_sink = { $0?.assumingMemoryBound(to: Sink.self).pointee.found($1.buffer) }
+        try call("a lookup failed") { error in
+            withoutActuallyEscaping(found) { found in
+                var sink = Sink(found: found)
+                return withUnsafeMutablePointer(to: &sink) {
+                    library.functions.read(
+                        handle, place.space, place.partition, kv_span(key), maximumBytes, callback, $0, error)
+                }
+            }
         }
-        pthread_rwlock_destroy(lock)
-        lock.deallocate()
     }
 
-    /// Runs a call, concurrently with others.
-    /// - Throws: `.closed`, `.poisoned`, or the engine's error.
-    func use(_ doing: String, _ call: Call) throws(StorageError) {
-        guard !isClosing.load(ordering: .acquiring) else { throw closed }
-        PluginStore.require(pthread_rwlock_rdlock(lock))
-        defer { pthread_rwlock_unlock(lock) }
-        guard let handle else { throw closed }
-        guard !isPoisoned.load(ordering: .acquiring) else { throw poisoned }
-        try check(doing, handle, call)
+    func scan(_ range: RawRange, visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
+        struct Visitor { let visit: (Bytes, Bytes) -> Bool }
+        let callback: kv_visit = {
+            $0?.assumingMemoryBound(to: Visitor.self).pointee.visit($1.buffer, $2.buffer) == true ? 0 : 1
+        }
+        var request = kv_scan(
+            partition: range.partition, reserved: 0, after: kv_span(range.after), prefix: kv_span(range.prefix),
+            max_bytes: range.maximumBytes)
+        try call("cannot scan a partition") { error in
+            withoutActuallyEscaping(visit) { visit in
+                var visitor = Visitor(visit: visit)
+                return withUnsafeMutablePointer(to: &visitor) {
+                    library.functions.scan(handle, &request, callback, $0, error)
+                }
+            }
+        }
     }
 
-    /// - Throws: `.closed`, `.poisoned`.
-    func requireOpen() throws(StorageError) {
-        try use("") { _, _ in Int32(KV_OK) }
+    func apply(_ batch: [RawOperation]) throws(StorageError) {
+        let operations = batch.map { operation in
+            var result = kv_operation()
+            switch operation {
+            case .write(let place, let key, let value):
+                result.kind = UInt32(value == nil ? KV_DELETE : KV_PUT)
+                (result.space, result.partition, result.key) = (place.space, place.partition, kv_span(key))
+                if let value { result.value = kv_span(value) }
+            case .wipe(let partition):
+                (result.kind, result.partition) = (UInt32(KV_WIPE), partition)
+            }
+            return result
+        }
+        try call("cannot apply a batch") { library.functions.apply(handle, operations, operations.count, $0) }
     }
 
-    /// Runs the last call exclusively.
-    /// - Returns: whether the store was open.
-    func end(_ doing: String, evenIfPoisoned: Bool, _ call: Call) throws(StorageError) -> Bool {
-        let isOver = isClosing.load(ordering: .acquiring)
-        guard evenIfPoisoned || isOver || !isPoisoned.load(ordering: .acquiring) else { throw poisoned }
-        isClosing.store(true, ordering: .releasing)
-        PluginStore.require(pthread_rwlock_wrlock(lock))
-        defer { pthread_rwlock_unlock(lock) }
-        guard let handle else { return false }
-        self.handle = nil
-        try check(doing, handle, call)
-        return true
+    func statistics() throws(StorageError) -> BackendStatistics {
+        var found = kv_statistics()
+        try call("cannot read statistics") { library.functions.statistics(handle, &found, $0) }
+        guard found.figure_count <= UInt32(KV_MAXIMUM_FIGURES) else {
+            throw violated("it reported too many statistics (\(found.figure_count))")
+        }
+        let details = withUnsafeBytes(of: found.figures) { bytes in
+            bytes.bindMemory(to: kv_figure.self).prefix(Int(found.figure_count)).map {
+                (name: PluginText.field($0.name), value: $0.value)
+            }
+        }
+        guard details.allSatisfy({ PluginText.isWord($0.name) }) else {
+            throw violated("the name of a statistic does not consist of a-z0-9_")
+        }
+        return BackendStatistics(
+            keys: found.keys, bytesOnDisk: found.bytes_on_disk, bytesFree: 0, details: details,
+            bytesReusable: details.first { $0.name == "reusable_bytes" }?.value ?? 0)
     }
 
-    /// Makes every later call but the last fail.
-    func poison() { isPoisoned.store(true, ordering: .releasing) }
+    func close() throws(StorageError) { try call("cannot close the store") { library.functions.close(handle, $0) } }
 
-    private func check(_ doing: String, _ handle: OpaquePointer, _ call: Call) throws(StorageError) {
+    func destroy() throws(StorageError) {
+        try call("cannot remove the store") { library.functions.destroy(handle, $0) }
+    }
+
+    @inline(__always)
+    private func call(_ doing: StaticString, _ body: (UnsafeMutablePointer<kv_error>) -> Int32) throws(StorageError) {
         var error = kv_error()
-        let code = call(handle, &error)
+        let code = body(&error)
         guard code != Int32(KV_OK) else { return }
-        if code == Int32(KV_POISONED) { poison() }
-        throw StorageError(pluginCode: code, error, doing: doing, type: library.type, path: path)
+        throw StorageError(pluginCode: code, error, doing: "\(doing)", type: library.type, path: path)
     }
 
-    var closed: StorageError { StorageError(.closed, "the store is closed", path: path) }
+    private func violated(_ what: String) -> StorageError {
+        StorageError(.io, "\(violation): \(what); report this to its author", path: path)
+    }
+}
 
-    private var poisoned: StorageError {
-        StorageError(
-            .poisoned, "an earlier write failed with an unknown outcome; restart the process", path: path)
+extension RawPlace {
+    fileprivate var space: UInt32 { UInt32(isMetadata ? KV_METADATA : KV_RECORDS) }
+}
+
+extension kv_span {
+    /// Empty if the span is impossible, so that its pointer is not followed. No stored key or value is empty.
+    fileprivate var buffer: UnsafeRawBufferPointer {
+        let isPossible = bytes != nil && 0...Int(Int32.max) ~= count
+        return UnsafeRawBufferPointer(start: bytes, count: isPossible ? count : 0)
     }
 
-    /// The error for an answer that the interface does not allow.
-    func breach(_ what: String) -> StorageError {
-        StorageError(
-            .io, "the plugin \(library.type) violates the contract in kv_backend.h: \(what); report this to its author",
-            path: path)
-    }
-
-    /// The lock's calls fail only when it is misused.
-    private static func require(_ code: Int32) {
-        precondition(code == 0, "a lock operation of the plugin backend failed with error \(code)")
-    }
+    fileprivate init(_ buffer: UnsafeRawBufferPointer) { self.init(bytes: buffer.baseAddress, count: buffer.count) }
 }

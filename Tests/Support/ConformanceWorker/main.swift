@@ -11,7 +11,6 @@ import KVProtocols
 
 let factories =
     BackendRegistry.standard + BrokenEngine.factories + FormerFormats.factories(of: BackendRegistry.standard)
-    + [GuideBackend.factory]
 ConformanceWorker.runIfAsked(CommandLine.arguments, factories)
 var words: [String] = []
 var options: [String: OptionValue] = [:]

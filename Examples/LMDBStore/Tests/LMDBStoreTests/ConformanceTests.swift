@@ -1,0 +1,9 @@
+import KVConformance
+import Testing
+
+@testable import LMDBStore
+
+@Test(.serialized, arguments: ConformanceSuite.cases)
+func conformance(test: ConformanceCase) throws {
+    if case .skipped(let reason) = try ConformanceSuite(LMDBStore.factory).run(test) { try Test.cancel("\(reason)") }
+}

@@ -1,0 +1,92 @@
+public import KVProtocols
+
+/// An ordered store of bytes: the simplest way to write a backend. `factory` turns it into a `StorageBackend`, and adds
+/// records, checksums, partitions, metadata, statistics and poisoning. docs/writing-a-backend.md has an example.
+///
+/// **Bytes.** Keys have 1 to 483 bytes, and values 1 to 1,048,640. Keys are ordered as by `memcmp`, with a prefix
+/// before the longer key. All bytes are borrowed, in both directions: they are valid only during the call that receives
+/// them.
+///
+/// **Threads.** Calls block. One `write` runs at a time. `read` and `scan` run on any threads, also during a `write`,
+/// and must not wait for its sync. They see each key as it was before or after that write. Nothing runs during or after
+/// `close`.
+///
+/// **Errors.** Any error can be thrown. If `write` throws, its outcome counts as unknown, and the store is not used
+/// again until it is reopened. The exceptions are a `StorageError` with the code `.full` or `.readOnly`, after which
+/// the write is retried. Throw `.damaged` for corruption, and `.poisoned` if the store has become unusable.
+public protocol ByteStore: Sendable {
+    typealias Bytes = UnsafeRawBufferPointer
+
+    /// The backend's type: 1 to 32 bytes of `a-z0-9_`. Data directories record it, so it must never change.
+    static var name: String { get }
+    /// One line for `kv backend list`. Default: the name.
+    static var summary: String { get }
+    /// The options that a configuration may set. Default: none.
+    static var options: [OptionDeclaration] { get }
+
+    /// Opens the store, or creates it if the directory is empty.
+    ///
+    /// The directory exists and belongs to the store alone. It may be moved or deleted while the store is closed. Its
+    /// files have been synced, and so are the names that this call creates. A crash during creation needs no handling,
+    /// because the directory gets its final name only afterwards.
+    /// - Parameter options: a valid value for every declared option, with the defaults filled in.
+    init(directory: String, options: [String: OptionValue]) throws
+
+    /// Calls `found` once with the key's value, or not at all if the key is absent.
+    func read(_ key: Bytes, found: (Bytes) -> Void) throws
+
+    /// Calls `visit` in ascending order for the keys from `start` on, including `start`, until it returns `false`.
+    func scan(from start: Bytes, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws
+
+    /// Applies all changes or none, and returns only when they would survive a power failure.
+    /// - Parameter batch: in ascending order, with each key once. A `nil` value deletes the key, which may be absent. A
+    ///   batch usually has up to a thousand changes, but one that drops a partition deletes all of its keys.
+    func write(_ batch: [(key: Bytes, value: Bytes?)]) throws
+
+    /// Releases the store's resources. The data stays.
+    func close() throws
+}
+
+extension ByteStore {
+    public static var summary: String { name }
+    public static var options: [OptionDeclaration] { [] }
+
+    /// The backend, for `Server` and `ConformanceSuite`. It keeps the store in a subdirectory called `name`.
+    public static var factory: BackendFactory {
+        let definition = ByteStoreDefinition(Self.self)
+        return BackendFactory(type: name, summary: summary, declaring: options) { context throws(StorageError) in
+            RecordAdapter(
+                try definition.open(context), ByteStoreDefinition.capabilities, context,
+                violation: "the backend \(definition.type.name) violates the contract of ByteStore")
+        }.owning(.named([name]))
+    }
+}
+
+/// Opens one type of `ByteStore`, for its factory or for its plugin table.
+package struct ByteStoreDefinition: Sendable {
+    /// Every store gets the smallest value limit and the weakest promise about corruption, so its author declares
+    /// nothing. The node splits longer values.
+    package static var capabilities: BackendCapabilities {
+        var capabilities = BackendCapabilities(
+            atomicBatches: true, durable: true, orderedScan: true,
+            maximumValueLength: (1 << 20) + 64 - RecordHeader.length)
+        capabilities.blockChecksums = true
+        return capabilities
+    }
+
+    package let type: any ByteStore.Type
+
+    package init(_ type: any ByteStore.Type) { self.type = type }
+
+    /// - Throws: `.invalid` for a bad name or option, and the errors of the store and its directory.
+    package func open(_ context: BackendContext) throws(StorageError) -> any RawStore {
+        guard 1...32 ~= type.name.utf8.count, (try? MetadataScope.validate(name: type.name)) != nil else {
+            throw StorageError(.invalid, "the name of a ByteStore must be 1 to 32 bytes of a-z0-9_")
+        }
+        var options: [String: OptionValue] = [:]
+        for option in type.options { options[option.name] = try option.value(in: context.options) }
+        let directory = StoreDirectory(in: context.path, name: type.name)
+        let store = try directory.open { path in try type.init(directory: path, options: options) }
+        return try OrderedStore(store, in: directory)
+    }
+}

@@ -1,0 +1,144 @@
+import KVProtocols
+import Synchronization
+
+/// Keeps all maps of a `RawStore` in one `ByteStore`, and counts its records.
+///
+/// A stored key is a space (1 for records, 2 for metadata), a big-endian u16 partition (65535 for the node) and the
+/// key. The key of a single zero byte holds the count: a little-endian u64 and its complement.
+final class OrderedStore: RawStore {
+    private static let countKey: [UInt8] = [0]
+
+    private let store: any ByteStore
+    private let directory: StoreDirectory
+    private let count = Atomic(0)
+
+    /// Closes `store` if it throws.
+    init(_ store: any ByteStore, in directory: StoreDirectory) throws(StorageError) {
+        (self.store, self.directory) = (store, directory)
+        do throws(StorageError) {
+            let known = if let stored = try storedCount() { stored } else { try countRecords() }
+            count.store(known, ordering: .relaxed)
+        } catch  where error.code == .damaged {
+            // The count may be an estimate, and the other records may still be readable.
+        } catch {
+            try close()
+            throw error
+        }
+    }
+
+    // MARK: Reading
+
+    func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+        do {
+            try StoredKey.with(place, key) { try store.read($0, found: found) }
+        } catch {
+            throw directory.failure("a lookup failed", error)
+        }
+    }
+
+    func scan(_ range: RawRange, visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
+        guard range.prefix.count <= Key.maximumLength else { return }
+        let place = RawPlace(isMetadata: false, partition: range.partition)
+        let start = StoredKey.compare(range.after, range.prefix) > 0 ? range.after : range.prefix
+        try scan(from: StoredKey.bytes(place, start), prefix: StoredKey.bytes(place, range.prefix)) { stored, value in
+            let key = Bytes(rebasing: stored[StoredKey.placeLength...])
+            return StoredKey.compare(key, range.after) == 0 || visit(key, value)
+        }
+    }
+
+    private func scan(from start: [UInt8], prefix: [UInt8], visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
+        do {
+            try start.withUnsafeBytes { start in
+                try store.scan(from: start) { key, value in key.starts(with: prefix) && visit(key, value) }
+            }
+        } catch {
+            throw directory.failure("a scan failed", error)
+        }
+    }
+
+    // MARK: Writing
+
+    func apply(_ batch: [RawOperation]) throws(StorageError) {
+        var changes = SortedChanges()
+        var lastWipes: [UInt32: Int] = [:]
+        for case (let index, .wipe(let partition)) in batch.enumerated() { lastWipes[partition] = index }
+        for partition in lastWipes.keys {
+            for isMetadata in [false, true] {
+                let prefix = StoredKey.bytes(RawPlace(isMetadata: isMetadata, partition: partition))
+                try scan(from: prefix, prefix: prefix) { key, _ in
+                    changes.add(key, nil)
+                    return true
+                }
+            }
+        }
+        for case (let index, .write(let place, let key, let value)) in batch.enumerated()
+        where index > lastWipes[place.partition] ?? -1 {
+            StoredKey.with(place, key) { changes.add($0, value) }
+        }
+        do {
+            try changes.withSorted(write)
+        } catch {
+            throw directory.failure("a write failed", error)
+        }
+    }
+
+    private func write(_ changes: [(key: Bytes, value: Bytes?)]) throws {
+        var total = count.load(ordering: .relaxed)
+        for (key, value) in changes where key.first == StoredKey.records {
+            total += (value == nil ? 0 : 1) - (try exists(key) ? 1 : 0)
+        }
+        let number = UInt64(max(0, total)).littleEndian
+        try withUnsafeBytes(of: (number, ~number)) { value in
+            try Self.countKey.withUnsafeBytes { try store.write([($0, value)] + changes) }
+        }
+        count.store(max(0, total), ordering: .relaxed)
+    }
+
+    private func exists(_ key: Bytes) throws -> Bool {
+        var exists = false
+        do {
+            try store.read(key) { _ in exists = true }
+        } catch let error as StorageError where error.code == .damaged {
+            // The write may be the repair of this record.
+            return true
+        }
+        return exists
+    }
+
+    // MARK: The store
+
+    func statistics() throws(StorageError) -> BackendStatistics {
+        BackendStatistics(
+            keys: UInt64(count.load(ordering: .relaxed)), bytesOnDisk: try directory.allocatedBytes(), bytesFree: 0)
+    }
+
+    /// `nil` if the count is absent or corrupt.
+    private func storedCount() throws(StorageError) -> Int? {
+        var count: Int?
+        try scan(from: Self.countKey, prefix: Self.countKey) { _, value in
+            guard value.count == 16 else { return false }
+            let (number, complement) = value.loadUnaligned(as: (UInt64, UInt64).self)
+            if number == ~complement { count = Int(min(UInt64(littleEndian: number), 1 << 62)) }
+            return false
+        }
+        return count
+    }
+
+    private func countRecords() throws(StorageError) -> Int {
+        var count = 0
+        try scan(from: [StoredKey.records], prefix: [StoredKey.records]) { _, _ in
+            count += 1
+            return true
+        }
+        return count
+    }
+
+    func close() throws(StorageError) {
+        do { try store.close() } catch { throw directory.failure("cannot close the store", error) }
+    }
+
+    func destroy() throws(StorageError) {
+        try close()
+        try directory.remove()
+    }
+}

@@ -1,0 +1,49 @@
+import KVProtocols
+
+/// Collects one page from the scan of a `RawStore`, and checks that the store keeps the contract.
+struct PageBuilder {
+    /// A page ends after this many bytes of values, so that no call takes long.
+    private static let pageBytes = 16 << 20
+
+    private(set) var page = ScanPage(entries: [], isLast: true)
+    /// How the store has violated the contract, if it has.
+    private(set) var violation: String?
+
+    private let request: ScanRequest
+    private let longest: Int
+    private var bytes = 0
+    private var last: Key?
+
+    /// - Parameter longest: the length of the longest possible record, with its header.
+    init(_ request: ScanRequest, longest: Int) {
+        (self.request, self.longest, last) = (request, longest, request.after)
+        page.entries.reserveCapacity(min(max(request.limit, 1), 1024))
+    }
+
+    /// - Returns: whether the scan should continue.
+    mutating func visit(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+        guard violation == nil else { return false }
+        guard page.isLast else { return reject("a scan continued after the callback stopped it") }
+        guard 1...Key.maximumLength ~= key.count else { return reject("a scan returned a key of an impossible length") }
+        let key = Key(unchecked: Array(key))
+        guard key.hasPrefix(request.prefix) else { return reject("a scan returned a key without the requested prefix") }
+        if let last, key <= last { return reject("a scan returned keys that are not in ascending order") }
+        guard page.entries.count < max(request.limit, 1), bytes < Self.pageBytes else {
+            page.isLast = false
+            return false
+        }
+        let record =
+            request.values
+            ? StoredForm.record(value, of: key, longest: longest)
+            : StoredForm.header(value, longest: longest)?.record(value: [])
+        bytes += record?.value?.count ?? 0
+        last = key
+        page.entries.append(ScanPage.Entry(key: key, record: record))
+        return true
+    }
+
+    private mutating func reject(_ what: String) -> Bool {
+        violation = what
+        return false
+    }
+}

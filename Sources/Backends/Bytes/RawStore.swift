@@ -1,0 +1,65 @@
+package import KVProtocols
+
+/// `kv_backend.h` in Swift: maps of plain bytes, one for each pair of space and partition. That header states the
+/// contract. A C plugin and a `ByteStore` both take this form, so that one `RecordAdapter` serves both.
+package protocol RawStore: AnyObject, Sendable {
+    typealias Bytes = UnsafeRawBufferPointer
+
+    /// - Parameter maximumBytes: how much of the value is needed; 0 for all of it.
+    func read(_ place: RawPlace, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError)
+    /// - Parameter visit: returns whether to continue.
+    func scan(_ range: RawRange, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws(StorageError)
+    func apply(_ batch: [RawOperation]) throws(StorageError)
+    /// Leaves `bytesFree` to the caller.
+    func statistics() throws(StorageError) -> BackendStatistics
+    func close() throws(StorageError)
+    func destroy() throws(StorageError)
+}
+
+/// One of a store's maps.
+package struct RawPlace: Hashable, Sendable {
+    /// The partition of the node's own metadata.
+    package static let node = UInt32.max
+
+    package let isMetadata: Bool
+    package let partition: UInt32
+
+    package init(isMetadata: Bool, partition: UInt32) { (self.isMetadata, self.partition) = (isMetadata, partition) }
+
+    init(records partition: PartitionID) { self.init(isMetadata: false, partition: UInt32(partition.rawValue)) }
+
+    init(_ scope: MetadataScope) {
+        switch scope {
+        case .node: self.init(isMetadata: true, partition: Self.node)
+        case .partition(let partition): self.init(isMetadata: true, partition: UInt32(partition.rawValue))
+        }
+    }
+}
+
+/// The records of a partition that follow `after` and start with `prefix`. Either may be empty.
+package struct RawRange {
+    package let partition: UInt32
+    package let after: UnsafeRawBufferPointer
+    package let prefix: UnsafeRawBufferPointer
+    /// How much of each value is needed; 0 for all of it.
+    package let maximumBytes: Int
+
+    package init(partition: UInt32, after: UnsafeRawBufferPointer, prefix: UnsafeRawBufferPointer, maximumBytes: Int) {
+        (self.partition, self.after, self.prefix, self.maximumBytes) = (partition, after, prefix, maximumBytes)
+    }
+}
+
+package enum RawOperation {
+    /// A `nil` value deletes the key.
+    case write(RawPlace, key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?)
+    /// Deletes the partition's records and metadata.
+    case wipe(partition: UInt32)
+}
+
+extension [UInt8] {
+    /// `withUnsafeBytes`, which does not pass typed errors on.
+    @inline(__always)
+    func lending(_ body: (UnsafeRawBufferPointer) throws(StorageError) -> Void) throws(StorageError) {
+        try withUnsafeBufferPointer { bytes throws(StorageError) in try body(UnsafeRawBufferPointer(bytes)) }
+    }
+}

@@ -1,0 +1,140 @@
+package import KVProtocols
+import KVSystem
+import Synchronization
+
+/// Turns a `RawStore` into a `StorageBackend`.
+///
+/// Arguments are checked before they reach the store, and its results are not trusted: records are verified, and scans
+/// must be in order.
+package final class RecordAdapter: StorageBackend {
+    package let capabilities: BackendCapabilities
+
+    private let store: any RawStore
+    private let gate: StoreGate
+    private let path: String
+    private let partitions: Int
+    private let longestRecord: Int
+    private let violation: String
+    /// A store is promised one batch at a time.
+    private let writing = Mutex(())
+
+    /// - Parameter violation: begins the error for a result that the store's contract does not allow.
+    package init(
+        _ store: any RawStore, _ capabilities: BackendCapabilities, _ context: BackendContext, violation: String
+    ) {
+        (self.store, self.capabilities, self.violation) = (store, capabilities, violation)
+        (path, partitions) = (context.path, context.partitions)
+        gate = StoreGate(path: context.path)
+        longestRecord = RecordHeader.length + capabilities.maximumValueLength
+    }
+
+    deinit {
+        // No caller is left to receive an error, and the data has been durable since `apply` returned.
+        try? close()
+    }
+
+    // MARK: Reading
+
+    package func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+        try lookUp(key.bytes, in: RawPlace(records: partition)) {
+            StoredForm.record($0, of: key, longest: longestRecord)
+        }
+    }
+
+    package func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
+        try lookUp(key.bytes, in: RawPlace(records: partition), maximumBytes: RecordHeader.length) {
+            StoredForm.header($0, longest: longestRecord)?.version
+        }
+    }
+
+    package func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
+        try lookUp(Array(name.utf8), in: RawPlace(scope)) { StoredForm.metadata(stored: $0, scope, name) }
+    }
+
+    /// - Parameter decode: returns `nil` for bytes that fail verification.
+    @inline(__always)
+    private func lookUp<Value>(
+        _ key: [UInt8], in place: RawPlace, maximumBytes: Int = 0, decode: (UnsafeRawBufferPointer) -> Value?
+    ) throws(StorageError) -> Value? {
+        var (value, calls): (Value?, Int) = (nil, 0)
+        try gate.use { () throws(StorageError) in
+            // The store is never asked for a key that it cannot have.
+            guard Int(place.partition) < partitions || place.partition == RawPlace.node,
+                1...Key.maximumLength ~= key.count
+            else { return }
+            try key.lending { key throws(StorageError) in
+                try store.read(place, key, maximumBytes: maximumBytes) { bytes in
+                    calls += 1
+                    value = decode(bytes)
+                }
+            }
+        }
+        guard calls <= 1 else { throw violated("a read returned more than one value") }
+        guard calls == 0 || value != nil else { throw damaged(place) }
+        return value
+    }
+
+    package func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
+        var builder = PageBuilder(request, longest: longestRecord)
+        try gate.use { () throws(StorageError) in
+            guard Int(request.partition.rawValue) < partitions else { return }
+            try (request.after?.bytes ?? []).lending { after throws(StorageError) in
+                try request.prefix.lending { prefix throws(StorageError) in
+                    // A start that is longer than any key gives the same result as its first bytes.
+                    let range = RawRange(
+                        partition: UInt32(request.partition.rawValue),
+                        after: UnsafeRawBufferPointer(rebasing: after.prefix(Key.maximumLength)), prefix: prefix,
+                        maximumBytes: request.values ? 0 : RecordHeader.length)
+                    try store.scan(range) { builder.visit($0, $1) }
+                }
+            }
+        }
+        if let violation = builder.violation { throw violated(violation) }
+        return builder.page
+    }
+
+    // MARK: Writing
+
+    /// Copies the batch once. A failure poisons the backend, unless the contract says that the store survives it.
+    package func apply(_ batch: [StorageOperation]) throws(StorageError) {
+        try StorageOperation.validate(
+            batch, partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
+        try writing.withLock { _ throws(StorageError) in
+            try gate.use { () throws(StorageError) in
+                guard !batch.isEmpty else { return }
+                do throws(StorageError) {
+                    try RawBatch(batch).apply(to: store)
+                } catch {
+                    var error = error
+                    if ![.full, .readOnly, .invalid, .unsupported].contains(error.code) { error.code = .poisoned }
+                    throw error
+                }
+            }
+        }
+    }
+
+    // MARK: The store
+
+    package func statistics() throws(StorageError) -> BackendStatistics {
+        var statistics = try gate.use(store.statistics)
+        statistics.bytesFree = try SystemDisk().room(in: path).bytes
+        return statistics
+    }
+
+    package func close() throws(StorageError) { try gate.close(store.close) }
+
+    package func destroy() throws(StorageError) {
+        try gate.use { () throws(StorageError) in }
+        try gate.close(store.destroy)
+    }
+
+    private func damaged(_ place: RawPlace) -> StorageError {
+        let what = place.isMetadata ? "metadata" : "a record of partition \(place.partition)"
+        return StorageError(
+            .damaged, "\(what) fails verification; it must be repaired from another replica", path: path)
+    }
+
+    private func violated(_ what: String) -> StorageError {
+        StorageError(.io, "\(violation): \(what); report this to its author", path: path)
+    }
+}

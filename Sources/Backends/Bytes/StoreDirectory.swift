@@ -1,0 +1,70 @@
+import KVProtocols
+import KVSystem
+import Synchronization
+
+/// The subdirectory of a `ByteStore`. It is created and deleted under a temporary name, so that the store never finds
+/// half of either.
+final class StoreDirectory: Sendable {
+    /// A measurement of the size is reused for this multiple of the time that it took, if it was slow.
+    private static let restFactor = 100
+
+    private let parent: String
+    private let name: String
+    private let disk = SystemDisk(followsFolderLinks: true)
+    private let size = Mutex<(bytes: UInt64, until: ContinuousClock.Instant)?>(nil)
+
+    init(in parent: String, name: String) { (self.parent, self.name) = (parent, name) }
+
+    private var path: String { "\(parent)/\(name)" }
+    private var temporaryPath: String { "\(parent)/.backend-new" }
+
+    /// Opens the store, after creating it if necessary. All that the store then returns is durable.
+    func open(_ open: (_ path: String) throws -> any ByteStore) throws(StorageError) -> any ByteStore {
+        try removeTree(temporaryPath)
+        if try !disk.names(in: parent).contains(name) {
+            _ = try disk.makeFolder(temporaryPath)
+            do { try open(temporaryPath).close() } catch { throw failure("cannot create the store", error) }
+            try DirectoryTree(temporaryPath).sync(files: true)
+            try disk.rename(temporaryPath, to: path)
+        }
+        // A killed process leaves data that is readable, but not yet durable.
+        try DirectoryTree(path).sync(files: true)
+        try disk.syncFolder(parent)
+        let store: any ByteStore
+        do { store = try open(path) } catch { throw failure("cannot open the store", error) }
+        do throws(StorageError) {
+            // Opening and closing one of its files would now release the store's POSIX locks.
+            try DirectoryTree(path).sync(files: false)
+        } catch let reason {
+            do { try store.close() } catch { throw failure("cannot close the store", error) }
+            throw reason
+        }
+        return store
+    }
+
+    /// The store must be closed.
+    func remove() throws(StorageError) {
+        try disk.rename(path, to: temporaryPath)
+        try disk.syncFolder(parent)
+        try removeTree(temporaryPath)
+    }
+
+    func allocatedBytes() throws(StorageError) -> UInt64 {
+        let start = ContinuousClock.now
+        if let known = size.withLock({ $0 }), start < known.until { return known.bytes }
+        let bytes = try DirectoryTree(path).allocatedBytes()
+        let took = ContinuousClock.now - start
+        // The delay of a busy machine must not make the figure very old.
+        let rest = min(took * Self.restFactor, .seconds(60))
+        if took > .milliseconds(10) { size.withLock { $0 = (bytes, start + rest) } }
+        return bytes
+    }
+
+    /// Describes an error that the store has thrown.
+    func failure(_ doing: String, _ error: any Error) -> StorageError {
+        var failure = error as? StorageError ?? StorageError(.io, "\(error)")
+        failure.message = "\(doing): \(failure.message)"
+        if failure.path.isEmpty { failure.path = path }
+        return failure
+    }
+}

@@ -1,0 +1,64 @@
+import Glibc
+import KVProtocols
+import Synchronization
+
+/// Admits many calls to a store concurrently, but none during or after the one that closes it. Once it is poisoned, it
+/// admits only that one.
+///
+/// `@unchecked Sendable`: `isOpen` is read while `lock` is held, and changed while it is held for writing.
+final class StoreGate: @unchecked Sendable {
+    private let path: String
+    private let lock: UnsafeMutablePointer<pthread_rwlock_t>
+    private var isOpen = true
+    /// Set before `lock` is requested, so that a stream of new calls cannot delay the closing one.
+    private let isClosing = Atomic(false)
+    private let isPoisoned = Atomic(false)
+
+    init(path: String) {
+        self.path = path
+        lock = .allocate(capacity: 1)
+        Self.require(pthread_rwlock_init(lock, nil))
+    }
+
+    deinit {
+        pthread_rwlock_destroy(lock)
+        lock.deallocate()
+    }
+
+    /// - Throws: `.closed`, `.poisoned`, or the error of `call`, which poisons the gate if it is `.poisoned`.
+    @inline(__always)
+    func use<Value>(_ call: () throws(StorageError) -> Value) throws(StorageError) -> Value {
+        guard !isClosing.load(ordering: .acquiring) else { throw closed }
+        Self.require(pthread_rwlock_rdlock(lock))
+        defer { pthread_rwlock_unlock(lock) }
+        guard isOpen else { throw closed }
+        guard !isPoisoned.load(ordering: .acquiring) else { throw poisoned }
+        do {
+            return try call()
+        } catch {
+            if error.code == .poisoned { isPoisoned.store(true, ordering: .releasing) }
+            throw error
+        }
+    }
+
+    /// Waits for the running calls, and then runs the last one. Does nothing if the gate is already closed.
+    func close(_ call: () throws(StorageError) -> Void) throws(StorageError) {
+        isClosing.store(true, ordering: .releasing)
+        Self.require(pthread_rwlock_wrlock(lock))
+        defer { pthread_rwlock_unlock(lock) }
+        guard isOpen else { return }
+        isOpen = false
+        try call()
+    }
+
+    private var closed: StorageError { StorageError(.closed, "the store is closed", path: path) }
+
+    private var poisoned: StorageError {
+        StorageError(.poisoned, "an earlier write failed with an unknown outcome; restart the process", path: path)
+    }
+
+    /// The lock's calls fail only when it is misused.
+    private static func require(_ code: Int32) {
+        precondition(code == 0, "a lock operation of a backend failed with error \(code)")
+    }
+}

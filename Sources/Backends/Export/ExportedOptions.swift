@@ -1,0 +1,55 @@
+internal import CPlugin
+internal import KVProtocols
+internal import Synchronization
+
+/// Options as the C interface has them: values are text, and declarations are `kv_option_declaration`.
+enum ExportedOptions {
+    private static let address = Mutex<UInt?>(nil)
+
+    /// - Throws: `.invalid` if the backend has no such option. The backend checks the value.
+    static func value(_ text: String, of name: String, _ factory: BackendFactory) throws(StorageError) -> OptionValue {
+        guard factory.options.contains(name) else {
+            let known =
+                factory.options.isEmpty
+                ? "it takes no options" : "valid options: \(factory.options.joined(separator: ", "))"
+            throw StorageError(.invalid, "the backend \(factory.type) has no option \(name); \(known)")
+        }
+        if let value = factory.declaredOptions.first(where: { $0.name == name })?.kind.parse(text) { return value }
+        if let integer = Int64(text) { return .integer(integer) }
+        if let number = Double(text) { return .number(number) }
+        return Bool(text).map(OptionValue.boolean) ?? .string(text)
+    }
+
+    /// Creates the list at the first call.
+    static func pointer(_ options: [OptionDeclaration]) -> UnsafeRawPointer? {
+        UnsafeRawPointer(
+            bitPattern: address.withLock { address in
+                let known = address ?? UInt(bitPattern: lasting(options.map(declaration) + [kv_option_declaration()]))
+                address = known
+                return known
+            })
+    }
+
+    private static func declaration(_ option: OptionDeclaration) -> kv_option_declaration {
+        var result = kv_option_declaration()
+        (result.name, result.summary) = (lasting(option.name), lasting(option.summary))
+        result.default_value = lasting(option.defaultValue.text)
+        result.type = UInt32(KV_OPTION_STRING)
+        switch option.kind {
+        case .integer(let range):
+            (result.type, result.minimum, result.maximum) = (
+                UInt32(KV_OPTION_INTEGER), range.lowerBound, range.upperBound
+            )
+        case .number(let range):
+            // The interface has whole bounds. The backend checks the exact ones when it opens.
+            result.type = UInt32(KV_OPTION_NUMBER)
+            result.minimum = Int64(exactly: range.lowerBound.rounded(.down)) ?? .min
+            result.maximum = Int64(exactly: range.upperBound.rounded(.up)) ?? .max
+        case .boolean: result.type = UInt32(KV_OPTION_BOOLEAN)
+        case .choice(let words) where !words.contains { $0.isEmpty || $0.contains(" ") }:
+            result.choices = lasting(words.joined(separator: " "))
+        case .choice, .string: break
+        }
+        return result
+    }
+}

@@ -1,0 +1,42 @@
+internal import Glibc
+package import KVProtocols
+
+/// A directory with everything below it. Links are not followed, and entries that disappear meanwhile are skipped.
+package struct DirectoryTree {
+    private let root: String
+
+    package init(_ root: String) { self.root = root }
+
+    /// The disk space that the tree occupies.
+    package func allocatedBytes() throws(StorageError) -> UInt64 {
+        var bytes: UInt64 = 0
+        try Self.walk(root) { _, status in bytes += UInt64(status.st_blocks) * 512 }
+        return bytes
+    }
+
+    /// Makes all names durable, and with `files` also all content.
+    package func sync(files: Bool) throws(StorageError) {
+        try Self.walk(root) { path, status throws(StorageError) in
+            if status.st_mode & S_IFMT == S_IFDIR { return try Posix.syncFolder(path) }
+            guard files, status.st_mode & S_IFMT == S_IFREG else { return }
+            let descriptor = try Posix.open(path, O_RDONLY, "open the file")
+            defer { _ = Posix.close(descriptor) }
+            guard fsync(descriptor) == 0 else { throw Posix.error("sync the file", path: path) }
+        }
+    }
+
+    /// Visits a directory after its entries.
+    private static func walk(_ path: String, _ visit: (String, stat) throws(StorageError) -> Void) throws(StorageError)
+    {
+        var status = stat()
+        do throws(StorageError) {
+            guard lstat(path, &status) == 0 else { throw Posix.error("inspect the file", path: path) }
+            if status.st_mode & S_IFMT == S_IFDIR {
+                for name in try SystemDisk().names(in: path).sorted() { try walk("\(path)/\(name)", visit) }
+            }
+            try visit(path, status)
+        } catch  where error.cause == "ENOENT" {
+            return
+        }
+    }
+}

@@ -1,1 +1,0 @@
-../../Unit/KVBackendsTests/GuideBackend.swift
