@@ -69,6 +69,7 @@ let package = Package(
         .library(name: "KVBackends", targets: ["KVBackends"]),
         .library(name: "KVByteStore", targets: ["KVByteStore"]),
         .library(name: "KVBackendExport", targets: ["KVBackendExport"]),
+        .library(name: "kv_lax_plugin", type: .dynamic, targets: ["KVLaxPlugin"]),
         .library(name: "kv_swift_plugin", type: .dynamic, targets: ["KVSwiftPlugin"]),
     ],
     traits: [
@@ -126,10 +127,11 @@ let package = Package(
         room("KVByteStore", "Backends/Bytes", ["KVProtocols", "KVSystem"]),
         room("KVPluginBackend", "Backends/Plugin", ["KVProtocols", "KVByteStore", "CPlugin"]),
         room("KVBackendExport", "Backends/Export", ["KVProtocols", "KVByteStore", "CPlugin"]),
+        room("KVSplittingBackend", "Backends/Splitting", ["KVProtocols"]),
         room(
             "KVBackends", "Backends/Registry",
             [
-                "KVProtocols", "KVSystem", "KVMemoryBackend", "KVFileBackend", "KVPluginBackend",
+                "KVProtocols", "KVSystem", "KVMemoryBackend", "KVFileBackend", "KVPluginBackend", "KVSplittingBackend",
                 .target(name: "KVSQLiteBackend", condition: .when(traits: ["SQLite"])),
                 .target(name: "KVLMDBBackend", condition: .when(traits: ["LMDB"])),
             ]),
@@ -277,9 +279,20 @@ let package = Package(
                 "KVBackendExport", "KVProtocols", "CPlugin",
                 .target(name: "KVSQLiteBackend", condition: .when(traits: ["SQLite"])),
             ], path: "Tests/Support/SwiftPlugin", swiftSettings: strict),
+        .target(
+            name: "KVLaxBackend", dependencies: ["KVProtocols", "KVSystem"], path: "Tests/Support/LaxBackend",
+            swiftSettings: strict),
+        .target(
+            name: "KVLaxPlugin", dependencies: ["KVLaxBackend", "KVBackendExport", "KVProtocols", "KVSQLiteBackend"],
+            path: "Tests/Support/LaxPlugin", swiftSettings: strict),
+        .executableTarget(
+            name: "kv-lax-server", dependencies: ["KVLaxBackend", "KVServer", "KVSQLiteBackend"],
+            path: "Tests/Support/LaxServer", swiftSettings: strict),
         .executableTarget(
             name: "kv-conformance-worker",
-            dependencies: ["KVConformance", "KVBackends", "KVBrokenEngine", "KVProtocols"],
+            dependencies: [
+                "KVConformance", "KVBackends", "KVBrokenEngine", "KVProtocols", "KVLaxBackend", "KVSQLiteBackend",
+            ],
             path: "Tests/Support/ConformanceWorker", swiftSettings: strict),
         .executableTarget(
             name: "kv-client-driver", dependencies: ["KVClient"], path: "Tests/Support/ClientDriver",
@@ -290,7 +303,8 @@ let package = Package(
             "KVBackendsTests",
             [
                 "KVProtocols", "KVConformance", "KVBackends", "KVFileBackend", "KVPluginBackend", "KVStorage",
-                "KVBrokenEngine", "kv-conformance-worker", "KVByteStore",
+                "KVBrokenEngine", "kv-conformance-worker", "KVByteStore", "KVLaxBackend", "KVSimulatedStorage",
+                "KVSplittingBackend",
                 .target(name: "KVSQLiteBackend", condition: .when(traits: ["SQLite"])),
                 .target(name: "KVLMDBBackend", condition: .when(traits: ["LMDB"])),
             ], resources: [.copy("Fixtures")]),
@@ -366,6 +380,7 @@ let package = Package(
             [
                 "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVTransport",
                 "KVSimulator", "KVSimulatedStorage", "KVOperations", "KVRedisCommands", "KVRedisExecutor", logging,
+                "KVSplittingBackend", "KVLaxBackend",
             ], kind: "Simulation"),
         tests("KVClusterTests", ["kv", "KVServer", "KVClient", "KVDocuments", "KVProtocols"], kind: "System"),
     ],

@@ -96,6 +96,7 @@ EXTENDED = [
     conformance("rocksdb", "extended", "^plugin:rocksdb$", {}),
     conformance("plugins", "extended", "^plugin:(?!rocksdb$)", {}),
     conformance("sqlite-formats", "extended", "^sqlite-", {}),
+    conformance("lax", "extended", "^lax$", {}),
     backends("broken-backends", "extended", only=BROKEN),
     Swift(name="cluster-simulation", groups="extended", target=SIMULATION),
     Swift(name="controller-simulation", groups="extended", target="KVControllerTests", only="SimulationTests/"),
@@ -113,6 +114,8 @@ UNIT = [
 SYSTEM = [
     cluster("cluster", "system"),
     system("redis", "Redis", python="redis-clients"),
+    system("backend-example", "Backends", only="test_example.py"),
+    system("backend-contract", "Backends", omit="test_example.py"),
     system("failover", "Failover"),
     system("python-client", "PythonClient"),
     system("migration", "Migration"),

@@ -73,7 +73,8 @@ enum {
 enum {
     /* What clients store. */
     KV_RECORDS = 0,
-    /* Some small values of the host: at most a few for each partition, each of at most 1 MiB and 4 bytes. */
+    /* Values of the host, each of at most 1 MiB and 4 bytes. A partition usually has a few small ones, and at most 258;
+     * KV_NODE has up to one for each partition, and a few hundred more. */
     KV_METADATA = 1
 };
 
@@ -128,7 +129,8 @@ typedef struct kv_option {
 /* How to open a store. */
 typedef struct kv_open {
     /* The data folder, which exists and belongs to this process; no slash at the end. Names in it that start with .kv, and
-     * the file .backend-type, are the host's: they are left alone. Files of the engine are for their owner only. */
+     * the file .backend-type, are the host's: they are left alone. Files of the engine are for their owner only. They may
+     * be moved to another directory while the store is closed, and a user's files may be next to them. */
     const char *path;
     /* Partitions are numbered from 0 to partitions - 1; the same number at every open of a folder. */
     uint32_t partitions;
@@ -200,7 +202,7 @@ typedef struct kv_backend_table {
     const char *summary;
     /* KV_ATOMIC_BATCHES and its like, added up. */
     uint64_t capabilities;
-    /* The longest value in the space KV_RECORDS, in bytes; at least 1 MiB and 64 bytes. No longer one is ever stored. */
+    /* The longest value in the space KV_RECORDS, in bytes; at least 1 MiB and 64 bytes. The host splits longer ones. */
     uint64_t maximum_value_length;
 
     /* Opens the store, or creates it when there is none, which is durable when this returns. Options that the engine
@@ -222,9 +224,9 @@ typedef struct kv_backend_table {
         kv_store *store, const kv_scan *request, kv_visit visit, void *visit_context, kv_error *error);
 
     /* Applies the operations in order, as if one after the other: 1 to about 100,000, mostly sorted by partition and key.
-     * They are durable when this returns KV_OK. After KV_FULL, KV_READ_ONLY, KV_INVALID and KV_UNSUPPORTED nothing or a
-     * prefix of the batch was applied, and the store goes on working, writing too once the reason is gone. After every
-     * other code the host takes the store for poisoned. */
+     * They are durable when this returns KV_OK. After KV_FULL, KV_READ_ONLY, KV_INVALID and KV_UNSUPPORTED a prefix of the
+     * batch was applied (all or nothing with KV_ATOMIC_BATCHES), and the store goes on working, writing too once the
+     * reason is gone. After every other code the host takes the store for poisoned. */
     int32_t (*apply)(kv_store *store, const kv_operation *operations, size_t count, kv_error *error);
 
     /* Called about once a second: no scans. */

@@ -38,7 +38,7 @@ extension LMDBEnvironment {
         guard tree.isPlausible, list.isPlausible else { throw .torn }
         let free = max(0, pages - LMDBEnvironment.rootPages - tree.pages - list.pages) * Int(tree.ms_psize)
         let held = try self.held(transaction, of: free)
-        return BackendStatistics(
+        var statistics = BackendStatistics(
             keys: UInt64(max(0, tree.ms_entries - (try metadataCount(transaction)))),
             bytesOnDisk: UInt64(status.st_blocks) * 512,
             bytesFree: UInt64(disk.f_bavail) * UInt64(disk.f_frsize),
@@ -48,6 +48,8 @@ extension LMDBEnvironment {
                 ("tree_depth", UInt64(tree.ms_depth)),
                 ("transactions", UInt64(truncatingIfNeeded: information.me_last_txnid)),
             ], bytesReusable: UInt64(free - held.bytes), notice: held.notice)
+        statistics.isKeyCountExact = true
+        return statistics
     }
 
     /// A notice about space that another program's reader keeps from being reused, if it is worth mentioning.

@@ -2,6 +2,7 @@ import KVFileBackend
 import KVMemoryBackend
 import KVPluginBackend
 public import KVProtocols
+import KVSplittingBackend
 
 #if LMDB
 import KVLMDBBackend
@@ -87,7 +88,7 @@ public enum BackendRegistry {
     }
 
     /// Opens `context.path` with the backend `type`, after checking the names of its options, which for a library's
-    /// engine the library does.
+    /// engine the library does. The result stores values of up to 64 MiB, whatever the backend's own limit.
     /// - Throws: what `factory(type:in:)` and the backend's `open` throw, and `.invalid` for an option it doesn't have.
     public static func open(
         type: String, _ context: BackendContext, in list: [BackendFactory] = standard
@@ -102,6 +103,25 @@ public enum BackendRegistry {
             throw StorageError(
                 .invalid, "the backend \"\(type)\" has no option \(unknown.joined(separator: ", ")); \(known)")
         }
-        return try factory.open(context)
+        return try splittingLongValues(factory.open(context), context)
+    }
+
+    private static func splittingLongValues(
+        _ backend: any StorageBackend, _ context: BackendContext
+    ) throws(StorageError) -> any StorageBackend {
+        do throws(StorageError) {
+            // A newer build of a plugin may have a higher limit than the one that split its values.
+            let hasSplitValues = try FolderMarker.hasSplitValues(context.path)
+            guard hasSplitValues || backend.capabilities.maximumValueLength < SplittingBackend.longestValue else {
+                return backend
+            }
+            return try SplittingBackend(backend, partitions: context.partitions) { () throws(StorageError) in
+                try FolderMarker.noteSplitValues(in: context.path)
+                return (.random(in: .min ... .max), .random(in: .min ... .max))
+            }
+        } catch {
+            try backend.close()
+            throw error
+        }
     }
 }

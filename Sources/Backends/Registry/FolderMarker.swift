@@ -14,6 +14,8 @@ import Darwin
 public enum FolderMarker {
     static let fileName = ".backend-type"
     private static let format = 1
+    /// The store contains split values, whose stubs a release before 0.4.0 would return to clients.
+    private static let splitFormat = 2
 
     /// A factory that opens as `factory` does, after comparing the folder's marker, or writing it when there is none.
     ///
@@ -50,10 +52,24 @@ public enum FolderMarker {
         try contents(folder)?.partitions
     }
 
+    static func hasSplitValues(_ folder: String) throws(StorageError) -> Bool {
+        try contents(folder)?.format == splitFormat
+    }
+
+    /// Durable on return. Does nothing in a directory without a marker.
+    static func noteSplitValues(in folder: String) throws(StorageError) {
+        guard let found = try contents(folder) else { return }
+        try write(format: splitFormat, type: found.type, partitions: found.partitions, in: folder)
+    }
+
+    private static func write(format: Int, type: String, partitions: Int, in folder: String) throws(StorageError) {
+        let text = "format \(format)\ntype \(type)\npartitions \(partitions)\n"
+        try FileReplacement.write(Array(text.utf8), to: "\(folder)/\(fileName)")
+    }
+
     private static func check(folder: String, type: String, partitions: Int) throws(StorageError) {
         guard let found = try contents(folder), try !isEmpty(folder) else {
-            let text = "format \(format)\ntype \(type)\npartitions \(partitions)\n"
-            return try FileReplacement.write(Array(text.utf8), to: "\(folder)/\(fileName)")
+            return try write(format: format, type: type, partitions: partitions, in: folder)
         }
         guard found.type == type else {
             throw StorageError(
@@ -73,7 +89,8 @@ public enum FolderMarker {
         }
     }
 
-    private static func contents(_ folder: String) throws(StorageError) -> (type: String, partitions: Int)? {
+    private static func contents(_ folder: String) throws(StorageError) -> (format: Int, type: String, partitions: Int)?
+    {
         let path = "\(folder)/\(fileName)"
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
         guard descriptor >= 0 else {
@@ -89,8 +106,8 @@ public enum FolderMarker {
             let parts = line.split(separator: " ", maxSplits: 1)
             if parts.count == 2 { fields[parts[0]] = parts[1] }
         }
-        guard fields["format"] == "\(format)", let type = fields["type"],
-            let partitions = fields["partitions"].flatMap({ Int($0) })
+        guard let found = [format, splitFormat].first(where: { fields["format"] == "\($0)" }),
+            let type = fields["type"], let partitions = fields["partitions"].flatMap({ Int($0) })
         else {
             throw StorageError(
                 .foreign,
@@ -100,7 +117,7 @@ public enum FolderMarker {
                 """,
                 path: path)
         }
-        return (String(type), partitions)
+        return (found, String(type), partitions)
     }
 
     /// Whether the folder holds nothing but the marker and the node's own files.

@@ -10,10 +10,12 @@ extension SQLiteBackend {
         let log = SQLiteFiles.size(of: "\(file)-wal")
         let reusable = try number(.freePages) * number(.pageSize)
         try identities.requireUnchanged()
-        return BackendStatistics(
+        var statistics = BackendStatistics(
             keys: try number(.count), bytesOnDisk: SQLiteFiles.size(of: file) + log,
             bytesFree: try SQLiteFiles.free(at: path), details: [("log_bytes", log)], bytesReusable: reusable,
             notice: isLogHeld.load(ordering: .relaxed) ? notice(log) : "")
+        statistics.isKeyCountExact = true
+        return statistics
     }
 
     /// The size of the database without its free pages.

@@ -17,6 +17,8 @@
 /// **Damage:** a record whose checksum does not match its key and content is never returned; the call throws
 /// `.damaged`.
 ///
+/// **Keys:** a key is always passed with the partition of its slot.
+///
 /// Implementations must pass the suite in `KVConformance`.
 public protocol StorageBackend: AnyObject, Sendable {
     /// The engine's abilities, constant over its life. O(1).
@@ -38,8 +40,9 @@ public protocol StorageBackend: AnyObject, Sendable {
     /// Applies the operations in order and returns once they are durable. A later operation on a key replaces an
     /// earlier one; versions are not compared. Callers pass batches of 1 to about 100,000 operations, sorted by
     /// partition and key between two wipes where they can.
-    /// - Throws: `.full` when the disk is full: no operation or a prefix of them was applied, and the backend goes on
-    ///   working. `.poisoned` after a failed commit or fsync: the outcome is unknown until the folder is reopened.
+    /// - Throws: `.full` when the disk is full: a prefix of the operations was applied (all or none of them with
+    ///   `atomicBatches`), and the backend goes on working. `.poisoned` after a failed commit or fsync: the outcome is
+    ///   unknown until the folder is reopened.
     func apply(_ batch: [StorageOperation]) throws(StorageError)
 
     /// A small named value of the node or of a partition; `nil` when absent. Cost: one point look-up.
@@ -87,7 +90,7 @@ public struct ScanRequest: Hashable, Sendable {
     public var after: Key?
     /// Only keys that start with these bytes; empty means all.
     public var prefix: [UInt8]
-    /// At least 1. A page may hold fewer entries than that although more follow: see `ScanPage.isLast`.
+    /// At least 1. A page may hold fewer entries than that although more follow, but only the last may be empty.
     public var limit: Int
     /// Whether entries carry values. Without, `record.value` of a live record is an empty array, and only the
     /// header was verified.
@@ -134,7 +137,7 @@ public struct BackendCapabilities: Hashable, Sendable {
     public var durable: Bool
     /// `scan` costs O(limit), not O(keys).
     public var orderedScan: Bool
-    /// The longest value in bytes.
+    /// The longest value in bytes: at least 1 MiB. The node splits longer values into several records.
     public var maximumValueLength: Int
     /// The backend checksums several records together, so corruption of one can make its neighbors and scans across
     /// them throw `.damaged`. It must still never return a wrong record or report a stored one as absent.
@@ -155,6 +158,8 @@ public struct BackendCapabilities: Hashable, Sendable {
 public struct BackendStatistics: Hashable, Sendable {
     /// Records, tombstones included.
     public var keys: UInt64
+    /// `keys` is exact and maintained apart from the index, so that a difference between them reveals corruption.
+    package var isKeyCountExact = false
     public var bytesOnDisk: UInt64
     /// Free space on the disk under the folder.
     public var bytesFree: UInt64

@@ -11,7 +11,8 @@ struct EngineCheck {
 
     private let backend: any StorageBackend
     private let seed: UInt64
-    private let count: UInt64
+    /// `nil` if the engine only estimates it.
+    private let count: UInt64?
 
     /// - Parameter seed: the key of the digests' hash with which the stored ones were made.
     /// - Returns: `nil` for an engine without atomic batches, which keeps each record by itself and may rightly differ
@@ -19,8 +20,9 @@ struct EngineCheck {
     init?(_ backend: any StorageBackend, seed: UInt64) throws(StorageError) {
         let capabilities = backend.capabilities
         guard capabilities.atomicBatches, capabilities.durable, capabilities.orderedScan else { return nil }
-        count = try backend.statistics().keys
-        guard count <= EngineCheck.mostRecords else { return nil }
+        let statistics = try backend.statistics()
+        guard statistics.keys <= EngineCheck.mostRecords else { return nil }
+        count = statistics.isKeyCountExact ? statistics.keys : nil
         self.backend = backend
         self.seed = seed
     }
@@ -33,7 +35,8 @@ struct EngineCheck {
         var changed: Set<Int> = []
         var listed: UInt64 = 0
         var isComplete = true
-        for (partition, digest) in digests.enumerated() {
+        // An estimate can be far too low. The scrub compares the partitions that remain.
+        for (partition, digest) in digests.enumerated() where count != nil || listed <= EngineCheck.mostRecords {
             var isReadable = true
             let found = try list(PartitionID(UInt16(partition)), &listed, &isReadable)
             // Reads that need the unreadable part fail too, and this may be the last copy of the rest.
@@ -44,7 +47,7 @@ struct EngineCheck {
             if let found, digest == nil || digest == found { continue }
             changed.insert(partition)
         }
-        guard listed == count || !isComplete else { throw EngineCheck.damaged }
+        if let count, isComplete, listed != count { throw EngineCheck.damaged }
         return changed
     }
 

@@ -169,9 +169,26 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
 
     @discardableResult
     private func measure() -> Result<BackendStatistics, StorageError> {
-        let figures = Result { () throws(StorageError) in try backend.statistics() }
-        monitor.update { $0.figures = figures }
         ballast?.measureFreeSpace()
+        let figures = Result { () throws(StorageError) in try backend.statistics() }.map(corrected)
+        monitor.update { $0.figures = figures }
+        return figures
+    }
+
+    /// A backend's figures may be estimates, but they decide whether writes are admitted. The node therefore uses its
+    /// own measurement of the free space, and bounds the others so that no sum overflows.
+    private func corrected(_ reported: BackendStatistics) -> BackendStatistics {
+        var figures = reported
+        if backend.capabilities.durable, let space = ballast?.space { figures.bytesFree = UInt64(space.freeBytes) }
+        figures.keys = min(figures.keys, 1 << 52)
+        figures.bytesFree = min(figures.bytesFree, 1 << 62)
+        figures.bytesOnDisk = min(figures.bytesOnDisk, 1 << 62)
+        figures.bytesReusable = min(figures.bytesReusable, figures.bytesOnDisk)
+        // Details become metrics, and one invalid or repeated name would fail the whole scrape.
+        var names: Set = ["bytes"]
+        figures.details = figures.details.filter { detail in
+            (try? MetadataScope.validate(name: detail.name)) != nil && names.insert(detail.name).inserted
+        }
         return figures
     }
 
@@ -226,8 +243,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     /// too, but intact records stay readable: see `NodeStorage.isDamaged`.
     private static func isTransient(_ error: StorageError) -> Bool {
         switch error.code {
-        case .full, .readOnly, .inUse, .io, .damaged: true
-        case .poisoned, .foreign, .invalid, .unsupported, .closed: false
+        case .full, .readOnly, .inUse, .io, .damaged, .unsupported: true
+        case .poisoned, .foreign, .invalid, .closed: false
         }
     }
 

@@ -44,8 +44,7 @@ package struct NodeProcess {
     ///   `NodeSucceeded`, `DamagedData` and `CorruptionRecovery.Rebuild` when the node has to begin anew: see `run`.
     func serve(stopOnEndOfInput: Bool) async throws {
         let security = try security
-        let setup = BackendSetup(
-            configuration: configuration.backend, engines: engines, partitions: cluster.partitions, logger: logger)
+        let setup = replacement(security).setup
         let previous = try setup.previousBackend()
         if previous == nil { try await replacement(security).prepare() }
         let folder = try await opening {
@@ -116,7 +115,7 @@ package struct NodeProcess {
                     """,
                     metadata: ["folder": "\(folder.path)"])
             }
-            let redisValueBytes: Int = redisValueBytes(on: backend)
+            let redisValueBytes = configuration.limits.maxRedisValueBytes
             let redis = try RedisAssembly(
                 configuration, valueBytes: redisValueBytes, memory: memory, node: node, security: security,
                 loops: redisLoops, logger: logger)
@@ -139,20 +138,6 @@ package struct NodeProcess {
                 listeners: listeners, security: security, logger: logger, stopOnEndOfInput: stopOnEndOfInput,
                 leave: leave)
         }
-    }
-
-    /// A plugin may store as little as 1 MiB, and a longer value would block its flushes.
-    private func redisValueBytes(on backend: MonitoredBackend) -> Int {
-        let (configured, stored): (Int, Int) = (
-            configuration.limits.maxRedisValueBytes, backend.capabilities.maximumValueLength
-        )
-        guard stored < configured else { return configured }
-        logger.warning(
-            """
-            the backend cannot store the longest Redis values, so this node accepts only shorter ones; if the cluster \
-            has Redis listeners, set limits.max_redis_value_bytes to the backend's limit on all nodes
-            """, metadata: ["backend_bytes": "\(stored)", "max_redis_value_bytes": "\(configured)"])
-        return stored
     }
 
     private func metrics(adding others: @escaping KeyService.FrontEndMetrics) -> KeyService.FrontEndMetrics {

@@ -15,7 +15,7 @@ let isShort = environment["TEST_SHORT"] != nil
     @Test(.enabled(if: !isShort, "`make test-all` runs it")) func fixedSeedsPassAndExerciseEverything() {
         var counts: [String: Int] = [:]
         for (index, profile) in ClusterProfile.allCases.enumerated() {
-            let isLong = profile.hasControlPorts || [.rollback, .zones, .copies].contains(profile)
+            let isLong = profile.hasControlPorts || [.rollback, .zones, .copies, .lax, .laxRedis].contains(profile)
             let count = isLong ? 6 : profile.hasRedis ? 12 : 16
             for seed in 100 * index..<100 * index + count {
                 counts.merge(run(UInt64(seed), profile).counts, uniquingKeysWith: +)

@@ -1,4 +1,6 @@
+import KVLaxBackend
 import KVProtocols
+import KVSplittingBackend
 import Synchronization
 
 @testable import KVSimulatedStorage
@@ -38,6 +40,19 @@ final class Drive: @unchecked Sendable {
     var flushedValues: [[UInt8]] { flushedRecords.values.joined().compactMap(\.value) }
 
     var keys: [Key] { backend.state.withLock { $0.content.records.values.flatMap(\.keys) }.sorted() }
+
+    /// The backend of a starting process.
+    func open() throws -> any StorageBackend {
+        guard scenario.profile.hasLaxBackends else { return DriveBackend(self) }
+        var habits = LaxBackend.Habits()
+        (habits.claimsGuarantees, habits.maximumValueLength) = (scenario.hasAtomicBatches, 48)
+        let lax = LaxBackend(DriveBackend(self), partitions: scenario.partitions, habits: habits)
+        // With one secret, equal replicas have equal parts, and the comparison of replicas finds any orphan.
+        return try SplittingBackend(lax, partitions: scenario.partitions) { [self] in
+            time.count(.splitValues)
+            return (1, 2)
+        }
+    }
 
     func writeLatency() -> UInt64 {
         time.remaining(until: faults.hungWrites)
@@ -100,7 +115,9 @@ final class Drive: @unchecked Sendable {
     }
 
     fileprivate func admit(_ batch: [StorageOperation]) throws(StorageError) {
-        guard time.now >= faults.fullBackend else { throw SimulatedDisk.full }
+        let isFull = time.now < faults.fullBackend
+        // A lax backend leaves the first steps of a batch applied.
+        guard !isFull || scenario.profile.hasLaxBackends && time.random.chance(0.5) else { throw SimulatedDisk.full }
         for case .put(_, let key, let record) in batch { flushedRecords[key, default: []].append(record) }
         for case .purge in batch { time.count(.purges) }
     }

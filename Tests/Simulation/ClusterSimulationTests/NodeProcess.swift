@@ -44,7 +44,7 @@ final class NodeProcess: @unchecked Sendable {
         let folder = try DataFolder(
             path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1)
         storage = try NodeStorage(
-            folder: folder, backend: DriveBackend(drive), partitions: settings.partitions,
+            folder: folder, backend: drive.open(), partitions: settings.partitions,
             settings: NodeStorage.Settings(
                 seed: settings.digestSeed, segmentBytes: 8_192, flushOperations: scenario.flushOperations,
                 scrubBytesPerSecond: 4 << 20, scrubPassMilliseconds: 3_000),

@@ -30,16 +30,19 @@ enum ClusterProfile: String, CaseIterable {
     case copies, embeddedCopies
     /// Ends with an `EmptyFoundersFault`.
     case emptyFounders
+    /// `swarm` and `redis` on a `LaxBackend`, whose tiny value limit makes the node split most Redis records.
+    case lax, laxRedis
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
             || self == .embeddedCopies || self == .emptyFounders
     }
-    var hasRedis: Bool { self == .redis || self == .redisFailovers }
+    var hasRedis: Bool { [.redis, .redisFailovers, .laxRedis].contains(self) }
+    var hasLaxBackends: Bool { self == .lax || self == .laxRedis }
 
     var faults: [ClusterFault] {
         switch self {
-        case .swarm, .redis: ClusterFault.general
+        case .swarm, .redis, .lax, .laxRedis: ClusterFault.general
         case .embedded:
             ClusterFault.general.filter {
                 ![.controllerCrash, .controllerDiskFull, .controllerUnreachable].contains($0)
@@ -94,7 +97,7 @@ struct Scenario {
         partitions = random.pick([1, 2, 2, 4])
         keys = (0..<random.pick([6, 10, 16])).map { Key(unchecked: Array("k\($0)".utf8)) }.sorted()
         faults =
-            [.swarm, .embedded, .redis].contains(profile)
+            [.swarm, .embedded, .redis, .lax, .laxRedis].contains(profile)
             ? Array(random.shuffled(profile.faults).prefix(7)) : profile.faults
         faultInterval = random.pick([400_000, 900_000])
         networkLatency = random.pick([200, 1_000, 5_000])

@@ -74,7 +74,7 @@ final class Timeline: @unchecked Sendable {
 enum Activity: String, CaseIterable {
     case reads, writes, failedConditions, transactions, listings, backups, watchedChanges, refusals, unknownOutcomes
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
-    case rollbacks, rejectedCopies, emptyFounders
+    case rollbacks, rejectedCopies, emptyFounders, splitValues
     case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
     case redisResponses, redisRejections, redisUncertain, redisResends, redisConflicts, redisPartialBatches
     case redisWriteSetSteps, redisStalledSteps

@@ -1,5 +1,4 @@
-// Runs engines for the conformance suite: those of the registry, broken ones, and that of docs/writing-a-backend.md,
-// whose file is a link to that of the tests. By hand:
+// Runs engines for the conformance suite: those of the registry, broken ones and lax ones. By hand:
 //
 //     kv-conformance-worker TYPE FOLDER [TEXT IN NAMES OF CASES] [long] [OPTION=VALUE ...]
 //     kv-conformance-worker plugin /tmp "after a power cut" library=.build/plugins/libkv_page.so
@@ -7,10 +6,13 @@ import Glibc
 import KVBackends
 import KVBrokenEngine
 import KVConformance
+import KVLaxBackend
 import KVProtocols
+import KVSQLiteBackend
 
 let factories =
     BackendRegistry.standard + BrokenEngine.factories + FormerFormats.factories(of: BackendRegistry.standard)
+    + LaxBackend.factories(over: SQLiteBackend.factory)
 ConformanceWorker.runIfAsked(CommandLine.arguments, factories)
 var words: [String] = []
 var options: [String: OptionValue] = [:]

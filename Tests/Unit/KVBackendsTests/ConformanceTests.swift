@@ -2,7 +2,9 @@ import Foundation
 import KVBackends
 import KVBrokenEngine
 import KVConformance
+import KVLaxBackend
 import KVProtocols
+import KVSQLiteBackend
 import KVTestSupport
 import Testing
 
@@ -10,8 +12,11 @@ import Testing
     private static let formerFormats =
         TestRun.isShort ? [] : FormerFormats.factories(of: BackendRegistry.standard).map { Engine(factory: $0) }
 
+    private static let lax =
+        TestRun.isShort ? [] : LaxBackend.factories(over: SQLiteBackend.factory).prefix(1).map { Engine(factory: $0) }
+
     /// Tests/run divides the backends among processes with a pattern for their types.
-    private static let selected = (Engine.all + formerFormats).filter { engine in
+    private static let selected = (Engine.all + formerFormats + lax).filter { engine in
         let pattern = ProcessInfo.processInfo.environment["TEST_CONFORMANCE", default: "."]
         return engine.factory.type.range(of: pattern, options: .regularExpression) != nil
     }

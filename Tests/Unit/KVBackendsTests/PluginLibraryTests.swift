@@ -76,8 +76,7 @@ import Testing
         """
 
     private func open(_ library: String, _ folder: TestFolder) throws(StorageError) -> any StorageBackend {
-        try BackendRegistry.open(
-            type: "plugin",
+        try BackendRegistry.factory(type: "plugin").open(
             BackendContext(
                 path: folder.path, partitions: 8, options: ["library": .string(library), "other": .integer(1)]))
     }

@@ -68,7 +68,7 @@ import Testing
     @Test("a marker that can't be understood is refused")
     func marker() throws {
         let folder = try TestFolder()
-        for text in ["", "format 2\ntype file\npartitions 8\n", "\u{0}\u{0}", "format 1\n"] {
+        for text in ["", "format 3\ntype file\npartitions 8\n", "\u{0}\u{0}", "format 1\n"] {
             try Data(text.utf8).write(to: URL(fileURLWithPath: "\(folder.path)/.backend-type"))
             #expect(code { _ = try FolderMarker.type(of: folder.path) } == .foreign)
         }

@@ -115,18 +115,34 @@ import Testing
         try storage.stop()
     }
 
+    @Test(arguments: [1, UInt64.max]) func `a backend's estimates cannot stop the node`(number: UInt64) throws {
+        let backend = FakeBackend()
+        backend.state.withLock {
+            $0.figures = BackendStatistics(
+                keys: number, bytesOnDisk: number, bytesFree: number,
+                details: [("bytes", 1), ("a", 2), ("a", 3), ("no name", 4)], bytesReusable: number)
+        }
+        var settings = StorageFixture.small
+        settings.reserveBytes = 100
+        let storage = try StorageFixture(place, backend: backend, settings: settings).storage
+        #expect(try storage.statistics().backend.details.map(\.value) == [2])
+        #expect(storage.degradation == nil)
+        try storage.stop()
+    }
+
     @Test func `room inside the backend's files counts as free`() throws {
         let backend = FakeBackend()
         var settings = StorageFixture.small
         settings.reserveBytes = 100
-        let fixture = try StorageFixture(place, backend: backend, settings: settings)
+        // It reports no size, so the backend's figure applies.
+        let fixture = try StorageFixture(place, disk: SimulatedDisk(), backend: backend, settings: settings)
         let storage = fixture.storage
         var now: UInt64 = 0
         /// What the storage makes of these figures.
         func look(free: UInt64, reusable: UInt64, notice: String = "") throws {
             backend.state.withLock {
                 $0.figures = BackendStatistics(
-                    keys: 0, bytesOnDisk: 0, bytesFree: free, bytesReusable: reusable, notice: notice)
+                    keys: 0, bytesOnDisk: reusable, bytesFree: free, bytesReusable: reusable, notice: notice)
             }
             let wanted = backend.state.withLock { $0.figures }
             while true {

@@ -10,6 +10,15 @@ extension ConformanceSuite {
             try store.expectEqual(store.read(key), record, "read")
             try store.expectEqual(store.keys(key.partition), [key], "scan")
         },
+        ConformanceCase("a value of the declared maximum length is stored") { store in
+            let key = try Key(String(repeating: "k", count: Key.maximumLength))
+            // No cluster accepts longer values.
+            var value = [UInt8](repeating: 7, count: min(store.backend.capabilities.maximumValueLength, 64 << 20) - 1)
+            value.append(1)
+            let record = try store.put(key, value)
+            if store.backend.capabilities.durable { try store.reopen() }
+            try store.expect(store.read(key) == record, "the value of \(value.count) bytes differs when it is read")
+        },
         ConformanceCase("many long values fit into one batch and are paged out again") { store in
             let keys = try (0..<24).map { try Key("{long}\($0 + 10)") }
             let records = keys.map { store.record($0, [UInt8](repeating: $0.bytes[6], count: 1 << 20)) }

@@ -181,7 +181,8 @@ struct PartitionStore: ReplicaStore {
     }
 
     func tombstones(after: Key?, limit: Int) -> WalkPage? {
-        guard storage.scansInOrder else { return nil }
+        // Where each page costs as much as the whole partition, fewer pages are cheaper.
+        let limit = storage.scansInOrder ? limit : max(limit, 4_096)
         let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
         let began = budget.now
         defer { budget.charge(since: began) }

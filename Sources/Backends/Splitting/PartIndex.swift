@@ -1,0 +1,24 @@
+import KVProtocols
+
+/// The parts that a store may contain, so that a write finds those that it replaces without a lookup.
+struct PartIndex {
+    private var parts: [PartitionID: [UInt64: Set<Key>]] = [:]
+    private(set) var count = 0
+
+    var isEmpty: Bool { count == 0 }
+
+    func keys(_ partition: PartitionID, _ owner: UInt64) -> Set<Key> { parts[partition]?[owner] ?? [] }
+
+    mutating func insert(_ key: Key, _ partition: PartitionID, _ owner: UInt64) {
+        if parts[partition, default: [:]][owner, default: []].insert(key).inserted { count += 1 }
+    }
+
+    mutating func remove(_ key: Key, _ partition: PartitionID, _ owner: UInt64) {
+        if parts[partition]?[owner]?.remove(key) != nil { count -= 1 }
+        if parts[partition]?[owner]?.isEmpty == true { parts[partition]?[owner] = nil }
+    }
+
+    mutating func wipe(_ partition: PartitionID) {
+        count -= parts.removeValue(forKey: partition)?.values.reduce(0) { $0 + $1.count } ?? 0
+    }
+}

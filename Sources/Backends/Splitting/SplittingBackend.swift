@@ -1,0 +1,232 @@
+package import KVProtocols
+import Synchronization
+
+/// Lets a backend with a low `maximumValueLength` store every value that a cluster accepts, by splitting longer ones
+/// into several records (`PartLayout`).
+///
+/// A replica cannot reject a long value, because other nodes may have acknowledged it, possibly before this node joined
+/// or changed its backend. Without long values, the backend's content is the same as without this wrapper.
+package final class SplittingBackend: StorageBackend {
+    /// The upper bound of `limits.max_value_bytes`.
+    package static let longestValue = 64 << 20
+    private static let secretName = "storage_parts"
+    private static let pageBytes = 16 << 20
+
+    package let capabilities: BackendCapabilities
+
+    private let backend: any StorageBackend
+    private let partitions: Int
+    private let partLength: Int
+    private let begin: @Sendable () throws(StorageError) -> (UInt64, UInt64)
+    /// Set before the first part is written.
+    private let layout = Mutex<PartLayout?>(nil)
+    /// Held during a batch.
+    private let index = Mutex(PartIndex())
+    private let partCount = Atomic(0)
+
+    /// Lists the stored parts. The caller closes `backend` if this throws.
+    /// - Parameter begin: called before the first value is split. It returns 128 random bits.
+    package init(
+        _ backend: any StorageBackend, partitions: Int,
+        begin: @escaping @Sendable () throws(StorageError) -> (UInt64, UInt64)
+    ) throws(StorageError) {
+        (self.backend, self.partitions, self.begin) = (backend, partitions, begin)
+        var capabilities = backend.capabilities
+        partLength = max(capabilities.maximumValueLength, PartLayout.stubLength)
+        capabilities.maximumValueLength = Self.longestValue
+        self.capabilities = capabilities
+        guard let secret = try backend.metadata(.node, Self.secretName) else { return }
+        guard secret.count == PartLayout.secretLength else {
+            throw StorageError(.damaged, "the backend's metadata about long values is unreadable")
+        }
+        let found = PartLayout(secret: secret, partitions: partitions)
+        layout.withLock { $0 = found }
+        try index.withLock { index throws(StorageError) in
+            for number in 0..<partitions { try list(PartitionID(UInt16(number)), found, into: &index) }
+            partCount.store(index.count, ordering: .relaxed)
+        }
+    }
+
+    private func list(_ partition: PartitionID, _ layout: PartLayout, into index: inout PartIndex) throws(StorageError)
+    {
+        var request = ScanRequest(partition: partition, prefix: layout.prefix, limit: 4_096, values: false)
+        do throws(StorageError) {
+            while true {
+                let page = try backend.scan(request)
+                for key in page.entries.map(\.key) {
+                    if let owner = layout.owner(ofPart: key) { index.insert(key, partition, owner) }
+                }
+                guard !page.isLast else { return }
+                request.after = try Self.continuation(of: page, after: request.after)
+            }
+        } catch  where error.code == .damaged {
+            // The scrub reports it. Until the rebuild, unlisted parts only take space.
+        }
+    }
+
+    private static func continuation(of page: ScanPage, after: Key?) throws(StorageError) -> Key {
+        guard let last = page.entries.last?.key, after.map({ $0 < last }) ?? true else {
+            throw StorageError(.damaged, "the backend returned keys out of order")
+        }
+        return last
+    }
+
+    // MARK: Reading
+
+    package func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+        try complete(try backend.read(partition, key), partition, key)
+    }
+
+    private func complete(_ stored: Record?, _ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+        guard stored?.value?.count == PartLayout.stubLength, let layout = layout.withLock({ $0 }) else { return stored }
+        // A batch may be replacing the parts. The last attempt excludes batches, so its failure is real.
+        if let record = try join(stored, partition, key, layout) { return record }
+        if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
+        return try index.withLock { _ throws(StorageError) in
+            if let record = try join(backend.read(partition, key), partition, key, layout) { return record }
+            throw StorageError(
+                .damaged,
+                "a long value of partition \(partition) is incomplete; it must be repaired from another replica")
+        }
+    }
+
+    /// The whole record, or `stored` if it is not a stub. The outer `nil` means that a part is missing or wrong.
+    private func join(
+        _ stored: Record?, _ partition: PartitionID, _ key: Key, _ layout: PartLayout
+    ) throws(StorageError) -> Record?? {
+        guard var record = stored, let stub = layout.stub(in: record) else { return .some(stored) }
+        let partKey = layout.partKeys(of: key, in: partition, record.version, stub)
+        var value: [UInt8] = []
+        for index in 0..<Int(stub.count) {
+            guard let part = try backend.read(partition, partKey(index))?.value else { return nil }
+            if index == 0 { value.reserveCapacity(min(part.count * Int(stub.count), Self.longestValue)) }
+            value += part
+        }
+        (record.value, record.checksum) = (value, stub.checksum)
+        return record.isIntact(for: key) ? .some(record) : nil
+    }
+
+    /// Without values, the entry of a long value has the checksum of its stub.
+    package func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
+        var request = request
+        while true {
+            let stored = try backend.scan(request)
+            guard let layout = layout.withLock({ $0 }) else { return stored }
+            let page = try visible(stored, request, layout)
+            guard page.entries.isEmpty, !page.isLast else { return page }
+            let last = try Self.continuation(of: stored, after: request.after)
+            request.after = last.hasPrefix(layout.prefix) ? max(last, layout.end) : last
+        }
+    }
+
+    private func visible(_ stored: ScanPage, _ request: ScanRequest, _ layout: PartLayout) throws(StorageError)
+        -> ScanPage
+    {
+        var (entries, bytes) = ([ScanPage.Entry](), 0)
+        for var entry in stored.entries where !entry.key.hasPrefix(layout.prefix) {
+            guard bytes < Self.pageBytes else { return ScanPage(entries: entries, isLast: false) }
+            if layout.stub(in: entry.record) != nil {
+                do throws(StorageError) {
+                    guard let record = try complete(entry.record, request.partition, entry.key) else { continue }
+                    entry.record = record
+                    bytes += record.value?.count ?? 0
+                } catch  where error.code == .damaged {
+                    entry.record = nil
+                }
+            }
+            entries.append(entry)
+        }
+        return ScanPage(entries: entries, isLast: stored.isLast)
+    }
+
+    // MARK: Writing
+
+    /// A crash can leave parts without a stub. They are deleted when the node repeats the batch from its journal.
+    package func apply(_ batch: [StorageOperation]) throws(StorageError) {
+        try StorageOperation.validate(batch, partitions: partitions, maximumValueLength: Self.longestValue)
+        try index.withLock { index throws(StorageError) in
+            guard !index.isEmpty || batch.contains(where: isLong) else { return try backend.apply(batch) }
+            let layout = try requireLayout()
+            var operations: [StorageOperation] = []
+            // Parts are indexed before they are written and until they are surely gone, because a batch can fail
+            // halfway.
+            for operation in batch { operations += split(operation, layout, &index) }
+            try backend.apply(operations)
+            for operation in operations {
+                switch operation {
+                case .put(let partition, let key, _):
+                    if let owner = layout.owner(ofPart: key) { index.insert(key, partition, owner) }
+                case .purge(let partition, let key):
+                    if let owner = layout.owner(ofPart: key) { index.remove(key, partition, owner) }
+                case .wipe(let partition): index.wipe(partition)
+                case .metadata: break
+                }
+            }
+            partCount.store(index.count, ordering: .relaxed)
+        }
+    }
+
+    private func isLong(_ operation: StorageOperation) -> Bool {
+        if case .put(_, _, let record) = operation { record.value?.count ?? 0 > partLength } else { false }
+    }
+
+    private func requireLayout() throws(StorageError) -> PartLayout {
+        if let known = layout.withLock({ $0 }) { return known }
+        let secret = withUnsafeBytes(of: try begin()) { Array($0) }
+        try backend.apply([.metadata(.node, Self.secretName, secret)])
+        let new = PartLayout(secret: secret, partitions: partitions)
+        layout.withLock { $0 = new }
+        return new
+    }
+
+    /// The new parts, then the key's own record, then the deletion of its other parts.
+    private func split(_ operation: StorageOperation, _ layout: PartLayout, _ index: inout PartIndex)
+        -> [StorageOperation]
+    {
+        let (partition, key): (PartitionID, Key)
+        switch operation {
+        case .put(let id, let name, _), .purge(let id, let name): (partition, key) = (id, name)
+        case .metadata, .wipe: return [operation]
+        }
+        let owner = layout.owner(key)
+        var obsolete = index.keys(partition, owner)
+        var operations = [operation]
+        if case .put(_, _, let record) = operation, let value = record.value, value.count > partLength {
+            let parts = stride(from: 0, to: value.count, by: partLength).map { value[$0...].prefix(partLength) }
+            let stub = PartLayout.Stub(checksum: record.checksum, count: UInt32(parts.count))
+            let partKey = layout.partKeys(of: key, in: partition, record.version, stub)
+            operations = parts.enumerated().map { number, part in
+                let name = partKey(number)
+                obsolete.remove(name)
+                index.insert(name, partition, owner)
+                return .put(partition, name, Record(key: name, version: record.version, value: Array(part)))
+            }
+            let head = Record(
+                key: key, version: record.version, value: layout.bytes(of: stub), expiresAt: record.expiresAt)
+            operations.append(.put(partition, key, head))
+        }
+        return operations + obsolete.sorted().map { .purge(partition, $0) }
+    }
+
+    // MARK: The store
+
+    package func statistics() throws(StorageError) -> BackendStatistics {
+        var statistics = try backend.statistics()
+        statistics.keys -= min(statistics.keys, UInt64(partCount.load(ordering: .relaxed)))
+        // After a failed batch, the number of parts is not known exactly.
+        statistics.isKeyCountExact = false
+        return statistics
+    }
+
+    package func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
+        try backend.version(partition, key)
+    }
+
+    package func metadata(_ scope: MetadataScope, _ name: String) throws(StorageError) -> [UInt8]? {
+        try backend.metadata(scope, name)
+    }
+
+    package func close() throws(StorageError) { try backend.close() }
+
+    package func destroy() throws(StorageError) { try backend.destroy() }
+}

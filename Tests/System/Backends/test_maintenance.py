@@ -1,0 +1,95 @@
+"""Maintenance leaves a node that starts, and touches only the node's own files."""
+
+import os
+import shutil
+import subprocess
+import unittest
+
+from case import LAX_PLUGIN, BackendCase
+from harness.program import ROOT
+from harness.waiting import eventually
+
+LMDB = {"type": "lmdb"}
+NOBODY = 65534
+
+
+class MaintenanceTests(BackendCase):
+    def add_files(self, name):
+        (self.data(name) / "backups").mkdir()
+        for path in "notes.txt", "backups/a.kvsnap":
+            (self.data(name) / path).write_text("mine")
+
+    def assert_files_stayed(self, name):
+        for path in "notes.txt", "backups/a.kvsnap":
+            self.assertEqual((self.data(name) / path).read_text(), "mine")
+
+    def test_changes_leave_other_files_alone(self):
+        self.start(LMDB)
+        self.write()
+        self.add_files("worker1")
+        self.convert("worker1", LAX_PLUGIN)
+        self.kv("backend", "compact", "worker1")
+        self.convert("worker1", {"type": "sqlite"})
+        self.restart("worker1", {"type": "file"})
+        eventually(lambda: "also contains 'backups', 'notes.txt'" in self.log("worker1"), lambda: self.log("worker1"))
+        self.restart("worker1", {"type": "sqlite"})
+        self.check()
+        self.assert_files_stayed("worker1")
+        self.assertEqual([name for name in self.entries("worker1") if name.startswith((".kv-", "lax"))], [])
+
+    def test_a_rebuild_leaves_other_files_alone(self):
+        self.start(LMDB, LMDB, LMDB)
+        self.write()
+        self.add_files("worker1")
+        self.assertEqual(self.cluster.servers["worker1"].stop(), 0)
+        (self.data("worker1") / "data.mdb").write_bytes(b"not a database" * 1000)
+        self.cluster.start()
+        self.check()
+        self.assertIn(".kv-old-lmdb", self.entries("worker1"))
+        self.assert_files_stayed("worker1")
+
+    def test_a_plugin_replaces_one_whose_library_is_gone(self):
+        subprocess.run(["make", "--silent", "-C", ROOT, ".build/plugins/libkv_tiny.so"], check=True)
+        library = shutil.copy(f"{ROOT}/.build/plugins/libkv_tiny.so", self.folder)
+        self.start({"type": "plugin", "library": library}, LMDB, LMDB)
+        self.write()
+        os.remove(library)
+        self.restart("worker1", LAX_PLUGIN)
+        self.check()
+        self.assertIn(".kv-old-plugin", self.entries("worker1"))
+
+    def test_a_new_data_directory_cannot_be_inside_another(self):
+        self.start(LMDB)
+        before, inner = self.entries("worker1"), self.data("worker1") / "a/b"
+        join = ["node", "--join", self.cluster.url(), "--name", "inner", "--data", inner]
+        convert = ["backend", "convert", "--from", self.data("worker1"), "--to", f"sqlite:{inner}"]
+        for command in join, convert:
+            self.assertIn("is inside the data directory", self.kv(*command, status=1))
+        self.assertEqual(self.entries("worker1"), before)
+
+    def test_the_controllers_directory_keeps_its_state_in_a_conversion(self):
+        self.start(LMDB)
+        self.write()
+        self.cluster.stop()
+        self.kv("backend", "convert", "--from", self.data("controller"), "--to", f"sqlite:{self.folder}/new")
+        self.configure("controller", {"type": "sqlite", "path": f"{self.folder}/new"})
+        self.cluster.start()
+        self.check()
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root can act in another user's directory")
+    def test_root_leaves_only_files_of_the_owner(self):
+        for backend in "lmdb", "sqlite", "file":
+            with self.subTest(backend):
+                self.start({"type": backend})
+                self.write()
+                self.cluster.kill()
+                # The owner cannot reach it, as with a container's volume.
+                source, target = self.data("worker1"), self.folder / f"new-{backend}/data"
+                subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", source], check=True)
+                self.kv("snapshot", "save", "--data-dir", source, self.folder / f"{backend}.kvsnap")
+                self.kv("backend", "convert", "--from", source, "--to", f"{backend}:{target}")
+                paths = [*source.rglob("*"), *target.parent.rglob("*"), target.parent]
+                self.assertEqual(
+                    [path for path in paths if (path.stat().st_uid, path.stat().st_gid) != (NOBODY,) * 2], []
+                )
+                self.assertEqual((self.folder / f"{backend}.kvsnap").stat().st_uid, 0)
