@@ -36,12 +36,17 @@ public protocol ByteStore: Sendable {
     func read(_ key: Bytes, found: (Bytes) -> Void) throws
 
     /// Calls `visit` in ascending order for the keys from `start` on, including `start`, until it returns `false`.
+    /// `start` is never empty, `visit` does not call the store, and the keys need not come from one snapshot.
     func scan(from start: Bytes, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws
 
     /// Applies all changes or none, and returns only when they would survive a power failure.
     /// - Parameter batch: in ascending order, with each key once. A `nil` value deletes the key, which may be absent. A
     ///   batch usually has up to a thousand changes, but one that drops a partition deletes all of its keys.
     func write(_ batch: [(key: Bytes, value: Bytes?)]) throws
+
+    /// How many bytes in the store's files are free for later writes. It may be an estimate, and runs like a `read`,
+    /// about once a second. A node on a full disk counts them as free space. Default: 0.
+    func reusableBytes() throws -> Int
 
     /// Releases the store's resources. The data stays.
     func close() throws
@@ -50,6 +55,7 @@ public protocol ByteStore: Sendable {
 extension ByteStore {
     public static var summary: String { name }
     public static var options: [OptionDeclaration] { [] }
+    public func reusableBytes() throws -> Int { 0 }
 
     /// The backend, for `Server` and `ConformanceSuite`. It keeps the store in a subdirectory called `name`.
     public static var factory: BackendFactory {

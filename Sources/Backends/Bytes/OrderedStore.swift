@@ -108,8 +108,12 @@ final class OrderedStore: RawStore {
     // MARK: The store
 
     func statistics() throws(StorageError) -> BackendStatistics {
-        BackendStatistics(
-            keys: UInt64(count.load(ordering: .relaxed)), bytesOnDisk: try directory.allocatedBytes(), bytesFree: 0)
+        let reusable: Int
+        do { reusable = try store.reusableBytes() } catch { throw directory.failure("cannot measure the store", error) }
+        let size = try directory.allocatedBytes()
+        return BackendStatistics(
+            keys: UInt64(count.load(ordering: .relaxed)), bytesOnDisk: size, bytesFree: 0,
+            bytesReusable: min(size, UInt64(clamping: reusable)))
     }
 
     /// `nil` if the count is absent or corrupt.

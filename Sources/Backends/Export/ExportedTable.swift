@@ -80,6 +80,10 @@ enum ExportedTable {
                 guard let statistics else { throw missing }
                 let found = try Handle.store(store).statistics()
                 (statistics.pointee.keys, statistics.pointee.bytes_on_disk) = (found.keys, found.bytesOnDisk)
+                var reusable = kv_figure()
+                withUnsafeMutableBytes(of: &reusable.name) { $0.copyBytes(from: "reusable_bytes".utf8) }
+                reusable.value = found.bytesReusable
+                (statistics.pointee.figure_count, statistics.pointee.figures.0) = (1, reusable)
             }
         }
     }

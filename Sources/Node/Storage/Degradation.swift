@@ -57,13 +57,15 @@ struct Degradation {
         engineDegradation = notice.isEmpty ? nil : StorageError(.inUse, notice, path: path)
     }
 
+    static func resumingBytes(reserve: UInt64) -> UInt64 { reserve + reserve / 4 }
+
     /// Compares the free bytes with the reserve. The disk stays low until a quarter more than the reserve is free.
     /// That margin is waived once most of the data is deleted, because a small disk may not have it even when empty.
     /// - Parameter stored: the bytes that the backend's data takes.
     mutating func noteRoom(_ bytes: UInt64, reserve: UInt64, stored: UInt64 = 0) {
         peakStoredBytes = lowDegradation == nil ? stored : max(peakStoredBytes, stored)
         let hasShrunk = stored < peakStoredBytes / 2
-        let needed = hasShrunk ? reserve : reserve + reserve / 4
+        let needed = hasShrunk ? reserve : Self.resumingBytes(reserve: reserve)
         isLowAfterDeletes = hasShrunk && bytes < needed
         if bytes < (lowDegradation == nil ? reserve : needed) {
             lowDegradation = StorageError(
@@ -71,7 +73,7 @@ struct Degradation {
                 """
                 the disk is nearly full: \(bytes >> 20) MiB are free, and writes resume at \
                 \((needed + (1 << 20) - 1) >> 20) MiB because of the reserve for deletes and repairs; free some space, \
-                delete keys, or lower limits.disk_reserve_bytes
+                delete keys (some plugins then need kv backend compact), or lower limits.disk_reserve_bytes
                 """, path: path)
         } else {
             lowDegradation = nil

@@ -4,8 +4,9 @@ import pathlib
 import re
 import subprocess
 
-from case import BackendCase
+from case import MIB, BackendCase
 from harness.program import ROOT
+from harness.waiting import eventually
 
 PACKAGE = pathlib.Path(ROOT, "Examples/LMDBStore")
 BUILD = pathlib.Path(ROOT, ".build/example")
@@ -32,7 +33,8 @@ class ExampleTests(BackendCase):
 
     def test_its_own_test_reports_skipped_cases(self):
         output = swift("test", "--skip-build")
-        self.assertRegex(output, r"cancelled.*no worker is configured")
+        self.assertRegex(output, r"skipped: .*no worker is configured")
+        self.assertRegex(output, r"passed after .* with \d+ warnings")
 
     def test_it_passes_the_suite_and_runs_a_node(self):
         library = str(BUILD / "debug/libkv_example.so")
@@ -40,6 +42,8 @@ class ExampleTests(BackendCase):
         self.write()
         self.restart("worker1")
         self.check()
+        self.kv("del", "long")
+        eventually(lambda: self.cluster.ask("/nodes/worker1").get("bytes_reusable", 0) > 3 * MIB, lambda: "free pages")
         self.cluster.stop()
         output = self.kv("backend", "verify", "--plugin", library, "--path", self.folder)
         self.assertRegex(output, r"passed +after a power cut|ptrace")

@@ -75,7 +75,7 @@ private final class World: @unchecked Sendable {
     var digestSeed: UInt64 = 1
     private var sequence: UInt64 = 0
 
-    init(seed: UInt64 = 1, disk: any StorageDisk = SystemDisk(), reserveBytes: Int = 0) throws {
+    init(seed: UInt64 = 1, disk: any StorageDisk = SystemDisk(), reserveBytes: Int = 0, converts: Bool = true) throws {
         place = try TestFolder()
         random = SplitMix64(seed: seed)
         folder = try DataFolder(path: place.path, backendType: "old", disk: disk, newIdentity: 7)
@@ -86,7 +86,8 @@ private final class World: @unchecked Sendable {
             partitions: Self.partitions, metadataNames: { _ in ["note"] }, findLeftover: { _ in nil })
         (settings.limits, settings.reserveBytes) = (FlushJob.Limits(operations: 3, bytes: 1 << 10), reserveBytes)
         changer = BackendChanger(
-            stores.open(place.path), as: choice("old", stores), changingTo: choice("new", stores), in: folder,
+            stores.open(place.path), as: choice("old", stores), changingTo: converts ? choice("new", stores) : nil,
+            in: folder,
             settings: settings)
         for _ in 0..<15 { try flush(wipes: false) }
     }
@@ -235,8 +236,9 @@ private final class World: @unchecked Sendable {
         #expect(world.stores.paths == [world.folder.backendPath])
 
         world.stores.filter.withLock { $0 = nil }
+        world.changer.compact(id: 1)
         world.changer.finishNow()
-        #expect(world.changer.change?.state == .finished)
+        #expect(world.changer.change?.state == .finished && world.changer.change?.from == "old")
         #expect(try world.stored() == ("new", true))
         #expect(world.stores.paths == [world.place.path])
     }
@@ -296,6 +298,14 @@ private final class World: @unchecked Sendable {
         world.changer.finishNow()
         #expect(world.changer.change?.error?.contains("MiB more free disk space") == true)
         #expect(!FileManager.default.fileExists(atPath: world.folder.stagingPath))
+        #expect(try world.stored() == ("old", true))
+    }
+
+    @Test func `a node that rejects writes for lack of space can still be compacted`() throws {
+        let world = try World(reserveBytes: 1 << 60, converts: false)
+        world.changer.compact(id: 1)
+        world.changer.finishNow()
+        #expect(world.changer.change?.state == .finished)
         #expect(try world.stored() == ("old", true))
     }
 

@@ -6,7 +6,7 @@ import LibLMDB
 /// `@unchecked Sendable`: only `init` changes the properties, and an LMDB environment is thread-safe.
 struct LMDBStore: ByteStore, @unchecked Sendable {
     static let name = "example"
-    private var environment: OpaquePointer?
+    private(set) var environment: OpaquePointer?
     private var database: MDB_dbi = 0
 
     init(directory: String, options: [String: OptionValue]) throws {
@@ -68,7 +68,7 @@ struct LMDBStore: ByteStore, @unchecked Sendable {
 }
 
 /// Returns whether the key was found.
-@discardableResult private func check(_ code: Int32) throws -> Bool {
+@discardableResult func check(_ code: Int32) throws -> Bool {
     if code == 0 || code == MDB_NOTFOUND { return code == 0 }
     let known: [Int32: StorageError.Code] = [ENOSPC: .full, MDB_CORRUPTED: .damaged, MDB_PANIC: .poisoned]
     throw StorageError(known[code] ?? .io, String(cString: mdb_strerror(code)))

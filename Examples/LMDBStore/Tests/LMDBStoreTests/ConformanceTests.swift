@@ -5,5 +5,7 @@ import Testing
 
 @Test(.serialized, arguments: ConformanceSuite.cases)
 func conformance(test: ConformanceCase) throws {
-    if case .skipped(let reason) = try ConformanceSuite(LMDBStore.factory).run(test) { try Test.cancel("\(reason)") }
+    if case .skipped(let reason) = try ConformanceSuite(LMDBStore.factory).run(test) {
+        Issue.record("skipped: \(reason)", severity: .warning)
+    }
 }

@@ -106,7 +106,9 @@ package final class BackendChanger: Sendable {
         state.update { state in
             guard state.change?.id != id, state.change?.state != .running else { return }
             let target = state.target ?? state.current
-            (state.target, state.change) = (target, BackendChange(id: id, from: state.current.name, to: target.name))
+            // A conversion that failed in its second copy already runs on the new backend.
+            let from = (state.target == nil ? nil : state.change?.from) ?? state.current.name
+            (state.target, state.change) = (target, BackendChange(id: id, from: from, to: target.name))
         }
     }
 
@@ -127,9 +129,12 @@ package final class BackendChanger: Sendable {
             let before = try backend.statistics().bytesOnDisk
             report(targetRemains: true) { ($0.state, $0.error, $0.bytesBefore) = (.running, nil, before) }
             // A backend that is not durable has nothing on disk to compact.
-            if backend.capabilities.durable || change?.isCompaction == false {
-                if !folder.currentMark.isStaged { try move(to: target, percents: 0..<50) }
-                try move(to: target, percents: 50..<100)
+            let isCompaction = change?.isCompaction != false
+            if backend.capabilities.durable || !isCompaction {
+                let space = try SpaceCheck(
+                    folder: folder, reserveBytes: settings.reserveBytes, isCompaction: isCompaction)
+                if !folder.currentMark.isStaged { try move(to: target, space, percents: 0..<50) }
+                try move(to: target, space, percents: 50..<100)
             }
             let after = try backend.statistics().bytesOnDisk
             report(targetRemains: false) { ($0.state, $0.percent, $0.bytesAfter) = (.finished, 100, after) }
@@ -153,7 +158,7 @@ package final class BackendChanger: Sendable {
     }
 
     /// Copies the data to the directory's other place, and deletes it in this one.
-    private func move(to target: Choice, percents: Range<Int>) throws(StorageError) {
+    private func move(to target: Choice, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError) {
         // After an uncertain switch, the other place must not be touched.
         guard try !backend.dropCopy().isNeeded else {
             throw StorageError(.poisoned, "an earlier attempt could not be recorded; restart the node")
@@ -161,8 +166,8 @@ package final class BackendChanger: Sendable {
         try folder.removeLeftovers(find: settings.findLeftover)
         let previous: any StorageBackend
         do throws(StorageError) {
-            try beginCopy(to: target)
-            previous = try completeCopy(to: target, percents: percents)
+            try beginCopy(to: target, space)
+            previous = try completeCopy(to: target, space, percents: percents)
         } catch {
             let (copy, isNeeded) = try backend.dropCopy()
             if isNeeded { try copy?.close() } else { try discard(copy) }
@@ -172,10 +177,8 @@ package final class BackendChanger: Sendable {
         try discard(previous)
     }
 
-    private var space: SpaceCheck { SpaceCheck(folder: folder, reserveBytes: settings.reserveBytes) }
-
     /// Creates the empty copy, and makes every check that needs no records in it.
-    private func beginCopy(to target: Choice) throws(StorageError) {
+    private func beginCopy(to target: Choice, _ space: SpaceCheck) throws(StorageError) {
         try space.require(SpaceCheck.estimate(backend, partitions: settings.partitions))
         let path = try folder.makeCopyPath()
         let copy = try target.open(path)
@@ -197,7 +200,9 @@ package final class BackendChanger: Sendable {
     }
 
     /// Fills and verifies the copy, and switches to it at the end of a flush. Returns the previous backend.
-    private func completeCopy(to target: Choice, percents: Range<Int>) throws(StorageError) -> any StorageBackend {
+    private func completeCopy(to target: Choice, _ space: SpaceCheck, percents: Range<Int>) throws(StorageError)
+        -> any StorageBackend
+    {
         let work = 2 * Double(max(1, try backend.statistics().keys))
         while !state.look({ $0.isStopping }) {
             try space.require(0)
@@ -212,14 +217,14 @@ package final class BackendChanger: Sendable {
                     try target.open(folder.moveCopyToSparePlace(target.files))
                 }
             } else if stage == .verified {
-                if let previous = try switchOver(to: target) { return previous }
+                if let previous = try switchOver(to: target, space) { return previous }
                 _ = state.wait(milliseconds: 2) { $0.isStopping ? () : nil }
             }
         }
         throw Self.stopped
     }
 
-    private func switchOver(to target: Choice) throws(StorageError) -> (any StorageBackend)? {
+    private func switchOver(to target: Choice, _ space: SpaceCheck) throws(StorageError) -> (any StorageBackend)? {
         if !folder.currentMark.isStaged {
             // The second copy is as large as the first, and gets the space of the original.
             let size = try backend.withCopy { copy throws(StorageError) in try copy.target.statistics().bytesOnDisk }

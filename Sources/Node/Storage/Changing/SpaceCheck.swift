@@ -8,9 +8,17 @@ struct SpaceCheck {
     private static let sampledRecords = 64
     private static let sampledBytes: UInt64 = 16 << 20
 
-    let folder: DataFolder
-    /// The free space below which the node rejects writes.
-    let reserveBytes: Int
+    private let folder: DataFolder
+    private let reserveBytes: UInt64
+
+    /// A compaction may use the reserve of a disk that is already low. For a backend that neither shrinks nor reports
+    /// its reusable space, that is the only way in which deletes make the node accept writes again.
+    /// - Parameter reserveBytes: the free space below which the node rejects writes.
+    init(folder: DataFolder, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
+        let reserve = UInt64(max(0, reserveBytes))
+        let isLow = try folder.disk.room(in: folder.path).bytes < Degradation.resumingBytes(reserve: reserve)
+        (self.folder, self.reserveBytes) = (folder, isCompaction && isLow ? 0 : reserve)
+    }
 
     /// The least that a copy needs: the size of the keys and values, from a sample, or of the backend's live pages if
     /// those are smaller. An upper bound would reject a fragmented store exactly when compaction is needed most.
@@ -34,7 +42,7 @@ struct SpaceCheck {
     /// - Throws: `.full` unless `bytes` more can be written with a margin above the reserve.
     func require(_ bytes: UInt64) throws(StorageError) {
         let room = try folder.disk.room(in: folder.path)
-        let needed = min(bytes, 1 << 62) + UInt64(max(0, reserveBytes)) + min(64 << 20, room.total / 16)
+        let needed = min(bytes, 1 << 62) + reserveBytes + min(64 << 20, room.total / 16)
         guard room.bytes >= needed else {
             throw StorageError(
                 .full,
