@@ -107,16 +107,15 @@ public final class FileBackend: StorageBackend {
     public func statistics() throws(StorageError) -> BackendStatistics {
         let folders = try openFolders()
         try folders.requirePresent()
-        var count = 0
-        var sample: [(key: Key, place: KeyIndex.Place)] = []
+        var (count, bytes) = (0, 0.0)
+        // A few large values among many small ones escape a small sample.
+        let limit = max(4, 512 / max(1, shards.count))
         for shard in shards {
-            shard.state.withLock { shard in
-                count += shard.index.count
-                sample += shard.index.sample(4)
-            }
+            let (keys, sample) = shard.state.withLock { ($0.index.count, $0.index.sample(limit)) }
+            let sampled = sample.reduce(0) { $0 + folders[$1.place].size(of: FileName.name(of: $1.key)) }
+            count += keys
+            bytes += Double(sampled) / Double(max(1, sample.count)) * Double(keys)
         }
-        let sampled = sample.reduce(0) { $0 + folders[$1.place].size(of: FileName.name(of: $1.key)) }
-        let bytes = sample.isEmpty ? 0 : Double(sampled) / Double(sample.count) * Double(count)
         return BackendStatistics(
             keys: UInt64(count), bytesOnDisk: UInt64(bytes), bytesFree: try folders.values.free(),
             details: [

@@ -97,9 +97,11 @@ struct KeyIndex {
     func sample(_ limit: Int) -> [(key: Key, place: Place)] {
         guard count > 0, limit > 0 else { return [] }
         let step = max(1, chunks.count / limit)
-        return stride(from: 0, to: chunks.count, by: step).map { index in
-            let position = chunks[index].count / 2
-            return (chunks[index].key(at: position), chunks[index].place(at: position))
+        return stride(from: 0, to: chunks.count, by: step).flatMap { index in
+            let chunk = chunks[index]
+            let picks = min(chunk.count, max(1, limit / chunks.count))
+            let positions = (0..<picks).map { (2 * $0 + 1) * chunk.count / (2 * picks) }
+            return positions.map { (key: chunk.key(at: $0), place: chunk.place(at: $0)) }
         }
     }
 

@@ -66,8 +66,8 @@ struct ConvertBackend: AsyncParsableCommand {
         _ source: BackendPlace, to target: BackendPlace, options: [String: OptionValue], partitions: Int
     ) throws -> StorageConversion.Summary {
         var conversion = StorageConversion(
-            from: source.place(options: try BackendOption.parse(fromOption)), to: target.place(options: options),
-            partitions: partitions)
+            from: try source.place(options: BackendOption.parse(fromOption), flag: "--from-option"),
+            to: try target.place(options: options), partitions: partitions)
         conversion.copyOtherFiles = { () throws(StorageError) in
             do {
                 try JoinedDirectory(source.path)
@@ -128,8 +128,13 @@ struct BackendPlace {
         return (place, partitions)
     }
 
-    func place(options: [String: OptionValue]) -> StorageConversion.Place {
-        StorageConversion.Place(path: path, type: type) { [type, path, level] partitions throws(StorageError) in
+    /// - Parameter flag: the command's flag for `options`.
+    func place(options: [String: OptionValue], flag: String = "--option") throws -> StorageConversion.Place {
+        // The directory records its library, but root must not run code that the directory's owner has chosen.
+        guard type != "plugin" || options[BackendFactory.libraryOption] != nil else {
+            throw CommandFailure(.error, "the backend of \(path) is a plugin; name it with \(flag) library=FILE")
+        }
+        return StorageConversion.Place(path: path, type: type) { [type, path, level] partitions throws(StorageError) in
             var context = BackendContext(
                 path: try DataFolder.backendPath(of: path), partitions: partitions, options: options)
             context.level = level

@@ -12,6 +12,7 @@ struct ListBackends: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     @Option(
+        name: [.long, .customLong("plugin")],
         help: ArgumentHelp("Load this plugin and list the options that it declares.", valueName: "file"),
         completion: .file(extensions: ["so"]))
     var library: String?

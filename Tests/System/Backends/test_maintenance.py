@@ -67,6 +67,21 @@ class MaintenanceTests(BackendCase):
             self.assertIn("is inside the data directory", self.kv(*command, status=1))
         self.assertEqual(self.entries("worker1"), before)
 
+    def test_offline_commands_say_how_to_name_a_plugin(self):
+        self.start(LAX_PLUGIN)
+        self.cluster.stop()
+        save = ["snapshot", "save", "--data-dir", self.data("worker1"), self.folder / "a.kvsnap"]
+        convert = ["backend", "convert", "--from", self.data("worker1"), "--to", f"sqlite:{self.folder}/new"]
+        for command, flag in (save, "--option"), (convert, "--from-option"):
+            self.assertIn(f" {flag} library=FILE", self.kv(*command, status=1))
+            self.kv(*command, flag, f"library={LAX_PLUGIN['library']}")
+
+    def test_the_size_of_a_small_file_backend_includes_its_few_large_values(self):
+        self.start({"type": "file"})
+        self.write(200)
+        stored = sum(len(value or b"") for value in self.values.values())
+        eventually(lambda: self.cluster.ask("/nodes/worker1")["bytes_on_disk"] >= stored, lambda: stored)
+
     def test_the_controllers_directory_keeps_its_state_in_a_conversion(self):
         self.start(LMDB)
         self.write()
