@@ -33,7 +33,7 @@ enum SentinelCommand {
     static func announce(_ change: NamedMaster.Switch, _ listener: Listener) {
         let (old, new) = (split(change.old), split(change.new))
         let message: String = "\(listener.settings.database) \(old.host) \(old.port) \(new.host) \(new.port)"
-        listener.client.subscriptions.deliver(Array(message.utf8), channel: Array("+switch-master".utf8))
+        listener.client.subscriptions.deliver(Array(message.utf8), channel: SentinelChannel.switchMaster)
     }
 
     private static func describe(_ address: String, name: String, flags: String, _ more: KeyValuePairs<String, String>)

@@ -145,6 +145,16 @@ def await_agreement(cluster):
 
 
 class SentinelTests(SharedCase):
+    def test_clients_cannot_publish_sentinel_messages(self):
+        subscriber, client = self.connect(), self.connect()
+        subscriber.call("PSUBSCRIBE", "*")
+        for channel in SWITCH, "+sdown", "-sdown":
+            for command in ["PUBLISH"], ["EVAL", "return redis.call('PUBLISH', ARGV[1], ARGV[2])", 0]:
+                self.assertIn("reserved for Sentinel", client.call(*command, channel, "forged").text)
+        self.assertEqual(client.call("PUBLISH", "+15550100", "mine"), 1)
+        messages = iter(lambda: items(subscriber.read())[2:], [b"+15550100", b"mine"])
+        self.assertNotIn(b"forged", [message for _, message in messages])
+
     def test_clients_leave_a_killed_master(self):
         self.cluster.await_settled()
         leader = await_agreement(self.cluster)

@@ -55,6 +55,9 @@ enum SessionCommands {
         guard channel.count <= CommandLimits.channelBytes else {
             throw CommandAbort.tooLarge("the name is longer than \(CommandLimits.channelBytes) bytes")
         }
+        guard !SentinelChannel.contains(channel) else {
+            throw CommandError("this channel is reserved for Sentinel's messages; publish on another one")
+        }
         try context.keyspace.checkLength(message.count)
         try context.publish(message, to: channel)
         var receivers = try subscribers(of: channel, context)

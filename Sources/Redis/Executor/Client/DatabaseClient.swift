@@ -210,6 +210,8 @@ package final class DatabaseClient {
         for event in news.events.dropFirst(known) {
             switch event {
             case .wake(let waiter): blocked.wake(waiter)
+            // A leader of an older release accepts them from clients.
+            case .message(let channel, _) where SentinelChannel.contains(channel): break
             case .message(let channel, let message): subscriptions.deliver(message, channel: channel)
             }
         }

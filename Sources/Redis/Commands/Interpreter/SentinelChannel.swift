@@ -1,0 +1,18 @@
+/// The channels on which Redis Sentinel reports events. Clients reconnect to an address that arrives there, so only a
+/// listener may use them.
+package enum SentinelChannel {
+    package static let switchMaster = Array("+switch-master".utf8)
+
+    /// The events with a sign. Sentinel's others have names that an application may already use.
+    private static let all = Set(
+        """
+        +switch-master +reset-master +slave +sentinel -dup-sentinel +sdown -sdown +odown -odown +new-epoch +tilt -tilt \
+        +try-failover +elected-leader +selected-slave +promoted-slave +convert-to-slave +fix-slave-config \
+        +failover-detected +failover-end +failover-end-for-timeout +failover-state-select-slave \
+        +failover-state-reconf-slaves +slave-reconf-sent +slave-reconf-inprog +slave-reconf-done +replica-reconf-done
+        """.split(separator: " ").map { Array($0.utf8) })
+
+    package static func contains(_ channel: Bytes) -> Bool {
+        (channel.first == UInt8(ascii: "+") || channel.first == UInt8(ascii: "-")) && all.contains(channel)
+    }
+}
