@@ -11,7 +11,7 @@ package struct EmbeddedService: ControllerService {
     private let directory: ControllerDirectory
     private let cluster: String
     private let own: NodeEndpoint
-    private let applyRevocations: @Sendable (TokenLedger) -> Void
+    private let applyRevocations: @Sendable (TokenLedger, _ isVerified: Bool) -> Void
     private let nodeUnreadiness: @Sendable () async -> String?
     private let rollout: @Sendable () -> String?
 
@@ -19,7 +19,7 @@ package struct EmbeddedService: ControllerService {
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
     package init(
         _ controller: EmbeddedController, directory: ControllerDirectory, cluster: String, own: NodeEndpoint,
-        applyRevocations: @escaping @Sendable (TokenLedger) -> Void,
+        applyRevocations: @escaping @Sendable (TokenLedger, _ isVerified: Bool) -> Void,
         unreadiness: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?
     ) {
         (self.applyRevocations, nodeUnreadiness, rollout) = (applyRevocations, unreadiness, rolloutObstacle)
@@ -177,8 +177,8 @@ package struct EmbeddedService: ControllerService {
         // Otherwise a wiped or restored node would let a revoked admin token run a recovery.
         if let ledger = heartbeat.tokens?.ledger {
             let status = directory.status
-            let isPeer = status.map.map { $0.node(heartbeat.node)?.name == heartbeat.name } ?? true
-            if status.leader == nil, isPeer { applyRevocations(ledger) }
+            let isMember = status.map?.node(heartbeat.node)?.name == heartbeat.name
+            if status.leader == nil, isMember || status.map == nil { applyRevocations(ledger, isMember) }
         }
         return try await controller.heartbeat(heartbeat)
     }

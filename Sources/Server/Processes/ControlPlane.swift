@@ -62,7 +62,7 @@ final class ControlPlane: Sendable {
         let service = EmbeddedService(
             controller, directory: directory, cluster: cluster.name,
             own: NodeEndpoint(name: node.name, address: node.advertise.description),
-            applyRevocations: { ledger in security.access?.applyRevocations(of: ledger) },
+            applyRevocations: { security.access?.applyRevocations(of: $0, isVerified: $1) },
             unreadiness: {
                 let status = await host.status()
                 return status.isReady ? nil : "\(status.name): " + status.reasons.joined(separator: "; ")

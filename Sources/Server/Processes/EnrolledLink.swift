@@ -35,6 +35,8 @@ struct EnrolledLink: ControllerLink {
             throw error
         }
         access?.receive(reply.tokens)
+        // During a recovery, the controller may not have the other nodes' revocations yet.
+        if reply.verdict == .welcome, reply.isRelay != true, reply.fence == nil { access?.endSuspensions() }
         if reply.audited == true, let batch = heartbeat.audit { audit.confirm(batch) }
         do {
             if let map = reply.map { try peers.note(map, configured: configured.nodes) }

@@ -82,7 +82,16 @@ public final class AccessControl: Sendable {
     package func noteFailedReport() { sources.locked { $0.noteFailedReport() } }
 
     /// Applies the revocations in another node's ledger. Only the controller can tell whether that node may add tokens.
-    package func applyRevocations(of ledger: TokenLedger) { update { $0.revoke(ledger.revoked) } }
+    /// - Parameter isVerified: whether that node is known to be a member. If not, its revocations apply only in this
+    ///   process, until `endSuspensions`.
+    package func applyRevocations(of ledger: TokenLedger, isVerified: Bool) {
+        update { $0.revoke(ledger.revoked, isVerified: isVerified) }
+    }
+
+    /// Call after `receive`, if the ledger came from a controller that has heard from its members.
+    package func endSuspensions() {
+        if sources.locked({ $0.hasSuspensions }) { update { $0.endSuspensions() } }
+    }
 
     private func update(_ change: @Sendable (inout TokenSources) -> Void) {
         sources.locked { sources in

@@ -11,10 +11,18 @@ struct TokenSources {
     private var saved: TokenReplica?
     private var isAheadOfController = false
     private var failedReports = 0
+    /// Fingerprints that an unverified sender reported as revoked. They are never saved or reported.
+    private var suspended: Set<String> = []
 
     init(file: TokenFile) { self.file = file }
 
-    var entries: [TokenFile.Entry] { replica?.ledger.tokens.compactMap { TokenFile.Entry($0) } ?? file.entries }
+    var entries: [TokenFile.Entry] { unrevoked.filter { !suspended.contains($0.token.fingerprint) } }
+
+    var hasSuspensions: Bool { !suspended.isEmpty }
+
+    private var unrevoked: [TokenFile.Entry] {
+        replica?.ledger.tokens.compactMap { TokenFile.Entry($0) } ?? file.entries
+    }
 
     var unsaved: TokenReplica? { replica == saved ? nil : replica }
 
@@ -51,10 +59,13 @@ struct TokenSources {
     mutating func noteFailedReport() { failedReports += 1 }
 
     /// Ignores unknown fingerprints, so that a sender cannot fill the ledger.
-    mutating func revoke(_ fingerprints: [String]) {
-        let valid = Set(entries.map(\.token.fingerprint)).intersection(fingerprints)
+    mutating func revoke(_ fingerprints: [String], isVerified: Bool) {
+        let valid = Set(unrevoked.map(\.token.fingerprint)).intersection(fingerprints)
+        guard isVerified else { return suspended.formUnion(valid) }
         if !valid.isEmpty { receive(TokenLedger(revoked: Array(valid))) }
     }
+
+    mutating func endSuspensions() { suspended = [] }
 
     mutating func markSaved(_ replica: TokenReplica) { saved = replica }
 }

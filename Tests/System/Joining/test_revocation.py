@@ -4,6 +4,7 @@ import json
 import shutil
 
 from case import Case
+from harness import certificates
 from harness.embedded import EmbeddedCluster
 
 
@@ -30,6 +31,39 @@ class Revocation(Case):
         shutil.rmtree(cluster.data("worker1"))
         cluster.servers["worker1"].start()
         self.await_token(admin, False)
+
+    def test_a_removed_node_cannot_revoke_tokens_through_a_wiped_node(self):
+        cluster = self.start(EmbeddedCluster, nodes=4, secure=True)
+        admin, removed = self.environment["KV_TOKEN"], certificates.context(self.security, "worker4")
+        self.remove("worker4")
+        for server in cluster.servers.values():
+            server.kill()
+        shutil.rmtree(cluster.data("worker1"))
+        cluster.servers["worker1"].start()
+        self.await_token(admin, True)
+        revoked = [token["sha256"][:16] for token in json.loads((self.security / "tokens.json").read_text())["tokens"]]
+        heartbeat = dict.fromkeys(("node", "cluster", "map_epoch", "keys", "bytes_on_disk"), 0) | {
+            "name": "worker4",
+            "incarnation": 7,
+            "boot": 1,
+            "durable": 1,
+            "address": "127.0.0.1:1",
+            "peer_address": "127.0.0.1:2",
+            "zone": "",
+            "backend": "lmdb",
+            "health": {"ok": True, "reasons": []},
+            "leading": [],
+            "version": "0.3.0",
+            "level": 9,
+            "tokens": {"digest": "0", "saved": True, "ledger": {"tokens": [], "revoked": revoked}},
+        }
+        with certificates.connect(cluster.control["worker1"], removed) as connection:
+            connection.request("POST", "/internal/heartbeat", json.dumps(heartbeat))
+            connection.getresponse().read()
+        self.await_token(admin, False)
+        for name in ("worker2", "worker3"):
+            cluster.servers[name].start()
+        self.await_token(admin, True)
 
     def test_an_entry_deleted_from_an_older_copy_of_the_file(self):
         cluster = self.start(nodes=1, secure=True)

@@ -77,9 +77,23 @@ import Testing
     @Test func anotherNodeCanRevokeTokensButNotAddThem() throws {
         let (access, other) = (try start(), AccessToken(name: "other"))
         let added = TokenFile.Entry(other, name: "other", rights: .admin, prefix: nil).token
-        access.applyRevocations(of: TokenLedger(tokens: [added], revoked: [entry.token.fingerprint, "unknown"]))
+        let ledger = TokenLedger(tokens: [added], revoked: [entry.token.fingerprint, "unknown"])
+        access.applyRevocations(of: ledger, isVerified: true)
         #expect(rights(access) == nil)
         #expect(access.report.digest == TokenLedger(revoked: [entry.token.fingerprint]).digest)
+    }
+
+    @Test(arguments: [false, true]) func anUnverifiedRevocationStaysInMemory(isConfirmed: Bool) throws {
+        let (access, ledger) = (try start(), TokenLedger(revoked: [entry.token.fingerprint]))
+        access.receive(TokenLedger())
+        let report = access.report
+        access.applyRevocations(of: ledger, isVerified: false)
+        #expect(rights(access) == nil && access.report == report)
+        access.saveClusterTokens(logger: logger)
+        #expect(rights(try start()) == .write)
+        if isConfirmed { access.applyRevocations(of: ledger, isVerified: true) }
+        access.endSuspensions()
+        #expect(rights(access) == (isConfirmed ? nil : .write))
     }
 
     @Test func aFailedSaveIsReportedAndRetried() throws {
