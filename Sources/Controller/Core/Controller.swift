@@ -146,7 +146,8 @@ public actor Controller {
 
     /// Asks the node to compact its backend, in the reply to its next heartbeat. The request is not stored.
     /// - Throws: `ControllerError`: `.unknownNode`; `.conflict` if the node is down, busy with a change, or too old.
-    package func compact(_ name: String) throws(ControllerError) { try core.compact(name) }
+    @discardableResult
+    package func compact(_ name: String) throws(ControllerError) -> Bool { try core.compact(name) }
 
     /// The names of the metadata in which a separate controller keeps its state.
     package static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {

@@ -173,7 +173,7 @@ package final class ControllerCore {
 
     package func drain(_ name: String) throws(ControllerError) { try drains.drain(name) }
     package func undrain(_ name: String) throws(ControllerError) { try drains.undrain(name) }
-    package func compact(_ name: String) throws(ControllerError) { try monitor.requestCompaction(of: name) }
+    package func compact(_ name: String) throws(ControllerError) -> Bool { try monitor.requestCompaction(of: name) }
     package func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try changes.setPolicy(policy) }
     package func finishUpgrade() throws(ControllerError) { try changes.finishUpgrade() }
     package func retire() throws(ControllerError) { try systemChanges.retire() }

@@ -57,7 +57,8 @@ package protocol ControllerService: Sendable {
 
     func drain(_ name: String) async throws
     func undrain(_ name: String) async throws
-    func compact(_ name: String) async throws
+    /// - Returns: `false` if the same request is already waiting for the node.
+    func compact(_ name: String) async throws -> Bool
     /// - Parameter afterStop: whether the drained node stays a member, and serves its clients, until it stops.
     func remove(_ name: String, afterStop: Bool) async throws
     /// Hands over the node's leads to other nodes, so that it can be stopped.

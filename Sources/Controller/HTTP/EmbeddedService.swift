@@ -154,7 +154,7 @@ package struct EmbeddedService: ControllerService {
 
     package func drain(_ name: String) async throws { try await active().drain(name) }
     package func undrain(_ name: String) async throws { try await active().undrain(name) }
-    package func compact(_ name: String) async throws { try await active().compact(name) }
+    package func compact(_ name: String) async throws -> Bool { try await active().compact(name) }
     package func remove(_ name: String, afterStop: Bool) async throws {
         try await active().remove(name, afterStop: afterStop)
     }

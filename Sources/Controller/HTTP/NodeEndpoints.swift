@@ -43,7 +43,8 @@ struct NodeEndpoints {
             return try accepted("undrain", name)
         case (2, "compact"):
             try request.allow(.post)
-            try await service.compact(name)
+            let isNew = try await service.compact(name)
+            request.audit?.isRepetition = !isNew
             return try accepted("compact", name)
         case (2, "hand-over"):
             try request.allow(.post)

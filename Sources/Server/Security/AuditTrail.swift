@@ -16,7 +16,7 @@ package final class AuditTrail: Sendable {
 
     package init() {}
 
-    /// Writes the log line.
+    /// Writes the log line, whatever the logger's level, because the log is the permanent record.
     /// - Returns: the record, which the caller passes to the controller or to `enqueue`.
     package static func log(
         _ action: String, target: String, token: String?, client: String, via: String? = nil, isCertain: Bool,
@@ -30,6 +30,8 @@ package final class AuditTrail: Sendable {
             "kv.audit": record.id, "action": record.action, "target": target.isEmpty ? nil : record.target,
             "token": record.token, "client": record.client, "via": record.via, "outcome": record.outcome,
         ]
+        var logger = logger
+        logger.logLevel = .notice
         logger.notice("audit", metadata: fields.compactMapValues { $0.map(Logger.MetadataValue.string) })
         return record
     }

@@ -128,7 +128,10 @@ final class ScriptedController: ControllerService {
     func tokens() throws -> TokensDocument { throw unscripted }
     func replaceToken(_ name: String, with token: TokenLedger.Token?) throws -> TokensDocument { throw unscripted }
 
-    func compact(_ name: String) async throws { try ask("compact \(name)") }
+    func compact(_ name: String) async throws -> Bool {
+        try ask("compact \(name)")
+        return true
+    }
     func undrain(_ name: String) async throws { try ask("undrain \(name)") }
     func remove(_ name: String, afterStop: Bool) async throws {
         try ask("remove \(name)" + (afterStop ? " after its stop" : ""))

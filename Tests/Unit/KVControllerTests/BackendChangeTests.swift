@@ -37,11 +37,11 @@ import Testing
 
     @Test func `a request reaches its node until that node has begun`() async throws {
         var cluster = try await started()
-        try await cluster.controller.compact("worker2")
+        #expect(try await cluster.controller.compact("worker2"))
         #expect(try await cluster.beat(cluster.index("worker1"))?.compaction == nil)
         let id = try #require(try await cluster.beat(cluster.index("worker2"))?.compaction)
         cluster.clock.advance(1)
-        try await cluster.controller.compact("worker2")
+        #expect(try await !cluster.controller.compact("worker2"), "a repetition is not audited")
         #expect(try await cluster.beat(cluster.index("worker2"))?.compaction == id)
         try await report(BackendChange(id: id, from: "lmdb", to: "lmdb"), &cluster)
         #expect(try await cluster.beat(cluster.index("worker2"))?.compaction == nil)

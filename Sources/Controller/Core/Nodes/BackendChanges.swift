@@ -19,7 +19,8 @@ struct BackendChanges {
     private var announced: [NodeID: BackendChange] = [:]
 
     /// Repeating the call before the node has begun is harmless.
-    mutating func requestCompaction(of name: String, _ view: ClusterView, wall: Int) throws(ControllerError) {
+    /// - Returns: `false` for such a repetition.
+    mutating func requestCompaction(of name: String, _ view: ClusterView, wall: Int) throws(ControllerError) -> Bool {
         let node = try view.member(name)
         guard view.detector.isLive(node.id), let report = view.reports[node.id] else {
             throw ControllerError(.conflict, "\(name) is not up. Start it first.")
@@ -30,11 +31,12 @@ struct BackendChanges {
         if let change = report.backendChange, change.state == .running {
             throw ControllerError(.conflict, "\(Self.progress(of: change, on: name)). Wait until it has finished.")
         }
-        guard compaction(for: report, now: view.now) == nil else { return }
+        guard compaction(for: report, now: view.now) == nil else { return false }
         let now = UInt64(max(0, wall))
         requests[node.id] = Request(
             id: report.backendChange?.id == now ? now + 1 : now, boot: report.boot,
             until: view.now + Self.requestMilliseconds)
+        return true
     }
 
     /// The request to send in the reply to this heartbeat.

@@ -89,7 +89,7 @@ final class NodeMonitor {
         return true
     }
 
-    func requestCompaction(of name: String) throws(ControllerError) {
+    func requestCompaction(of name: String) throws(ControllerError) -> Bool {
         try backendChanges.requestCompaction(of: name, view, wall: clock.wall())
     }
 
