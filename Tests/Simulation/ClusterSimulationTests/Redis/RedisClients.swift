@@ -66,7 +66,11 @@ final class RedisClients {
         for workload in workloads where time.violations.isEmpty { workload.check() }
         for database in 0...1 {
             let keys = query("KEYS *", database: database)
-            if !keys.isEmpty { _ = query("DEL " + keys.joined(separator: " "), database: database) }
+            // A scenario may verify one key per round trip, and the shortest timeout may allow only ten round trips.
+            let count = cluster.scenario.redis?.timeout == 100 ? 4 : max(1, keys.count)
+            for start in stride(from: 0, to: keys.count, by: count) {
+                _ = query("DEL " + keys[start...].prefix(count).joined(separator: " "), database: database)
+            }
         }
         time.count(.redisResends, listeners.reduce(0) { $0 + Int($1.client.resends) })
     }
