@@ -32,6 +32,8 @@ public final class LaxBackend: StorageBackend {
     private let habits: Habits
     private let directory: String?
     private let measurements = Atomic(0)
+    /// Some records that the running batch replaces, and whether the next read returns one of them.
+    private let replaced = Mutex<(records: [Key: Record], isDue: Bool)>(([:], false))
 
     public init(_ backend: any StorageBackend, partitions: Int, habits: Habits, directory: String? = nil) {
         (self.backend, self.partitions, self.habits, self.directory) = (backend, partitions, habits, directory)
@@ -53,7 +55,12 @@ public final class LaxBackend: StorageBackend {
     }
 
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
-        try backend.read(partition, key)
+        let old = replaced.withLock { state in
+            state.isDue.toggle()
+            return state.isDue ? state.records[key] : nil
+        }
+        if let old, key.partition(of: partitions) == partition { return old }
+        return try backend.read(partition, key)
     }
 
     /// The first page has as few entries as the suite accepts, and later ones have one.
@@ -68,7 +75,7 @@ public final class LaxBackend: StorageBackend {
         return page
     }
 
-    /// Readers, crashes and errors see a batch in up to three steps.
+    /// Readers, crashes and errors see a batch in up to three steps, and readers also see old records again.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try StorageOperation.validate(batch, partitions: partitions, maximumValueLength: habits.maximumValueLength)
         for case .put(let partition, let key, _) in batch
@@ -76,6 +83,11 @@ public final class LaxBackend: StorageBackend {
             throw StorageError(.invalid, "the key \(key) does not belong to partition \(partition)")
         }
         guard !habits.claimsGuarantees, batch.count > 2 else { return try backend.apply(batch) }
+        for case .put(let partition, let key, _) in batch.prefix(8) where key.partition(of: partitions) == partition {
+            // An unreadable record has no old state to show.
+            if let old = try? backend.read(partition, key) { replaced.withLock { $0.records[key] = old } }
+        }
+        defer { replaced.withLock { $0.records = [:] } }
         let (middle, last) = (batch.count / 2, batch.count - 1)
         for step in [batch[..<middle], batch[middle..<last], batch[last...]] { try backend.apply(Array(step)) }
     }
