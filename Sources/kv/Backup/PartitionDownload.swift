@@ -10,13 +10,15 @@ struct PartitionDownload {
     let prefix: String?
     let temporaryDirectory: String
     let retry: Retry
+    /// A restore causes elections by raising the versions, so its restarts are routine.
+    var reportsRestarts = true
 
     /// - Parameter progress: receives the number of records that the current attempt has fetched.
     /// - Returns: the pages, and the first component of the partition's current versions.
     func fetch(_ partition: Int, progress: (UInt64) -> Void) async throws -> (pages: PageSpool, counter: UInt64?) {
         var cause = ""
         for _ in 0..<Self.maximumAttempts {
-            if !cause.isEmpty { Output.note("restarting partition \(partition): \(cause)") }
+            if reportsRestarts, !cause.isEmpty { Output.note("restarting partition \(partition): \(cause)") }
             let spool = PageSpool(directory: temporaryDirectory)
             let last = try await scan(partition, into: spool, progress: progress)
             if last.state == .complete { return (spool, last.counter) }

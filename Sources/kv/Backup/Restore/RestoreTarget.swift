@@ -54,7 +54,7 @@ struct RestoreTarget: Sendable {
             guard let support else { return try await list(text, retry, visit) }
             let download = PartitionDownload(
                 client: client, target: options, prefix: text.isEmpty ? nil : text,
-                temporaryDirectory: temporaryDirectory, retry: retry)
+                temporaryDirectory: temporaryDirectory, retry: retry, reportsRestarts: false)
             for partition in 0..<support.partitions {
                 let pages: PageSpool = try await download.fetch(partition) { _ in }.pages
                 try pages.replay { page in
