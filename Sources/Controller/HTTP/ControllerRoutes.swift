@@ -23,6 +23,7 @@ extension Routes {
             passedOn("/count", .scan), passedOn("/ttl/*", .single, inputs: RouteInputs.ttl),
             passedOn("/replicas", .single),
             passedOn("/backup", .single), passedOn("/backup/page", .single),
+            passedOn("/backup/report", .single, access: .reading(orChanging: .read), inputs: [.post: []]),
             passedOn("/restore/floor", .single, inputs: [.post: []]),
             // Nodes check the rights for each operation.
             passedOn("/batch", .batch, access: .reading(orChanging: .read), inputs: [.post: .body]),

@@ -19,8 +19,19 @@ package struct AuditRecord: Hashable, Sendable, Codable {
     package var client: String
     /// The `host:port` of the process that forwarded the request.
     package var via: String?
-    /// `ok`, or `unknown` if the action failed but may have taken effect.
+    /// An `Outcome`, as text because a later release may send others.
     package var outcome: String
+
+    package enum Outcome: String, Sendable {
+        case ok, started, failed
+        /// The action failed, but may have taken effect.
+        case unknown
+    }
+
+    /// Whether applications and scripts may perform the action at any rate. Such records never displace others.
+    package static func isRoutine(_ action: String) -> Bool {
+        ["keys.delete_prefix", "redis.flushall", "redis.flushdb", "snapshot.save", "snapshot.report"].contains(action)
+    }
 
     package init(
         id: String, timeMs: UInt64, action: String, target: String, token: String?, client: String, via: String?,

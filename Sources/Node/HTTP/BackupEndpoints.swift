@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import KVHTTP
 internal import KVOperations
 internal import KVProtocols
+internal import KVSecurity
 internal import KVService
 internal import KVSnapshot
 internal import NIOCore
@@ -56,6 +57,29 @@ struct BackupEndpoints {
         try await service.backups.raiseVersions(
             in: try query.required("partition", in: 0...Slot.count - 1), to: counter, as: request.grant)
         return try JSON.response(["counter": counter])
+    }
+
+    /// `POST /backup/report`. It only checks the report, which `AuditedRequest` then records. A snapshot takes many
+    /// requests to several nodes, so only the client knows how it ended.
+    func report(_ request: RequestContext) async throws -> Response {
+        try request.allow(.post)
+        let counts: [String] = ["keys", "bytes", "written", "present", "deleted", "skipped", "rejected"]
+        let query: QueryParameters = try parameters(
+            of: request, known: ["action", "outcome", "mode", "prefix"] + counts)
+        for name in counts { _ = try query.integer(name, in: 0...Int.max) }
+        func choice(_ name: String, _ words: [String]) throws -> String {
+            if let word = try query.text(name), words.contains(word) { return word }
+            throw Problem.badRequest("bad_parameter", "\(name) must be one of \(words.joined(separator: ", "))")
+        }
+        let action: String = try choice("action", ["save", "restore"])
+        _ = try choice("outcome", ["ok", "failed"])
+        if action == "restore" || query.bytes("mode") != nil {
+            _ = try choice("mode", ["keep", "overwrite", "replace"])
+        }
+        guard action == "save" || request.grant.rights >= .write else {
+            throw Problem.forbidden("permission denied: reporting a restore requires write permission")
+        }
+        return Response(status: .noContent)
     }
 
     private func parameters(of request: RequestContext, known: [String]) throws -> QueryParameters {

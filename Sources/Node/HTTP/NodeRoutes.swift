@@ -42,6 +42,9 @@ extension Routes {
             Route("/backup", label: "backup", access: writing, respond: backups.describe),
             Route("/backup/page", label: "backup", access: writing, respond: backups.page),
             Route(
+                "/backup/report", label: "backup", access: .reading(orChanging: .read), inputs: [.post: []],
+                respond: backups.report),
+            Route(
                 "/restore/floor", label: "backup", access: writing, inputs: [.post: []], respond: backups.raiseVersions),
             .alive, .version, .whoAmI, .description,
             .get("/readyz", access: .nothing, respond: status.ready),

@@ -32,7 +32,7 @@ struct FlushAudit {
                 AuditTrail.log(
                     number == nil ? "redis.flushall" : "redis.flushdb",
                     target: "database=\(database)" + (number.map { " db=\($0)" } ?? ""), token: token, client: client,
-                    isCertain: completion != .failed(.uncertain), to: logger))
+                    outcome: completion == .failed(.uncertain) ? .unknown : .ok, to: logger))
         }
         return !flushed.isEmpty
     }

@@ -9,7 +9,8 @@ internal import NIOCore
 /// A request that belongs in the audit trail. Confined to the request's task.
 ///
 /// The server audits every method other than GET and HEAD, except on the paths listed here. A new route is therefore
-/// audited without doing anything, under its method and path until it gets a name.
+/// audited without doing anything, under its method and path until it gets a name. Of the reads, it audits the export
+/// of tokens.
 package final class AuditedRequest {
     /// Carries the client's address in a forwarded request. Older servers reject unknown headers that begin with `kv-`.
     package static let clientHeader = "x-kv-client"
@@ -23,10 +24,14 @@ package final class AuditedRequest {
         "POST /upgrade/finish": "upgrade.finish", "POST /controller/retire": "controller.retire",
         "POST /recover": "cluster.recover", "POST /restore/floor": "snapshot.restore",
         "DELETE /keys": "keys.delete_prefix", "POST /bootstrap": "cluster.bootstrap",
+        "POST /backup/report": "snapshot.report", "GET /tokens/backup": "token.export",
     ]
+    private static let reports = ["save": "snapshot.save", "restore": "snapshot.restore_end"]
     /// No other parameter is recorded, because it could be a value or a secret. A prefix is free text, so it is last.
     private static let recordedParameters = [
-        "name", "rights", "ttl", "configured", "accept_loss", "restored", "all", "prefix",
+        "name", "id", "rights", "ttl", "configured", "from", "accept_loss", "restored", "include", "exclude", "mode",
+        "keys", "bytes",
+        "written", "present", "deleted", "skipped", "rejected", "all", "prefix",
     ]
 
     package let action: String
@@ -38,12 +43,14 @@ package final class AuditedRequest {
     package var isRepetition: Bool = false
     package private(set) var client = ""
     private var via: String?
+    /// The outcome to record if the request succeeds.
+    private var success: AuditRecord.Outcome = .ok
     /// Whether a prefix delete has a cursor, which any client can make up.
     private var mayContinue: Bool = false
 
     /// `nil` for a request that is not audited.
     package init?(_ method: HTTPRequest.Method, path: Substring, query: Substring?) {
-        guard method != .get, method != .head,
+        guard method != .get || path == "/tokens/backup", method != .head,
             !Self.exemptPrefixes.contains(where: { path.utf8.starts(with: $0.utf8) }),
             !Self.exemptPaths.contains(path)
         else { return nil }
@@ -61,7 +68,10 @@ package final class AuditedRequest {
             // A restore raises the floor of every partition, starting with the first.
             if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
             let call = "\(method.rawValue) \(path)"
-            action = Self.actions[call] ?? call
+            let report: String? = path == "/backup/report" ? Self.reports[parameters["action", default: ""]] : nil
+            action = report ?? Self.actions[call] ?? call
+            if action == "snapshot.restore" { success = .started }
+            if report != nil, parameters["outcome"] == "failed" { success = .failed }
         }
         target = fields.joined(separator: " ")
     }
@@ -83,7 +93,7 @@ package final class AuditedRequest {
     func perform(
         _ request: RequestContext, _ route: Route, _ common: ServerCommons, _ logger: Logger
     ) async throws -> Response {
-        func record(isCertain: Bool) async {
+        func record(_ outcome: AuditRecord.Outcome) async {
             let token = common.security.access == nil ? nil : request.grant.name
             if action == "keys.delete_prefix" {
                 // The port changes with each connection.
@@ -92,23 +102,24 @@ package final class AuditedRequest {
                 if isKnown, mayContinue { return }
             }
             let record = AuditTrail.log(
-                action, target: target, token: token, client: client, via: via, isCertain: isCertain, to: logger)
+                action, target: target, token: token, client: client, via: via, outcome: outcome, to: logger)
             if await !common.deliverAudit(record) { common.security.audit.enqueue(record) }
         }
         do {
             let response = try await route.respond(request)
-            if !isForwarded, !isRepetition, response.status.kind == .successful { await record(isCertain: true) }
+            if !isForwarded, !isRepetition, response.status.kind == .successful { await record(success) }
             return response
         } catch {
-            if mayTakeEffect(despite: error) { await record(isCertain: false) }
+            if let outcome = outcome(after: error) { await record(outcome) }
             throw error
         }
     }
 
-    private func mayTakeEffect(despite error: any Error) -> Bool {
-        guard let problem = error as? Problem else { return true }
+    /// `nil` if the request had no effect.
+    private func outcome(after error: any Error) -> AuditRecord.Outcome? {
+        guard let problem = error as? Problem, problem.outcome != .unknown else { return .unknown }
         // A token with a prefix may not raise the version floor, but its restore continues without that.
-        return problem.outcome == .unknown || action == "snapshot.restore" && problem.status == .forbidden
+        return action == "snapshot.restore" && problem.status == .forbidden ? .started : nil
     }
 
     /// The endpoint rejects a malformed query.

@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// Logs the administrative and destructive actions of one process, and queues them for the controller's event log.
 package final class AuditTrail: Sendable {
-    /// While no controller takes the records, older ones are dropped. Their log lines remain.
+    /// While no controller takes the records, older ones are dropped, routine ones first. Their log lines remain.
     static let capacity = 1_000
 
     /// The pause in milliseconds after which the next page of an action counts as a new action.
@@ -19,12 +19,13 @@ package final class AuditTrail: Sendable {
     /// Writes the log line, whatever the logger's level, because the log is the permanent record.
     /// - Returns: the record, which the caller passes to the controller or to `enqueue`.
     package static func log(
-        _ action: String, target: String, token: String?, client: String, via: String? = nil, isCertain: Bool,
+        _ action: String, target: String, token: String?, client: String, via: String? = nil,
+        outcome: AuditRecord.Outcome,
         to logger: Logger
     ) -> AuditRecord {
         let record = AuditRecord(
             id: String(UInt64.random(in: .min ... .max), radix: 16), timeMs: Clocks.wallMilliseconds(), action: action,
-            target: target, token: token, client: client, via: via, outcome: isCertain ? "ok" : "unknown"
+            target: target, token: token, client: client, via: via, outcome: outcome.rawValue
         ).truncated
         let fields: [String: String?] = [
             "kv.audit": record.id, "action": record.action, "target": target.isEmpty ? nil : record.target,
@@ -38,8 +39,9 @@ package final class AuditTrail: Sendable {
 
     package func enqueue(_ record: AuditRecord) {
         queue.locked { queue in
-            if queue.count >= Self.capacity { queue.removeFirst() }
             queue.append(record)
+            guard queue.count > Self.capacity else { return }
+            queue.remove(at: queue.firstIndex { AuditRecord.isRoutine($0.action) } ?? 0)
         }
     }
 

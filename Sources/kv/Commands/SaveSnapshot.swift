@@ -70,6 +70,11 @@ struct SaveSnapshot: AsyncParsableCommand {
             output.abandon()
             throw error
         }
+        if folder == nil {
+            await SnapshotReport(client: target.client(node: node), target: target).send(
+                "save", hasSucceeded: true,
+                [("keys", String(end.records)), ("bytes", String(end.bytes)), ("prefix", prefix)])
+        }
         Output.note(
             """
             \(counted(end.records, "record")), \(end.bytes) bytes of keys and values, content \

@@ -29,6 +29,14 @@ import Testing
         #expect(audited(.post, "/nodes/a/hand-over") == "node.hand_over name=a")
     }
 
+    @Test func `reports and token exports have names`() {
+        #expect(audited(.post, "/backup/report?action=save&outcome=ok&keys=2") == "snapshot.save keys=2")
+        #expect(
+            audited(.post, "/backup/report?action=restore&written=2&mode=keep")
+                == "snapshot.restore_end mode=keep written=2")
+        #expect(audited(.get, "/tokens/backup") == "token.export " && audited(.get, "/tokens") == nil)
+    }
+
     @Test func `every documented change other than a key's has a name`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let text = try await cluster.request(.get, "/openapi.json").body

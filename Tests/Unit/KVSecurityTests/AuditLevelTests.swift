@@ -1,3 +1,4 @@
+import KVProtocols
 import KVSecurity
 import Logging
 import Synchronization
@@ -24,7 +25,7 @@ import Testing
     @Test func `an audit line is written at any log level, and leaves the level unchanged`() {
         let lines = Lines()
         let logger = Logger(label: "audit") { _ in Handler(lines: lines) }
-        _ = AuditTrail.log("token.add", target: "", token: nil, client: "127.0.0.1:1", isCertain: true, to: logger)
+        _ = AuditTrail.log("token.add", target: "", token: nil, client: "127.0.0.1:1", outcome: .ok, to: logger)
         logger.error("other")
         #expect(lines.all.withLock { $0 } == ["audit"])
     }

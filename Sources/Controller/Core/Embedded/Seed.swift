@@ -17,7 +17,10 @@ struct Seed: Codable {
     }
 
     init(_ store: StateStore, settings: ControllerSettings) {
-        (state, events) = (store.state, Array(store.events.eventLog.events.suffix(Self.maximumEvents)))
+        // The newest event is kept in any case, so that its number is not used again.
+        let all: [ClusterEvent] = store.events.eventLog.events
+        let kept: [ClusterEvent] = all.filter { !$0.isRoutine || $0.id == all.last?.id }
+        (state, events) = (store.state, Array(kept.suffix(Self.maximumEvents)))
         state.settings = state.settings ?? SharedSettings(settings)
     }
 

@@ -1,12 +1,15 @@
 import KVDocuments
+import KVProtocols
 
 /// The last events.
 ///
 /// Events are stored in segments of a hundred, so that a new one rewrites little.
 struct EventLog {
     static let capacity = 1000
+    /// Routine audit events have this much space of their own.
+    static let routineCapacity = 200
     static let segmentLength: UInt64 = 100
-    /// One more than the capacity needs, because the oldest segment is only partly within it.
+    /// Part of the stored format. A segment holds all events whose numbers map to it.
     static let segments: UInt64 = 11
 
     private(set) var events: [ClusterEvent] = []
@@ -19,7 +22,9 @@ struct EventLog {
     /// Continues a stored log. Events of the last second before a crash may have been seen but not stored, so their
     /// numbers are not reused.
     init(stored: [ClusterEvent]) {
-        events = Array(stored.sorted { $0.id < $1.id }.suffix(EventLog.capacity))
+        let ordered: [ClusterEvent] = stored.sorted { $0.id < $1.id }
+        let routine = ordered.filter(\.isRoutine).suffix(EventLog.routineCapacity)
+        events = (ordered.filter { !$0.isRoutine }.suffix(EventLog.capacity) + routine).sorted { $0.id < $1.id }
         if let last = events.last { nextID = last.id + 16 }
     }
 
@@ -34,7 +39,13 @@ struct EventLog {
         (event.code, event.audit) = (code, audit)
         nextID += 1
         events.append(event)
-        if events.count > EventLog.capacity { events.removeFirst(events.count - EventLog.capacity) }
+        let isRoutine: Bool = event.isRoutine
+        if events.count(where: { $0.isRoutine == isRoutine }) > (isRoutine ? Self.routineCapacity : Self.capacity),
+            let oldest = events.firstIndex(where: { $0.isRoutine == isRoutine })
+        {
+            // Its stored copy goes with the next write of its segment, or is dropped on loading.
+            events.remove(at: oldest)
+        }
         dirty.insert(EventLog.segment(of: event.id))
         return event
     }
@@ -56,6 +67,10 @@ struct EventLog {
         if after >= nextID { return Array(events.prefix(max(0, limit))) }
         return Array(events.drop { $0.id <= after }.prefix(max(0, limit)))
     }
+}
+
+extension ClusterEvent {
+    var isRoutine: Bool { audit.map { AuditRecord.isRoutine($0.action) } ?? false }
 }
 
 extension ClusterEvent.Kind {

@@ -3,7 +3,7 @@ import KVProtocols
 import KVSnapshot
 
 /// What a restore does with the target's keys.
-enum RestoreMode {
+enum RestoreMode: String {
     case keep
     case overwrite
     /// Also deletes the keys that the snapshot does not have.
@@ -19,6 +19,9 @@ final class Restore {
     private let writer: RestoreWriter
     private let tokens: SnapshotTokens.Plan
     private var redis: RedisRestore?
+    /// The totals after the last key, and whether they have been reported.
+    private var finalCounts: RestoreCounts?
+    private var isReported: Bool = false
 
     /// - Parameter prefix: of the keys to restore.
     init(
@@ -68,6 +71,29 @@ final class Restore {
     /// - Parameter above: the first component of a version that the restored keys must exceed, besides their own.
     func run(above: UInt64?) async throws {
         var floor = try RestoreFloor(target, above: max(above ?? 0, source.head.counter ?? 0), isRequired: above != nil)
+        do {
+            try await apply(&floor)
+        } catch {
+            if floor.isAnnounced { await report(hasSucceeded: false) }
+            throw error
+        }
+    }
+
+    private func report(hasSucceeded: Bool) async {
+        guard !isReported else { return }
+        isReported = true
+        let counts: RestoreCounts = finalCounts ?? writer.counts
+        let numbers: [(String, Int)] = [
+            ("written", counts.written), ("present", counts.present), ("deleted", counts.deleted),
+            ("skipped", counts.gone + counts.different.count), ("rejected", counts.rejected),
+        ]
+        let prefix: String? = survey.scope.isEmpty ? nil : String(decoding: survey.scope, as: UTF8.self)
+        await SnapshotReport(client: target.client, target: target.options).send(
+            "restore", hasSucceeded: hasSucceeded,
+            [("mode", mode.rawValue), ("prefix", prefix)] + numbers.map { ($0, String($1)) })
+    }
+
+    private func apply(_ floor: inout RestoreFloor) async throws {
         defer { writer.endProgress() }
         if mode == .replace { try source.keep() }
         do {
@@ -116,7 +142,9 @@ final class Restore {
     private func finish() async throws {
         var counts: RestoreCounts = writer.counts
         if mode == .replace { counts.deleted = try await comparison.deleteExtraKeys() }
+        finalCounts = counts
         try await comparison.verify(&counts, source: source)
+        finalCounts = counts
         var problems: [String] = try await redis?.resumeAll(except: counts.damaged) ?? []
         Output.note(counts.summary(mode))
         if counts.shortened > 0 {
@@ -124,6 +152,7 @@ final class Restore {
                 "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
                     + "cluster level \(RestoreTarget.fullLevel)")
         }
+        await report(hasSucceeded: counts.failure(mode, others: problems + skippedDatabases) == nil)
         // This comes last, because it can revoke the token that runs the restore.
         problems += await tokens.apply()
         if let failure = counts.failure(mode, others: problems + skippedDatabases) { throw failure }

@@ -15,6 +15,9 @@ struct RestoreFloor {
     private let startedAt = WallClock.milliseconds()
     private var floor: UInt64 = 0
 
+    /// Whether the cluster has recorded the start of the restore.
+    private(set) var isAnnounced: Bool = false
+
     /// If the versions cannot be raised, that is a warning unless `isRequired` is set.
     /// - Parameter minimum: a counter of the original that the snapshot's records may not show.
     init(_ target: RestoreTarget, above minimum: UInt64, isRequired: Bool) throws(CommandFailure) {
@@ -40,6 +43,7 @@ struct RestoreFloor {
         guard wanted > floor else { return }
         // Snapshot headers record the counter of partition 0, so it must not lag after an interrupted restore.
         try await Self.raise(0, to: wanted, client)
+        isAnnounced = true
         try await withThrowingTaskGroup(of: Void.self) { [client] group in
             for partition in 1..<partitions {
                 if partition > Self.concurrency { try await group.next() }
@@ -52,8 +56,8 @@ struct RestoreFloor {
 
     /// Servers recognize the start of a restore by its request for partition 0, even if they reject that request.
     private mutating func announce() async {
-        guard floor == 0 else { return }
-        floor = 1
+        guard !isAnnounced else { return }
+        isAnnounced = true
         _ = try? await client.request(.post, "/restore/floor?partition=0&counter=1")
     }
 

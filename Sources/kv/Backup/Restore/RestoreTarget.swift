@@ -34,7 +34,7 @@ struct RestoreTarget: Sendable {
     /// `nil` below cluster level 8.
     let support: BackupSupport?
     let temporaryDirectory: String
-    private let options: TargetOptions
+    let options: TargetOptions
 
     init(_ options: TargetOptions, temporaryDirectory: String) async throws {
         (self.options, self.temporaryDirectory, client) = (options, temporaryDirectory, options.client())
