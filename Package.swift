@@ -13,13 +13,18 @@ let strict: [SwiftSetting] = [
     .unsafeFlags(["-Xllvm", "-dse-memoryssa-otherbb-cost=1000"], .when(platforms: [.linux], configuration: .release)),
 ]
 
+/// Tests/Fuzz/run builds the fuzzer, and instruments the modules that have decoders.
+let isFuzzing = Context.environment["ONLY_TESTS"] == "kv-fuzz"
+let fuzzed = ["KVProtocols", "KVTransport", "KVJSON", "KVRedisServer", "KVSnapshot"]
+let instrumented: [SwiftSetting] = [.unsafeFlags(["-O", "-sanitize=fuzzer,address"])]
+
 func room(
     _ name: String, _ path: String, _ dependencies: [Target.Dependency] = [], exclude: [String] = [],
     settings: [SwiftSetting] = []
 ) -> Target {
     .target(
         name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
-        swiftSettings: strict + settings)
+        swiftSettings: strict + settings + (isFuzzing && fuzzed.contains(name) ? instrumented : []))
 }
 
 /// The Makefile builds without an index, which is faster. SwiftPM's test discovery still needs one for test targets.
@@ -380,12 +385,24 @@ let package = Package(
             [
                 "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVTransport",
                 "KVSimulator", "KVSimulatedStorage", "KVOperations", "KVRedisCommands", "KVRedisExecutor", logging,
-                "KVSplittingBackend", "KVLaxBackend",
+                "KVSplittingBackend", "KVLaxBackend", nioCore,
             ], kind: "Simulation"),
         tests("KVClusterTests", ["kv", "KVServer", "KVClient", "KVDocuments", "KVProtocols"], kind: "System"),
     ],
     swiftLanguageModes: [.v6]
 )
+
+if isFuzzing {
+    package.targets += [
+        .target(
+            name: "KVFuzzTargets", dependencies: fuzzed.map { .byName(name: $0) } + [nioCore],
+            path: "Tests/Fuzz/Targets",
+            swiftSettings: strict + instrumented),
+        .executableTarget(
+            name: "kv-fuzz", dependencies: ["KVFuzzTargets"], path: "Tests/Fuzz/Driver",
+            linkerSettings: [.unsafeFlags(["-sanitize=fuzzer,address"])]),
+    ]
+}
 
 // `make unit` keeps one test target and its dependencies, because SwiftPM always builds and links all test targets.
 // The list of packages stays, so that Package.resolved does not change.

@@ -144,6 +144,9 @@ public actor Controller {
     ///   `.notReady`.
     public func handOver(_ name: String) throws(ControllerError) { try core.handOver(name) }
 
+    /// Like `handOver`. Returns `false` for a repeated request.
+    package func transferLeadership(from name: String) throws(ControllerError) -> Bool { try core.handOver(name) }
+
     /// Asks the node to compact its backend, in the reply to its next heartbeat. The request is not stored.
     /// - Throws: `ControllerError`: `.unknownNode`; `.conflict` if the node is down, busy with a change, or too old.
     @discardableResult

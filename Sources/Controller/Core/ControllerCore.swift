@@ -92,12 +92,20 @@ package final class ControllerCore {
             return reply
         }
         let now = clock.monotonic()
-        var reply = try gatekeeper.screen(heartbeat, now: now) ?? replyToMember(heartbeat, now: now)
-        if reply.verdict == .welcome, reply.isRelay != true {
-            reply.tokens = distributor.exchange(with: heartbeat, view)
+        var standing: Standing = monitor.invitations.standing(of: heartbeat)
+        let rejection: HeartbeatReply? = try gatekeeper.screen(heartbeat, as: standing, now: now)
+        if rejection == nil { standing = .member }
+        var reply = rejection ?? replyToMember(heartbeat, now: now)
+        // Without a map, only the configuration tells whose tokens `kv recover` may accept.
+        if reply.verdict == .welcome, reply.isRelay != true,
+            standing.permits(clusterMap == nil ? .testify : .participate)
+        {
+            reply.tokens = heartbeat.tokens.flatMap { distributor.exchange($0) }
         }
         if reply.verdict == .refused { reply.tokens = distributor.revocations(for: heartbeat, view) }
-        reply.audited = AuditEvents(store: store).record(from: heartbeat, verdict: reply.verdict)
+        if reply.verdict == .welcome, standing.permits(.participate) {
+            reply.audited = AuditEvents(store: store).record(from: heartbeat)
+        }
         reply.controller = number
         reply.mapEpoch = clusterMap?.epoch ?? 0
         return reply
@@ -213,13 +221,17 @@ package final class ControllerCore {
 
     func record(_ record: AuditRecord) -> Bool { AuditEvents(store: store).record(record) }
 
-    package func handOver(_ name: String) throws(ControllerError) {
+    /// - Returns: `false` if the node was already transferring its leadership.
+    @discardableResult
+    package func handOver(_ name: String) throws(ControllerError) -> Bool {
         _ = try view.currentMap()
         let node = try view.member(name)
         try Dispensability.require(.stop, node, view)
         try SystemReport(view: view).requireQuorum(without: name)
+        let isNew: Bool = !handovers.nodes(view).contains(node.id)
         handovers.begin(node, view)
         planMoves(now: clock.monotonic())
+        return isNew
     }
 
     func note(tokenError error: String?) { host.note(tokenError: error) }
@@ -263,7 +275,7 @@ package final class ControllerCore {
             intruders: gatekeeper.intruders, recovery: gatekeeper.recovery, alarm: losses.alarm,
             clocks: monitor.clocks, host: host,
             storageFailure: store.failure,
-            accessNotes: distributor.notes(view) + monitor.invitations.notes
+            accessNotes: distributor.notes(view) + monitor.invitations.notes + gatekeeper.recovery.notes(view)
                 + AuthorityExpiry.notes(view, wall: clock.wall()))
         return StateDocument(
             health: report.document(nodes.nodes, partitions.summary), nodes: nodes, partitions: partitions)

@@ -57,13 +57,18 @@ struct ClusterEndpoints {
     /// GET reports what a recovery would do; POST carries it out.
     func recover(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head, .post)
-        let query = try QueryParameters(request.query, known: ["accept_loss", "restored"])
-        let names = try query.text("restored")?.split(separator: ",").map(String.init) ?? []
-        return try JSON.response(
-            await service.recover(
-                RecoveryRequest(
-                    acceptsLoss: query.boolean("accept_loss") ?? false, restored: names,
-                    isRehearsal: request.method != .post)))
+        let query = try QueryParameters(request.query, known: ["accept_loss", "restored", "include", "exclude"])
+        func names(_ parameter: String) throws -> [String] {
+            try query.text(parameter)?.split(separator: ",").map(String.init) ?? []
+        }
+        var recovery = RecoveryRequest(
+            acceptsLoss: try query.boolean("accept_loss") ?? false, restored: try names("restored"),
+            isRehearsal: request.method != .post)
+        (recovery.included, recovery.excluded) = (try names("include"), try names("exclude"))
+        guard Set(recovery.included).isDisjoint(with: recovery.excluded) else {
+            throw Problem.badRequest("bad_parameter", "a node cannot be both included and excluded")
+        }
+        return try JSON.response(await service.recover(recovery))
     }
 
     // MARK: Policy

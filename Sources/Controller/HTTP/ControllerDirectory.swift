@@ -9,6 +9,10 @@ package final class ControllerDirectory: Sendable {
     static let takeoverTime = Duration.seconds(4)
     /// Limits a search in a large cluster. Redirects spread the address once any node has found the controller.
     private static let sampleSize = 8
+    /// How long the controller must be missing before configured nodes that the map lacks are tried. They are either
+    /// removed nodes, which must not take over in an ordinary failover, or nodes that replaced all those in the map.
+    private static let strandedTime = Duration.seconds(10)
+    private static let maximumClaimants = 16
 
     private struct State {
         var system: (any SystemPartition)?
@@ -17,6 +21,10 @@ package final class ControllerDirectory: Sendable {
         var latest: String?
         /// The last joined node that sent a heartbeat here. A wiped node has no other way to learn its address.
         var sender: String?
+        /// Unknown nodes that claim to run the controller, with the start of the newest certificate of each name.
+        var claimants: [String: Int] = [:]
+        /// The node that the operator has named with `kv bootstrap --from`.
+        var named: String?
         var contact = ContinuousClock.now
         var isSearching = true
     }
@@ -25,11 +33,17 @@ package final class ControllerDirectory: Sendable {
     package let own: String?
     private let separate: String?
     private let configured: [String]
+    private let names: [String: String]
     private let heartbeat: Duration
     private let state = Mutex(State())
 
-    /// - Parameter configured: the control ports in the configuration. The first one founds a new cluster.
-    package init(own: String?, separate: String?, configured: [String], heartbeat: Duration) {
+    /// - Parameters:
+    ///   - configured: the control ports in the configuration. The first one founds a new cluster.
+    ///   - names: the control port of each node in the configuration file.
+    package init(
+        own: String?, separate: String?, configured: [String], names: [String: String] = [:], heartbeat: Duration
+    ) {
+        self.names = names
         (self.own, self.separate, self.configured, self.heartbeat) = (own, separate, configured, heartbeat)
     }
 
@@ -57,10 +71,18 @@ package final class ControllerDirectory: Sendable {
         let replicas = (map?.system?.members ?? []).map { map?.node($0)?.controlAddress }
         let sender: String? = map == nil ? state.locked({ $0.sender }) : nil
         let hints: [String?] = [own, configured.first, map?.system == nil ? separate : nil, sender]
-        let likely = Set((replicas + hints).compactMap { $0 })
+        let outsiders: Set<String> = outsiders(of: map)
+        let likely = Set((replicas + hints).compactMap { $0 }).subtracting(outsiders)
         guard state.locked({ $0.isSearching }) else { return likely }
         let others = Set(configured + (map?.nodes ?? []).compactMap(\.controlAddress)).subtracting(likely)
-        return likely.union(others.shuffled().prefix(Self.sampleSize))
+        return likely.union(others.subtracting(outsiders).shuffled().prefix(Self.sampleSize))
+    }
+
+    /// The configured addresses that must not be tried yet.
+    private func outsiders(of map: ClusterMap?) -> Set<String> {
+        guard let map, state.locked({ .now < $0.contact + heartbeat + Self.strandedTime }) else { return [] }
+        let unlisted: [String] = names.filter { map.node(named: $0.key) == nil && $0.value != own }.map(\.value)
+        return Set(unlisted).subtracting(map.nodes.compactMap(\.controlAddress))
     }
 
     /// Whether the controller was seen so recently that requests should wait for its successor.
@@ -75,10 +97,41 @@ package final class ControllerDirectory: Sendable {
         }
     }
 
-    func noteSender(of heartbeat: Heartbeat) {
-        guard heartbeat.ticket != nil, heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress else { return }
-        state.locked { $0.sender = address }
+    func standing(of heartbeat: Heartbeat) -> Standing {
+        heartbeat.credential.standing(among: status.map?.nodes ?? []) { name in
+            // Without TLS, there is nothing to verify.
+            guard let start = heartbeat.certificateStart else { return .configured }
+            return state.locked { $0.named == name && start >= $0.claimants[name] ?? .min } ? .configured : .unknown
+        }
     }
+
+    /// A node without a map takes its map and its tokens from the address that it learns here.
+    /// - Returns: whether the sender is a new claimant.
+    func noteSender(of heartbeat: Heartbeat, as standing: Standing) -> Bool {
+        guard heartbeat.ticket != nil, heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress, status.map == nil
+        else { return false }
+        return state.locked { state in
+            if standing.permits(.testify) { state.sender = address }
+            let known: Int? = state.claimants[heartbeat.name]
+            guard !standing.permits(.testify), heartbeat.system != nil,
+                known != nil || state.claimants.count < Self.maximumClaimants
+            else { return false }
+            state.claimants[heartbeat.name] = max(known ?? .min, heartbeat.certificateStart ?? .min)
+            return known == nil
+        }
+    }
+
+    /// The advice for a node without a map that only unknown nodes contact; `nil` if there are none.
+    var claim: String? {
+        let names: [String] = state.locked { $0.claimants.keys.sorted() }
+        guard !names.isEmpty else { return nil }
+        return "It cannot verify that the nodes that report an existing cluster are members: "
+            + "\(names.joined(separator: ", ")). If kv nodes lists one of them, run kv bootstrap --from NAME against "
+            + "this node's control port"
+    }
+
+    /// Believes this node from now on. Returns whether that is new.
+    func trust(_ name: String) -> Bool { state.locked { exchange(&$0.named, with: name) != name } }
 
     package func noteFailedSearch() { state.locked { ($0.latest, $0.isSearching) = (nil, true) } }
 }

@@ -16,6 +16,8 @@ package protocol ControllerService: Sendable {
     var rolloutObstacle: String? { get }
     /// Lets this process create the cluster despite `allow_bootstrap`. Call it only while there is no cluster ID.
     func bootstrap() async throws -> BootstrapProgress
+    /// Lets a node without a map join the cluster that this other node reports. Returns `false` for a repetition.
+    func rejoin(through name: String) throws -> Bool
 
     /// In decimal; `nil` before the first map. Any request can ask for it, so it must be cheap.
     func clusterID() async -> String?
@@ -62,7 +64,8 @@ package protocol ControllerService: Sendable {
     /// - Parameter afterStop: whether the drained node stays a member, and serves its clients, until it stops.
     func remove(_ name: String, afterStop: Bool) async throws
     /// Hands over the node's leads to other nodes, so that it can be stopped.
-    func handOver(_ name: String) async throws
+    /// - Returns: `false` if that has already begun.
+    func transferLeadership(from name: String) async throws -> Bool
     /// Confirms that nodes that were lost at once are to be replaced; returns their names.
     func acknowledgeAlarm() async throws -> [String]
     func policy() async throws -> PolicyDocument
@@ -85,6 +88,10 @@ extension ControllerService {
     package func bootstrap() async throws -> BootstrapProgress {
         throw ControllerError(
             .conflict, "A separate controller creates the cluster automatically if cluster.allow_bootstrap is true.")
+    }
+
+    package func rejoin(through name: String) throws -> Bool {
+        throw ControllerError(.conflict, "A separate controller learns an existing cluster with kv recover.")
     }
 }
 

@@ -1,6 +1,7 @@
 package import KVController
 package import KVDocuments
 package import KVProtocols
+package import Logging
 
 /// The service behind a node's control port: the active controller while this node runs it, and otherwise a read-only
 /// view from the node's saved map.
@@ -14,14 +15,17 @@ package struct EmbeddedService: ControllerService {
     private let applyRevocations: @Sendable (TokenLedger, _ isVerified: Bool) -> Void
     private let nodeUnreadiness: @Sendable () async -> String?
     private let rollout: @Sendable () -> String?
+    private let logger: Logger
 
     /// - Parameter own: this node, with the address for key operations.
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
     package init(
         _ controller: EmbeddedController, directory: ControllerDirectory, cluster: String, own: NodeEndpoint,
         applyRevocations: @escaping @Sendable (TokenLedger, _ isVerified: Bool) -> Void,
-        unreadiness: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?
+        unreadiness: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?,
+        logger: Logger
     ) {
+        self.logger = logger
         (self.applyRevocations, nodeUnreadiness, rollout) = (applyRevocations, unreadiness, rolloutObstacle)
         (self.controller, self.directory, self.cluster, self.own) = (controller, directory, cluster, own)
     }
@@ -31,6 +35,7 @@ package struct EmbeddedService: ControllerService {
     package func unreadiness() async -> String? { await nodeUnreadiness() }
     package var rolloutObstacle: String? { rollout() }
     package func bootstrap() async throws -> BootstrapProgress { try await controller.bootstrap() }
+    package func rejoin(through name: String) -> Bool { directory.trust(name) }
 
     package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
 
@@ -70,7 +75,8 @@ package struct EmbeddedService: ControllerService {
     package func snapshot() async -> StateDocument {
         let active = await controller.active()
         guard let source = active == nil ? await controller.standby() : active else {
-            return emptyState(obstacle: await controller.foundingObstacle)
+            let obstacles: [String] = [await controller.foundingObstacle, directory.claim].compactMap { $0 }
+            return emptyState(obstacle: obstacles.isEmpty ? nil : obstacles.joined(separator: ". "))
         }
         var state = await source.snapshot()
         let map = await source.clusterMap
@@ -158,7 +164,9 @@ package struct EmbeddedService: ControllerService {
     package func remove(_ name: String, afterStop: Bool) async throws {
         try await active().remove(name, afterStop: afterStop)
     }
-    package func handOver(_ name: String) async throws { try await active().handOver(name) }
+    package func transferLeadership(from name: String) async throws -> Bool {
+        try await active().transferLeadership(from: name)
+    }
     package func acknowledgeAlarm() async throws -> [String] { try await active().acknowledgeAlarm() }
     package func setPolicy(_ policy: ReplicationPolicy) async throws { try await active().setPolicy(policy) }
     package func finishUpgrade() async throws { try await active().finishUpgrade() }
@@ -173,11 +181,16 @@ package struct EmbeddedService: ControllerService {
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        directory.noteSender(of: heartbeat)
+        let standing: Standing = directory.standing(of: heartbeat)
+        if directory.noteSender(of: heartbeat, as: standing) {
+            logger.warning(
+                "an unverified node reports an existing cluster; if it is a member, run `kv bootstrap --from NAME` against this node's control port",
+                metadata: ["name": "\(heartbeat.name)"])
+        }
         // Otherwise a wiped or restored node would let a revoked admin token run a recovery.
         if let ledger = heartbeat.tokens?.ledger {
             let status = directory.status
-            let isMember = status.map?.node(heartbeat.node)?.name == heartbeat.name
+            let isMember: Bool = standing.permits(.participate) && heartbeat.cluster == status.map?.cluster
             if status.leader == nil, isMember || status.map == nil { applyRevocations(ledger, isMember) }
         }
         return try await controller.heartbeat(heartbeat)

@@ -17,10 +17,19 @@ struct EnrollmentEndpoints {
 
     func bootstrap(_ request: RequestContext) async throws -> Response {
         try request.allow(.post)
-        _ = try QueryParameters(request.query, known: [])
+        let query = try QueryParameters(request.query, known: ["from"])
         if let id = await service.clusterID() {
             request.audit?.isRepetition = true
             return try JSON.response(BootstrapDocument(clusterID: id))
+        }
+        if let name = try query.text("from") {
+            guard AccessToken.isName(name) else {
+                throw Problem.badRequest("bad_parameter", "from must be a node's name")
+            }
+            let isNew: Bool = try service.rejoin(through: name)
+            request.audit?.isRepetition = !isNew
+            let waiting: String = "Waiting for a heartbeat from \(name), which must be running the controller."
+            return try JSON.response(BootstrapDocument(waiting: waiting), status: .accepted)
         }
         let progress: BootstrapProgress = try await service.bootstrap()
         request.audit?.isRepetition = progress.wasAllowed
@@ -46,12 +55,14 @@ struct EnrollmentEndpoints {
 
     func tokens(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head, .post, .delete)
-        let parameters: [HTTPRequest.Method: [String]] = [.post: ["name", "rights", "prefix"], .delete: ["name"]]
+        let parameters: [HTTPRequest.Method: [String]] = [
+            .post: ["name", "rights", "prefix"], .delete: ["name", "id"],
+        ]
         let query = try QueryParameters(request.query, known: parameters[request.method] ?? [])
         try requireSecurity(request)
         switch request.method {
         case .post: return try await addToken(query, for: request)
-        case .delete: return try await respond(service.replaceToken(name(in: query), with: nil), to: request)
+        case .delete: return try await revokeToken(query, for: request)
         default: return try JSON.response(await service.tokens())
         }
     }
@@ -111,6 +122,17 @@ struct EnrollmentEndpoints {
             throw Problem.badRequest("malformed_heartbeat", "the body is not a token report")
         }
         return try JSON.response(["tokens": await service.exchangeTokens(report)])
+    }
+
+    private func revokeToken(_ query: QueryParameters, for request: RequestContext) async throws -> Response {
+        let name: String = try name(in: query)
+        guard let id = try query.text("id") else {
+            return try await respond(service.replaceToken(name, with: nil), to: request)
+        }
+        guard try await service.tokens().tokens.contains(where: { $0.name == name && $0.id == id }) else {
+            throw ControllerError(.conflict, "No token named \(name) has this ID. Run kv security list to see the IDs")
+        }
+        return try await respond(service.restoreTokens(TokenLedger(revoked: [id])), isReplacing: name, to: request)
     }
 
     private func addToken(_ query: QueryParameters, for request: RequestContext) async throws -> Response {

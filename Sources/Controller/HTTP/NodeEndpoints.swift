@@ -48,7 +48,8 @@ struct NodeEndpoints {
             return try accepted("compact", name)
         case (2, "hand-over"):
             try request.allow(.post)
-            try await service.handOver(name)
+            let isNew: Bool = try await service.transferLeadership(from: name)
+            request.audit?.isRepetition = !isNew
             return try accepted("hand-over", name)
         default:
             throw Problem.notFound(path: request.path)
@@ -66,7 +67,9 @@ struct NodeEndpoints {
         let body = try await request.body.collect(upTo: Self.maximumHeartbeatLength)
         var heartbeat: Heartbeat
         do {
-            heartbeat = try JSON.decode(Heartbeat.self, from: body)
+            heartbeat = try JSON.decode(Heartbeat.self, from: body).checked()
+        } catch let error as RangeError {
+            throw Problem.badRequest("malformed_heartbeat", error.description)
         } catch {
             throw Problem.badRequest("malformed_heartbeat", "the body is not a heartbeat that this version can parse")
         }

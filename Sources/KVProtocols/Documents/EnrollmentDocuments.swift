@@ -32,9 +32,11 @@ package struct TokensDocument: Codable, Hashable, Sendable {
         package var rights: String
         /// Empty: all keys.
         package var prefix: String
+        /// Tells tokens of one name apart: the first 16 hexadecimal digits of the SHA-256 hash. Since 0.4.0.
+        package var id: String?
 
-        package init(name: String, rights: String, prefix: String) {
-            (self.name, self.rights, self.prefix) = (name, rights, prefix)
+        package init(name: String, rights: String, prefix: String, id: String? = nil) {
+            (self.name, self.rights, self.prefix, self.id) = (name, rights, prefix, id)
         }
     }
 

@@ -88,6 +88,10 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
             /// The node's folder is an older copy: where others have everything, it gets new copies from them.
             package static let putBack: State = "put_back"
             package static let silent: State = "silent"
+            /// It claims to have data, but is not known to be a member. The operator must include or exclude it.
+            package static let unverified: State = "unverified"
+            /// Its response is ignored.
+            package static let excluded: State = "excluded"
         }
 
         package var name: String

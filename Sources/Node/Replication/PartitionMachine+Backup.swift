@@ -54,7 +54,7 @@ extension PartitionMachine {
     /// An ordinary re-election, as if a member had reported a higher promise. The promises make the floor durable.
     mutating func raiseBallot(to counter: UInt64, in turn: inout Turn<some ReplicaStore>) {
         // A leader that could not be re-elected must keep serving reads.
-        guard let ballot = leadingBallot, ballot.counter < counter, counter <= Self.counterLimit / 2,
+        guard let ballot = leadingBallot, ballot.counter < counter, counter <= CounterRange.limit / 2,
             !replica.diskIsFull, replica.quorumRefusal(isWrite: true) == nil
         else { return }
         highestSeen = max(highestSeen, counter - 1)

@@ -2,22 +2,34 @@ import KVProtocols
 
 /// How a member handles messages: the fences of every rule, and the promises and stores of rules 1, 2, 8 and 9.
 extension PartitionMachine {
-    /// Counters of ballots and epochs stay far below this number, even after restores and recoveries. A peer that
-    /// claims it is wrong, and believing it would leave no next number.
-    static let counterLimit: UInt64 = 1 << 62
+    /// How far one message can raise a counter beyond `CounterRange.plausible`.
+    private static let counterStep: UInt64 = 1 << 20
 
-    private static func isPlausible(_ header: Header, _ message: Message) -> Bool {
-        var largest = max(header.ballot.counter, header.purgeEpoch)
-        if case .rejected(let rejection) = message {
-            largest = max(largest, rejection.promised.counter, rejection.purgeEpoch)
+    /// Believing a number just below the limit would leave no next one. The ceiling also rises for a message that it
+    /// rejects, so that resent messages reach a replica whose peers are ahead of it.
+    ///
+    /// The codec cannot check this: it does not know the replica, and it also carries versions that clients make up.
+    private mutating func isPlausible(_ header: Header, _ message: Message) -> Bool {
+        var largest = max(header.ballot.counter, header.purgeEpoch, header.epoch)
+        switch message {
+        case .rejected(let rejection):
+            largest = max(largest, rejection.promised.counter, rejection.purgeEpoch, rejection.epoch)
+        case .preVote(let membership, _), .prepare(let membership, _), .install(let membership):
+            guard membership.isInRange else { return false }
+            largest = max(largest, membership.highestEpoch)
+        default: break
         }
-        return largest < counterLimit
+        guard largest > counterCeiling else { return true }
+        guard largest < CounterRange.limit else { return false }
+        let known = max(highestSeen, replica.state.membership.epoch, replica.state.purgeEpoch)
+        counterCeiling = min(max(counterCeiling, known) + Self.counterStep, CounterRange.limit - 1)
+        return largest <= counterCeiling
     }
 
     mutating func receive(
         _ message: Message, _ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>
     ) {
-        guard Self.isPlausible(header, message) else { return }
+        guard isPlausible(header, message) else { return }
         highestSeen = max(highestSeen, header.ballot.counter)
         switch message {
         // Messages from a candidate.

@@ -26,6 +26,8 @@ public struct PartitionMachine: Sendable {
     var electionAt: UInt64
     /// The highest ballot counter in any message so far.
     var highestSeen: UInt64
+    /// The highest ballot or epoch that is accepted from a peer.
+    var counterCeiling: UInt64 = CounterRange.plausible
     var lastWishAt: UInt64
 
     /// Whether this node, when it leads, has a second replica confirm versions. All members must understand `verify`.

@@ -10,6 +10,8 @@ public struct PeerAddress: Hashable, Sendable {
     public var incarnation: UInt64
     /// The lowest boot counter that is accepted.
     public var boot: UInt64
+    /// See `NodeInfo.certifiedSince`.
+    var certifiedSince: Int?
 
     public init(node: NodeID, name: String, host: String, port: Int, incarnation: UInt64, boot: UInt64) {
         self.node = node
@@ -31,6 +33,14 @@ public struct PeerAddress: Hashable, Sendable {
         self.init(
             node: info.id, name: info.name, host: String(host), port: Int(port), incarnation: info.incarnation,
             boot: info.boot)
+        certifiedSince = info.certifiedSince
+    }
+
+    /// Whether the holder of this certificate may have a link as this peer.
+    func admits(_ credential: Credential) -> Bool {
+        var info = NodeInfo(id: node, name: name, address: "", peerAddress: "", incarnation: incarnation, boot: boot)
+        info.certifiedSince = certifiedSince
+        return credential.standing(among: [info]).permits(.participate)
     }
 }
 

@@ -53,8 +53,8 @@ extension PeerHub {
         onEvent(.received(from: node, [.journal(.remembered(mark))]))
     }
 
-    private func isCertified(_ connection: PeerConnection, as link: PeerLink) -> Bool {
-        certificates == nil || connection.channel.certifiedNames().contains(link.address.name)
+    func isCertified(_ connection: PeerConnection, as link: PeerLink) -> Bool {
+        certificates == nil || link.address.admits(connection.channel.credential())
     }
 
     /// Handles the greeting of a peer that this node has dialled, and that accepts it.
@@ -118,7 +118,8 @@ extension PeerHub {
         }
         guard let link = links[other.node] else { return "\(who) is not in this node's cluster map" }
         guard isCertified(connection, as: link) else {
-            return "\(who) presented a certificate that was not issued to \(link.address.name)"
+            return "\(who) presented a certificate that was not issued to \(link.address.name), or to an earlier node "
+                + "of that name"
         }
         guard other.incarnation == link.address.incarnation else {
             return "\(who) has a different data directory than the one in the cluster map"

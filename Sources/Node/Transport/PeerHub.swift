@@ -99,6 +99,12 @@ final class PeerHub: @unchecked Sendable {
             link.forgetAddresses()
             link.outgoing?.close()
         }
+        if old != address {
+            for case let connection? in [link.outgoing, link.incoming]
+            where connection.isEstablished && !isCertified(connection, as: link) {
+                connection.close()
+            }
+        }
         link.boots.learn(fromMap: address.boot)
         closeOtherBoots(of: link)
         if link.outgoing == nil, old != address { dial(link) }

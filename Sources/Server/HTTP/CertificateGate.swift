@@ -5,26 +5,12 @@ internal import KVSystem
 internal import NIOCore
 internal import Synchronization
 
-/// Restricts certificates to the processes in this server's cluster map. The CA also signed those of removed nodes and
-/// of unused invitations.
-///
-/// The map can be old or missing, so a member must never depend on it: heartbeats pass, and the controller decides.
-/// Only a certificate that predates its name's current node is rejected whatever it requests.
+/// Enforces the `Standing` of a request's certificate before its route runs, and while its connection stays open.
 package final class CertificateGate: Sendable {
     /// What a server grants to a certificate that is not a member's.
     package enum Exception {
         case allowed
         case response(Response)
-    }
-
-    private struct Certificate {
-        let names: [String]
-        let start: Int?
-
-        /// The node that has this certificate's name, but joined with a later one.
-        func successor(among nodes: [NodeInfo]) -> NodeInfo? {
-            nodes.first { names.contains($0.name) && start ?? .max < $0.certifiedSince ?? .min }
-        }
     }
 
     private static let interval = Duration.seconds(1)
@@ -52,16 +38,17 @@ package final class CertificateGate: Sendable {
             request.endsConnection = true
             throw Problem.forbidden("permission denied: the cluster's CA has changed; open a new connection")
         }
-        let nodes: [NodeInfo] = await members()
-        if let node = presented.successor(among: nodes) {
+        let standing: Standing = await standing(of: presented, certificates)
+        guard standing.permits(.apply) else {
             request.endsConnection = true
             throw Problem.forbidden(
-                "permission denied: this certificate is older than the one with which \"\(node.name)\" joined; use "
-                    + "the node's current certificate, or renew it with `kv security init --renew`")
+                "permission denied: this certificate is older than the one with which \"\(request.grant.name)\" "
+                    + "joined; use the node's current certificate, or renew it with `kv security init --renew`")
         }
         request.certificateStart = presented.start
+        // The controller knows more than this server's map, and applies the same rule to the message.
         if access == .process { return nil }
-        if Self.isMember(presented, of: nodes, certificates) {
+        if standing.permits(.participate) {
             closeOnRemoval(channel, presented, certificates)
             return nil
         }
@@ -79,34 +66,29 @@ package final class CertificateGate: Sendable {
     /// Whether the other end of the connection has a member's certificate.
     func isMember(_ channel: any Channel, _ certificates: ClusterCertificates) async throws -> Bool {
         guard let presented = try await Self.certificate(of: channel, certificates) else { return false }
-        return Self.isMember(presented, of: await members(), certificates)
+        return await standing(of: presented, certificates).permits(.participate)
     }
 
     /// A separate controller is in no map. `kv up` uses a process's own certificate before there is a map.
-    private static func isMember(_ presented: Certificate, of nodes: [NodeInfo], _ own: ClusterCertificates) -> Bool {
-        guard presented.successor(among: nodes) == nil else { return false }
-        return presented.names.contains { name in
-            name == "controller" || name == own.name || nodes.contains { $0.name == name }
-        }
+    private func standing(of presented: Credential, _ own: ClusterCertificates) async -> Standing {
+        presented.standing(among: await members()) { $0 == "controller" || $0 == own.name ? .member : .unknown }
     }
 
     /// `nil` if the certificate's CA may no longer be trusted.
-    private static func certificate(of channel: any Channel, _ own: ClusterCertificates) async throws -> Certificate? {
+    private static func certificate(of channel: any Channel, _ own: ClusterCertificates) async throws -> Credential? {
         guard own.isTrusted(channel) else { return nil }
-        @Sendable func read() -> Certificate {
-            Certificate(names: channel.certifiedNames(), start: channel.certificateStart())
-        }
-        return channel.eventLoop.inEventLoop ? read() : try await channel.eventLoop.submit(read).get()
+        if channel.eventLoop.inEventLoop { return channel.credential() }
+        return try await channel.eventLoop.submit { channel.credential() }.get()
     }
 
     /// Also ends the streams and the long responses that were admitted earlier.
-    private func closeOnRemoval(_ channel: any Channel, _ presented: Certificate, _ own: ClusterCertificates) {
+    private func closeOnRemoval(_ channel: any Channel, _ presented: Credential, _ own: ClusterCertificates) {
         let key = ObjectIdentifier(channel)
         guard watched.locked({ $0.insert(key).inserted }) else { return }
         let watch = Task.detached { [self] in
             repeat {
                 try await Task.sleep(for: Self.interval)
-            } while Self.isMember(presented, of: await members(), own)
+            } while await standing(of: presented, own).permits(.participate)
             // The event loop of a closed channel may have been shut down.
             if !Task.isCancelled { channel.close(promise: nil) }
         }

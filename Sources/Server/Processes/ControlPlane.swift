@@ -33,6 +33,7 @@ final class ControlPlane: Sendable {
         directory = ControllerDirectory(
             own: node.control?.advertise.description, separate: cluster.controller?.advertise.description,
             configured: cluster.nodes.compactMap { $0.control?.advertise.description } + known,
+            names: cluster.nodes.reduce(into: [:]) { $0[$1.name] = $1.control?.advertise.description },
             heartbeat: cluster.heartbeat)
     }
 
@@ -66,7 +67,7 @@ final class ControlPlane: Sendable {
             unreadiness: {
                 let status = await host.status()
                 return status.isReady ? nil : "\(status.name): " + status.reasons.joined(separator: "; ")
-            }, rolloutObstacle: { [rollout] in rollout.obstacle })
+            }, rolloutObstacle: { [rollout] in rollout.obstacle }, logger: logger)
         return [
             ControlPort(controller: controller) { [cluster] loops in
                 cluster.controlServer(service, on: port.listen, security, memory, loops, logger) {

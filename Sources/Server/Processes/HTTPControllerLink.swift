@@ -95,7 +95,9 @@ struct HTTPControllerLink: ControllerLink {
             throw ControllerLinkError(address: address, reason: "status \(status.code)\(detail)")
         }
         do {
-            return try JSONDecoder().decode(HeartbeatReply.self, from: Data(body.readableBytesView))
+            return try JSONDecoder().decode(HeartbeatReply.self, from: Data(body.readableBytesView)).checked()
+        } catch let error as RangeError {
+            throw ControllerLinkError(address: address, reason: "the response is invalid: \(error)")
         } catch {
             throw ControllerLinkError(
                 address: address,

@@ -1,5 +1,5 @@
 public import Foundation
-internal import KVProtocols
+package import KVProtocols
 internal import KVSystem
 public import Logging
 public import NIOCore
@@ -229,9 +229,11 @@ extension Channel {
         }
     }
 
-    /// When the peer's certificate became valid, in seconds since 1970. `nil` whenever `certifiedNames` is empty for
-    /// lack of a certificate. On the channel's event loop only.
-    package func certificateStart() -> Int? {
-        (try? pipeline.syncOperations.nioSSL_peerCertificate()).map { Int($0.notValidBefore) }
+    /// It has no names whenever `certifiedNames` is empty. On the channel's event loop only.
+    package func credential() -> Credential {
+        let certificate: NIOSSLCertificate? = try? pipeline.syncOperations.nioSSL_peerCertificate()
+        return Credential(
+            names: certificate.map(ClusterCertificates.processes) ?? [],
+            start: certificate.map { Int($0.notValidBefore) })
     }
 }

@@ -11,12 +11,18 @@ struct BootstrapCluster: AsyncParsableCommand {
             Needs the embedded controller. Set --url to the control port of the first node in the configuration. That \
             node creates the cluster once all configured nodes are running, even if this command has given up by \
             then. If the cluster already exists, the command changes nothing and succeeds.
+
+            With --from, no cluster is created. A node that has lost its data directory rejoins the cluster whose \
+            controller runs on a joined node, which its configuration does not list.
             """)
 
     @OptionGroup var target: TargetOptions
 
     @Option(help: .duration("How long to wait for the nodes, at most 24h."))
     var wait: DurationArgument<Seconds> = DurationArgument(seconds: 60)
+
+    @Option(help: ArgumentHelp("Rejoin the cluster that this joined node reports.", valueName: "node"))
+    var from: String?
 
     func validate() throws {
         if wait.seconds > 86_400 { throw ValidationError("--wait must be between 0 and 24h") }
@@ -25,7 +31,7 @@ struct BootstrapCluster: AsyncParsableCommand {
     func run() async throws {
         let client: CommandClient = target.controller()
         let id: String = try await Retry(for: .milliseconds(wait.milliseconds)).runReportingWaits {
-            let response: ServerAnswer = try await client.request(.post, "/bootstrap")
+            let response: ServerAnswer = try await client.request(.post, target.query("/bootstrap", [("from", from)]))
             let document: BootstrapDocument = try client.decode(BootstrapDocument.self, from: response)
             guard let id = document.clusterID else {
                 throw CommandFailure(.error, document.waiting ?? "there is no cluster yet", isTransient: true)

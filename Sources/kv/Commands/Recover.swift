@@ -27,6 +27,15 @@ struct Recover: AsyncParsableCommand {
             "Nodes that were restored from backups, if the rest of the cluster cannot detect this.", valueName: "node"))
     var restored: [String] = []
 
+    @Option(
+        parsing: .upToNextOption,
+        help: ArgumentHelp(
+            "Unverified nodes that you know to be members. Their data and tokens are trusted.", valueName: "node"))
+    var include: [String] = []
+
+    @Option(parsing: .upToNextOption, help: ArgumentHelp("Nodes whose data is to be ignored.", valueName: "node"))
+    var exclude: [String] = []
+
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
@@ -34,10 +43,9 @@ struct Recover: AsyncParsableCommand {
         // The server waits for silent nodes, so this takes longer.
         if target.timeout < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
         let client = target.controller()
-        let parameters = [
-            ("accept_loss", acceptLoss ? "true" : nil),
-            ("restored", restored.isEmpty ? nil : restored.joined(separator: ",")),
-        ]
+        let parameters: [(String, String?)] =
+            [("accept_loss", acceptLoss ? "true" : nil)]
+            + lists.map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
         let answer = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
         if output.output == .json { return answer.printJSON() }
         let document = try client.decode(RecoveryDocument.self, from: answer)
@@ -49,11 +57,22 @@ struct Recover: AsyncParsableCommand {
             )
         }
         table.print()
+        let unverified: [String] = document.nodes.filter { $0.state == .unverified }.map { Terminal.printable($0.name) }
+        guard unverified.isEmpty else {
+            return Output.line(
+                """
+                data may be missing: these nodes claim to have data, but cannot be verified as members: \
+                \(unverified.joined(separator: ", "))
+                run the command again, and name each with --include if you know that it is a member, or else with --exclude
+                """)
+        }
         if !document.incomplete.isEmpty {
             Output.line("transactions may be incomplete in these partitions: \(numberRanges(document.incomplete))")
         }
         for line in sentences(document) { Output.line(line) }
     }
+
+    private var lists: [(String, [String])] { [("restored", restored), ("include", include), ("exclude", exclude)] }
 
     private static let words = [
         "answered": "responded", "put_back": "restored from backup", "silent": "not responding",
@@ -90,7 +109,7 @@ struct Recover: AsyncParsableCommand {
             "after recovery, only releases that support cluster level \(document.level) can run in this cluster")
         let options =
             (document.incomplete.isEmpty && document.mustBeOff.isEmpty ? "" : " --accept-loss")
-            + restored.map { " --restored \($0)" }.joined()
+            + lists.flatMap { option, names in names.map { " --\(option) \($0)" } }.joined()
         return lines + ["to apply this plan: kv recover --yes\(options)"]
     }
 }

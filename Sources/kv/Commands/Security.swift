@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import KVConfiguration
 import KVDocuments
+import KVProtocols
 import KVSecurity
 
 /// `kv security`
@@ -115,13 +116,16 @@ struct Security: AsyncParsableCommand {
 
     struct RemoveToken: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "remove", abstract: "Revoke a token.", aliases: ["revoke", "rm"])
+            commandName: "remove", abstract: "Revoke a token.",
+            discussion: "If several tokens have the name, all are revoked, unless --id selects one.",
+            aliases: ["revoke", "rm"])
 
         @OptionGroup var options: TokenOptions
         @Argument(help: "The token's name.") var name: String
+        @Option(help: "The token's ID, as `kv security list` shows it.") var id: String?
 
         func run() async throws {
-            try await options.store().revoke(name)
+            try await options.store().revoke(name, id: id)
         }
     }
 
@@ -132,9 +136,20 @@ struct Security: AsyncParsableCommand {
         @OptionGroup var options: TokenOptions
 
         func run() async throws {
-            var table = Table("token", "permissions", "keys")
-            for token in try await options.store().list() {
-                table.add(token.name, token.rights, token.prefix.isEmpty ? "all" : "\(token.prefix)…")
+            let tokens: [TokensDocument.Token] = try await options.store().list()
+            let needsIDs: Bool = Set(tokens.map(\.name)).count < tokens.count
+            let own: String? = ProcessInfo.processInfo.environment["KV_TOKEN"].map {
+                SHA256.hexadecimal(Array($0.utf8))
+            }
+            var table = needsIDs ? Table("token", "permissions", "keys", "id") : Table("token", "permissions", "keys")
+            for token in tokens {
+                let keys: String = token.prefix.isEmpty ? "all" : "\(token.prefix)…"
+                let id: String = token.id.map { own?.hasPrefix($0) == true ? "\($0) (KV_TOKEN)" : $0 } ?? "-"
+                if needsIDs {
+                    table.add(token.name, token.rights, keys, id)
+                } else {
+                    table.add(token.name, token.rights, keys)
+                }
             }
             table.print()
         }

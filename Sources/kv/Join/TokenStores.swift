@@ -11,7 +11,8 @@ protocol TokenStore {
     func list() async throws -> [TokensDocument.Token]
     /// Prints the new token.
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws
-    func revoke(_ name: String) async throws
+    /// - Parameter id: selects one of the tokens with this name.
+    func revoke(_ name: String, id: String?) async throws
     func backup() async throws -> TokenLedger
     /// - Returns: the number of valid tokens afterwards.
     func restore(_ backup: TokenLedger) async throws -> Int
@@ -45,7 +46,7 @@ struct ClusterTokens: TokenStore {
         try await change(.post, name, [("rights", rights.rawValue), ("prefix", prefix)])
     }
 
-    func revoke(_ name: String) async throws { try await change(.delete, name, []) }
+    func revoke(_ name: String, id: String?) async throws { try await change(.delete, name, [("id", id)]) }
 
     func backup() async throws -> TokenLedger {
         try await awaitCollection()
@@ -163,7 +164,9 @@ private struct LocalTokens: TokenStore {
     }
 
     func list() throws -> [TokensDocument.Token] {
-        valid(with: try TokenFile(path: path)).map { .init(name: $0.name, rights: $0.rights, prefix: $0.prefix) }
+        valid(with: try TokenFile(path: path)).map {
+            .init(name: $0.name, rights: $0.rights, prefix: $0.prefix, id: $0.fingerprint)
+        }
     }
 
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
@@ -176,12 +179,18 @@ private struct LocalTokens: TokenStore {
         try await confirm(revocationOf: old)
     }
 
-    func revoke(_ name: String) async throws {
+    func revoke(_ name: String, id: String?) async throws {
         var file = try TokenFile(path: path)
-        let old = valid(with: file).filter { $0.name == name }
+        func matches(_ token: TokenLedger.Token) -> Bool {
+            token.name == name && (id == nil || token.fingerprint == id)
+        }
+        let old = valid(with: file).filter(matches)
         file.revoke(old)
-        guard file.remove(name) || !old.isEmpty else {
-            throw CommandFailure(.error, "there is no token '\(name)'; run `kv security list` to see the names")
+        // Names are unique within the file.
+        guard file.entries.contains(where: { matches($0.token) }) && file.remove(name) || !old.isEmpty else {
+            let suffix: String = id == nil ? "" : " with this ID"
+            throw CommandFailure(
+                .error, "there is no token '\(name)'\(suffix); run `kv security list` to see the names")
         }
         try file.write(to: path)
         try await confirm(revocationOf: old)

@@ -20,6 +20,7 @@ struct HeartbeatLoop: @unchecked Sendable {
             .report { report in
                 var heartbeat = process.exchange.heartbeat(from: report)
                 heartbeat.unreachable = process.endpoint.unreachable
+                heartbeat = network.tamperer?.alter(heartbeat) ?? heartbeat
                 guard !process.isMuted else { return rest(100) }
                 if controller.scenario.profile.hasControlPorts { search(heartbeat) } else { send(heartbeat) }
             })
@@ -65,6 +66,7 @@ struct HeartbeatLoop: @unchecked Sendable {
     }
 
     private func apply(_ reply: HeartbeatReply, to core: NodeCore) {
+        let reply = network.tamperer?.alter(reply) ?? reply
         let step = process.exchange.apply(reply, to: core)
         if reply.controller != nil { process.hasReachedController = true }
         updateLinks(after: reply)

@@ -9,6 +9,7 @@ final class Network {
     var listeners: [String: Endpoint] = [:]
     /// The bytes per second of each connection that is opened from now on; `nil` is unlimited.
     var bandwidth: UInt64?
+    var tamperer: Tamperer?
     /// The bytes that connections with a bandwidth have carried.
     fileprivate(set) var carriedBytes = 0
     /// The values that leaders have sent to followers.
@@ -138,6 +139,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
             return
         }
         for message in messages { record(message, to: node) }
+        let messages = network.tamperer.map { messages.flatMap($0.alter) } ?? messages
         if let wire = connection.wire { wire.send(messages) } else { transmit(messages, over: connection) }
     }
 

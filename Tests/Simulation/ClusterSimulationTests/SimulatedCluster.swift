@@ -52,13 +52,24 @@ final class SimulatedCluster {
         return cluster.time
     }
 
-    private func run(_ profile: ClusterProfile) {
-        time.trace("\(scenario)")
-        controller.start()
-        for host in hosts { host.start() }
-        // The founder first waits for an existing cluster, and the faults are to hit the steps after that.
-        if scenario.profile == .founding { time.run(for: 2_200_000) } else { require { problem(draining: nil) } }
+    /// Tampers with messages during the faults, and then runs a recovery if the profile has control ports.
+    static func run(seed: UInt64, tamperingWith profile: ClusterProfile, check: (SimulatedCluster, Tamperer) -> Void) {
+        let cluster = SimulatedCluster(profile, time: Timeline(seed: seed, isTracing: false))
+        let (time, tamperer) = (cluster.time, Tamperer(seed: seed, controller: cluster.controller))
+        cluster.controller.start()
+        for host in cluster.hosts { host.start() }
+        cluster.require { cluster.problem(draining: nil) }
+        (cluster.network.tamperer, time.ignoresViolations) = (tamperer, true)
+        let (injector, _) = cluster.runFaults()
+        cluster.network.tamperer = nil
+        _ = injector.embedded.recover(on: cluster.controller.embedded.first, acceptsLoss: true)
+        time.run(for: 5_000_000)
+        check(cluster, tamperer)
+        for host in cluster.hosts { host.lose() }
+        time.end()
+    }
 
+    private func runFaults() -> (FaultInjector, RedisClients?) {
         let injector = FaultInjector(self)
         injector.start()
         let redis = scenario.redis.map { _ in RedisClients(self) }
@@ -74,7 +85,17 @@ final class SimulatedCluster {
         time.run(for: Scenario.faultPhase)
         time.trace("faults end")
         injector.stop()
+        return (injector, redis)
+    }
 
+    private func run(_ profile: ClusterProfile) {
+        time.trace("\(scenario)")
+        controller.start()
+        for host in hosts { host.start() }
+        // The founder first waits for an existing cluster, and the faults are to hit the steps after that.
+        if scenario.profile == .founding { time.run(for: 2_200_000) } else { require { problem(draining: nil) } }
+
+        let (injector, redis) = runFaults()
         require {
             removeLostNode()
             if scenario.profile.hasControlPorts { injector.embedded.finishCommands(draining: injector.draining) }

@@ -8,6 +8,8 @@ final class Timeline: @unchecked Sendable {
     var random: KVSimulator.Random
     var hash = RunHash()
     var isInjectingFaults = false
+    /// Set once messages are tampered with, which voids all properties.
+    var ignoresViolations = false
     private(set) var now: UInt64 = 0
     private(set) var events = 0
     private(set) var violations: [Violation] = []
@@ -59,6 +61,8 @@ final class Timeline: @unchecked Sendable {
     func end() { queue = [] }
 
     func fail(_ property: Violation.Property, _ text: String) {
+        // Events that multiply must still end the run.
+        guard !ignoresViolations || property == .liveness else { return }
         violations.append(Violation(property, "at \(now / 1_000) ms: \(text)"))
     }
 

@@ -124,7 +124,7 @@ struct RunHash {
         case .absent: add(2)
         case .passed: add(3)
         case .written(let version, let acks, let required, let value):
-            add(4, UInt64(acks), UInt64(required))
+            add(4, UInt64(clamping: acks), UInt64(clamping: required))
             add(version)
             add(UInt64(bitPattern: value ?? -1))
         case .conditionFailed(let current):
@@ -135,7 +135,7 @@ struct RunHash {
             add(current)
         case .refused(let refusal):
             add(7, code(refusal))
-        case .unknown(let acked, let required): add(8, UInt64(acked), UInt64(required))
+        case .unknown(let acked, let required): add(8, UInt64(clamping: acked), UInt64(clamping: required))
         }
     }
 
@@ -143,7 +143,8 @@ struct RunHash {
         switch refusal {
         case .notLeader(let leader): 1 + UInt64(leader?.rawValue ?? 0) << 8
         case .electing: 2
-        case .noQuorum(let reachable, let required): 3 + UInt64(reachable) << 8 + UInt64(required) << 16
+        case .noQuorum(let reachable, let required):
+            3 &+ UInt64(clamping: reachable) << 8 &+ UInt64(clamping: required) << 16
         case .overloaded: 4
         case .timeout: 5
         case .full: 6

@@ -8,7 +8,7 @@ PATHS = {
     # Sources/Node/HTTP/NodeRoutes.swift
     "/ttl/{key}", "/count",
     "/kv/{key}", "/kv/{key}/increment", "/keys", "/batch", "/txn", "/replicas", "/watch",
-    "/backup", "/backup/page", "/restore/floor",
+    "/backup", "/backup/page", "/backup/report", "/restore/floor",
     "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
     "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
@@ -173,6 +173,10 @@ def backups(ask, node):
     ask("GET", f"{scan}&cursor=1", 400, "bad_cursor")
     ask("GET", "/backup/page?partition=0", 400, "missing_parameter")
     ask("GET", "/backup/page?partition=9999&id=1", 400, "bad_parameter")
+    counts = "written=1&present=0&deleted=0&skipped=0&rejected=0"
+    ask("POST", f"/backup/report?action=save&outcome=ok&keys=1&bytes=2&prefix=a&node={node}", 204)
+    ask("POST", f"/backup/report?action=restore&outcome=failed&mode=keep&{counts}", 204)
+    ask("POST", "/backup/report?action=restore&outcome=ok", 400, "bad_parameter")
     ask("POST", f"/restore/floor?partition=0&counter=1&node={node}", 200)
     ask("POST", f"/restore/floor?partition=0&counter={2**61 + 1}", 400, "bad_parameter")
 
@@ -230,10 +234,12 @@ def cluster(ask):
     ask("POST", "/upgrade/finish", 200)
     ask("POST", "/controller/retire", 409)
     ask("POST", "/bootstrap", 200)
+    ask("POST", "/bootstrap?from=joined", 200)
+    ask("GET", "/recover?include=worker1&exclude=worker1", 400, "bad_parameter")
     ask("GET", "/readyz/rollout", 200)
     ask("PUT", "/policy", 400, "bad_policy", body=b'{"replicas": 3, "writeQuorum": 3}', headers=JSON)
     ask("GET", "/recover", 200)
-    ask("GET", "/recover?restored=worker1&accept_loss=true", 200)
+    ask("GET", "/recover?restored=worker1&accept_loss=true&include=worker2&exclude=nobody", 200)
     ask("GET", "/recover?restored=nobody", 404, "unknown_node")
     ask("POST", "/recover", 409, "conflict")
 
@@ -275,4 +281,4 @@ def losses(controller, left, dead):
     left("GET", "/replicas?key=a", 200)
     controller("POST", "/alarm/acknowledge", 200)
     controller("POST", "/recover", 409, "conflict")
-    controller("POST", f"/recover?accept_loss=true&restored={left.name}", 200)
+    controller("POST", f"/recover?accept_loss=true&restored={left.name}&include={left.name}&exclude=nobody", 200)

@@ -1,5 +1,6 @@
 """The end of a certificate's access, CA replacement, token backups and the audit trail."""
 
+import hashlib
 import pathlib
 import shutil
 import subprocess
@@ -150,6 +151,24 @@ class Administration(Case):
         self.kv(*restore, "--tokens")
         self.assertEqual(self.status(app, "worker1"), 200)
 
+    def test_tokens_of_one_name_are_revoked_separately(self):
+        self.start(nodes=1, secure=True)
+        first = self.environment["KV_TOKEN"]
+        twins = [f"admin.{digit * 64}" for digit in "12"]
+        hashes = [hashlib.sha256(twin.encode()).hexdigest() for twin in twins]
+        self.until(lambda: self.cluster.ask("/tokens"), "the tokens")
+        tokens = self.cluster.ask("/tokens/backup")["tokens"]
+        tokens += [tokens[0] | {"sha256": digest} for digest in hashes]
+        self.cluster.ask("/tokens/restore", method="POST", document={"tokens": tokens, "revoked": []})
+        self.await_token(twins[1], True)
+        self.assertIn(f"{hashlib.sha256(first.encode()).hexdigest()[:16]} (KV_TOKEN)", self.kv("security", "list"))
+        self.kv("security", "remove", "admin", "--id", "0" * 16, fails="has this ID")
+        self.kv("security", "remove", "admin", "--id", hashes[0][:16], "--timeout", "60s")
+        self.assertEqual([self.status(token, "worker1") for token in (first, *twins)], [200, 401, 200])
+        self.cluster.command("security", "remove", "admin", "--id", hashes[1][:16])
+        self.await_token(twins[1], False)
+        self.assertEqual(self.status(first, "worker1"), 200)
+
     def test_each_action_is_audited_once_with_its_client(self):
         cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
         active = cluster.await_active()
@@ -157,7 +176,10 @@ class Administration(Case):
         expected, secret = [], self.kv("security", "add", "root", "--rights", "admin", "--timeout", "60s")
         self.kv("put", "key", "value")
         self.kv("snapshot", "save", "saved.kvsnap")
-        self.kv("snapshot", "restore", "saved.kvsnap")
+        self.kv("del", "key")
+        self.kv("snapshot", "restore", "saved.kvsnap", "--no-tokens")
+        self.kv("put", "key", "changed")
+        self.kv("snapshot", "restore", "saved.kvsnap", "--no-tokens", fails="skipped 1 existing key")
         self.kv("del", "--prefix", "k", "--dry-run")
         headers = {"Authorization": f"Bearer {secret}", "X-KV-Client": "10.0.0.1:1"}
         for address, call, action, target in (
@@ -176,14 +198,26 @@ class Administration(Case):
         def audited():
             return [event["audit"] for event in cluster.ask("/events")["events"] if event["kind"] == "audit"]
 
-        self.until(lambda: len(audited()) >= 7, "the events")
+        self.until(lambda: len(audited()) >= 12, "the events")
         by_root = [(each["action"], each["target"], each["client"]) for each in audited() if each["token"] == "root"]
         self.assertCountEqual(by_root, expected)
-        by_admin = [each["action"] for each in audited() if each["token"] == "admin"]
-        self.assertCountEqual(by_admin, ["token.add", "snapshot.restore"])
+        by_admin = [
+            (each["action"], each["outcome"], each.get("target")) for each in audited() if each["token"] == "admin"
+        ]
+        self.assertCountEqual(
+            by_admin,
+            [
+                ("token.add", "ok", "name=root rights=admin"),
+                ("token.export", "ok", None),
+                ("snapshot.save", "ok", "keys=1 bytes=8"),
+                *[("snapshot.restore", "started", None)] * 2,
+                ("snapshot.restore_end", "ok", "mode=keep written=1 present=0 deleted=0 skipped=0 rejected=0"),
+                ("snapshot.restore_end", "failed", "mode=keep written=0 present=0 deleted=0 skipped=1 rejected=0"),
+            ],
+        )
         logs = "".join(pathlib.Path(server.log).read_text() for server in cluster.servers.values())
-        self.assertEqual([logs.count(f"kv.audit={each['id']}") for each in audited()], [1] * 7)
-        self.assertEqual(logs.count("NOTICE audit "), 7)
+        self.assertEqual([logs.count(f"kv.audit={each['id']}") for each in audited()], [1] * 12)
+        self.assertEqual(logs.count("NOTICE audit "), 12)
         self.assertNotIn(secret, logs + self.kv("events"))
         self.assertIn("prefix=\\u{a}<b>", self.kv("events"))
 

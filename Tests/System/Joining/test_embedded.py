@@ -1,5 +1,7 @@
 """Clusters with an embedded controller."""
 
+import shutil
+
 from case import Case
 from harness.embedded import EmbeddedCluster
 from harness.joining import join
@@ -36,6 +38,42 @@ class Embedded(Case):
         self.await_token(admin, False)
         cluster.await_healthy()
         self.assertEqual(self.kv("get", "key"), "value")
+
+    def grow_from_one_node(self):
+        cluster = self.start(EmbeddedCluster, nodes=1, secure=True)
+        self.kv("put", "key", "value")
+        for name in ("second", "third"):
+            self.kv("invite", name, "--address", "127.0.0.1")
+            join(cluster, name, f"{name}.invite")
+            cluster.await_healthy()
+        cluster.ask("/policy", method="PUT", document={"replicas": 3})
+        self.until(lambda: not cluster.ask("/policy")["partitions_left"], "three replicas")
+        self.until(lambda: len(cluster.ask("/health").get("controller_nodes", [])) == 3, "three controller replicas")
+        cluster.await_settled()
+        cluster.servers["worker1"].kill()
+        shutil.rmtree(cluster.data("worker1"))
+        return cluster
+
+    def test_a_wiped_founder_rejoins_through_the_joined_node_that_the_operator_names(self):
+        cluster = self.grow_from_one_node()
+        active = cluster.await_active()
+        cluster.servers["worker1"].start()
+        self.until(lambda: "kv bootstrap --from" in str(cluster.ask("/health")["reasons"]), "the advice")
+        self.kv("bootstrap", "--from", active, "--url", self.url(cluster.control["worker1"]))
+        cluster.await_healthy()
+        self.assertEqual(self.kv("get", "key"), "value")
+
+    def test_a_wiped_founder_recovers_from_the_joined_node_that_the_operator_includes(self):
+        cluster = self.grow_from_one_node()
+        cluster.servers.pop("third").kill()
+        cluster.nodes = ("worker1", "second")
+        cluster.servers["worker1"].start()
+        self.until(lambda: "second of an existing" in str(cluster.ask("/health")["reasons"]), "its heartbeats")
+        recover = ("recover", "--yes", "--accept-loss", "--url", self.url(cluster.control["worker1"]))
+        self.kv(*recover, fails="cannot be verified as members: second")
+        self.kv(*recover, "--include", "second")
+        self.environment["KV_URL"] = self.url(cluster.http["second"])
+        self.until(lambda: cluster.ask("/kv/key", "second")["value"] == "value", "the key")
 
     def test_joined_nodes_take_over_from_a_retired_controller_and_the_founder(self):
         cluster = self.start(EmbeddedCluster, nodes=1, secure=True, separate=True)

@@ -17,6 +17,8 @@ KEYS = [
     ("GET /backup", "reader writer jobs"),
     ("GET /backup/page?partition=0&id=1&prefix=jobs/", "reader writer jobs"),
     ("GET /backup/page?partition=0&id=1", "reader writer"),
+    ("POST /backup/report?action=save&outcome=ok", "reader writer jobs"),
+    ("POST /backup/report?action=restore&outcome=ok&mode=keep", "writer jobs"),
     ("POST /restore/floor?partition=0&counter=1", "writer"),
     (f"POST /restore/floor?partition=0&counter={2**53}", ""),
 ]
@@ -46,5 +48,5 @@ class Permissions(Case):
                 for name, token in tokens.items():
                     with self.subTest(call, token=name, address=address):
                         status = request(address, *call.split(), {"Authorization": f"Bearer {token}"})[0]
-                        self.assertIn(status, (200, 503, 504) if name in allowed.split() else (403,))
+                        self.assertIn(status, (200, 204, 503, 504) if name in allowed.split() else (403,))
         self.assertIn(b"to the controller", request(cluster.http["worker1"], "GET", "/tokens")[2])

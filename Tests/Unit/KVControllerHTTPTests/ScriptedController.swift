@@ -136,7 +136,10 @@ final class ScriptedController: ControllerService {
     func remove(_ name: String, afterStop: Bool) async throws {
         try ask("remove \(name)" + (afterStop ? " after its stop" : ""))
     }
-    func handOver(_ name: String) async throws { try ask("hand over \(name)") }
+    func transferLeadership(from name: String) async throws -> Bool {
+        try ask("hand over \(name)")
+        return true
+    }
 
     func acknowledgeAlarm() async throws -> [String] {
         try ask("acknowledge")

@@ -64,8 +64,8 @@ import Testing
         let events = EventRecorder(stored: [], logger: FakeCluster.silent, clock: cluster.fake.clock.clock)
         var (recovery, heartbeat) = (Recovery(), cluster.heartbeat(0))
         heartbeat.mapEpoch = 9
-        recovery.compare(heartbeat, view, now: view.now, events: events)
-        recovery.compare(cluster.heartbeat(0), view, now: view.now, events: events)
+        recovery.compare(heartbeat, as: .member, view, now: view.now, events: events)
+        recovery.compare(cluster.heartbeat(0), as: .member, view, now: view.now, events: events)
         #expect(recovery.need(view) == .oldFolder(node: "worker1", theirs: 9, ours: 1))
         #expect(events.eventLog.events.map(\.code) == ["recovery_needed"])
         recovery.complete()

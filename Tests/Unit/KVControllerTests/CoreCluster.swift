@@ -40,16 +40,29 @@ struct CoreCluster {
         return heartbeat
     }
 
+    mutating func take(_ reply: HeartbeatReply, at index: Int) {
+        var node = fake.nodes[index]
+        replies.append(reply)
+        (node.isAsked, node.fence) = (reply.fence != nil, max(node.fence, reply.fence ?? 0))
+        if reply.verdict == .newIdentity { (node.id, node.cluster) = (reply.node, reply.cluster) }
+        if let map = reply.map { node.take(map) }
+        fake.nodes[index] = node
+    }
+
+    /// Runs until the recovery has a result.
+    mutating func recover(_ request: RecoveryRequest) throws -> RecoveryDocument {
+        try core.beginRecovery(request)
+        while true {
+            try run(500)
+            if let document = try core.pollRecovery() { return document }
+        }
+    }
+
     mutating func run(_ milliseconds: Int) throws {
         for _ in 0..<milliseconds / 500 {
             fake.clock.advance(500)
-            for (index, var node) in fake.nodes.enumerated() where node.isUp {
-                let reply = try core.heartbeat(heartbeat(index))
-                replies.append(reply)
-                (node.isAsked, node.fence) = (reply.fence != nil, max(node.fence, reply.fence ?? 0))
-                if reply.verdict == .newIdentity { (node.id, node.cluster) = (reply.node, reply.cluster) }
-                if let map = reply.map { node.take(map) }
-                fake.nodes[index] = node
+            for index in fake.nodes.indices where fake.nodes[index].isUp {
+                take(try core.heartbeat(heartbeat(index)), at: index)
             }
             core.tick(nowMilliseconds: fake.clock.now)
             #expect(core.checkInvariants() == [])

@@ -80,7 +80,12 @@ import Testing
         #expect(throws: ControllerError.self) { try invite(cluster) }
         try cluster.run(5000)
         _ = try invite(cluster)
-        #expect(cluster.core.view.state.invitations?.count == 1)
+        #expect(cluster.core.view.state.invitations?.count == 257, "the expired ones are remembered")
+        for number in 256..<1_010 {
+            _ = try invite(cluster, "n\(number)")
+            try cluster.core.remove("n\(number)")
+        }
+        #expect(cluster.core.view.state.invitations?.count == 1_002)
     }
 
     @Test func aFullLedgerStillAcceptsRevocations() throws {

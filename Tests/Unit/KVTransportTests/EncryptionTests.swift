@@ -1,9 +1,10 @@
 import Foundation
 import KVProtocols
 import KVSecurity
-import KVTransport
 import NIOCore
 import Testing
+
+@testable import KVTransport
 
 /// Links between nodes that have certificates.
 @Suite struct EncryptionTests {
@@ -28,6 +29,25 @@ import Testing
             _ = try await connect(first, second)
             first.send(1...10_000, to: 2)
             #expect(rounds(await second.log.messages(10_000)) == Array(1...10_000))
+            await first.network.shutdown()
+            await second.network.shutdown()
+        }
+    }
+
+    @Test func `a link closes when the map excludes its certificate`() async throws {
+        let certificates = try Self.certificates(["node1", "node2"])
+        try await withGroup { group in
+            let first = TestNode(1, certificates: certificates["node1"], group: group)
+            let second = TestNode(2, certificates: certificates["node2"], group: group)
+            let ports = (try await first.network.start(), try await second.network.start())
+            var address = second.address(port: ports.1)
+            first.network.update(peers: [address])
+            second.network.update(peers: [first.address(port: ports.0)])
+            await first.log.connections(to: 2)
+            address.certifiedSince = .max
+            first.network.update(peers: [address])
+            await first.log.turnedAway("an earlier node of that name")
+            #expect(first.network.connected.isEmpty)
             await first.network.shutdown()
             await second.network.shutdown()
         }

@@ -28,8 +28,8 @@ package final class EmbeddedCore {
     private var recovering: ControllerCore?
     /// The result of founding or recovering, until this node has saved it.
     private var seedMap: ClusterMap?
-    /// Lets a node without data recover the cluster of its peers.
-    private var peersCluster: UInt64?
+    /// The cluster that each sender claims. Lets a node without data recover the cluster of its peers.
+    private var peersClusters: [String: UInt64] = [:]
     private var loggedFailure: String?
     private var nextWaitingNotice: Int
 
@@ -100,8 +100,14 @@ package final class EmbeddedCore {
             return try judge(heartbeat, by: core)
         }
         observer.hear(heartbeat)
-        port.hear(heartbeat.node)
-        if heartbeat.mapEpoch > 0 { peersCluster = heartbeat.cluster }
+        if heartbeat.credential.standing(among: system.status.map?.nodes ?? []).permits(.participate) {
+            port.hear(heartbeat.node)
+        }
+        if heartbeat.mapEpoch > 0,
+            peersClusters.count < ControllerSettings.maximumNodes || settings.nodes.contains(heartbeat.name)
+        {
+            peersClusters[heartbeat.name] = heartbeat.cluster
+        }
         if let recovering {
             // Its state may be stale, so it only sends the recovery's requests.
             var reply = try recovering.heartbeat(heartbeat)
@@ -218,7 +224,7 @@ package final class EmbeddedCore {
 
     package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {
         let core: ControllerCore
-        if let running = recovering ?? active() { core = running } else { core = try makeStandIn() }
+        if let running = recovering ?? active() { core = running } else { core = try makeStandIn(request) }
         try core.beginRecovery(request)
         recovering = core
     }
@@ -232,7 +238,7 @@ package final class EmbeddedCore {
         }
         guard document.done else { return document }
         stepDown()
-        let responders = document.nodes.filter { $0.state != .silent }.map(\.name)
+        let responders = document.nodes.filter { [.answered, .putBack].contains($0.state) }.map(\.name)
         seedMap = try core.systemChanges.seedMap(on: responders, isRecovery: true)
         return document
     }
@@ -240,7 +246,10 @@ package final class EmbeddedCore {
     package func cancelRecovery() { recovering.take()?.cancelRecovery() }
 
     /// A core that commits nothing but a recovery.
-    private func makeStandIn() throws(ControllerError) -> ControllerCore {
+    private func makeStandIn(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
+        let names: [String] = request.included + settings.nodes + peersClusters.keys.sorted()
+        let peersCluster: UInt64? = names.filter { !request.excluded.contains($0) }.compactMap { peersClusters[$0] }
+            .first
         var state = VolatileState()
         if let map = seedMap ?? system.status.map {
             let record = system.run(.readLocally(SystemPersistence.headRecord))

@@ -9,10 +9,8 @@ struct AuditEvents {
     let store: StateStore
 
     /// - Returns: `true` if the sender may forget the heartbeat's records, and otherwise `nil`.
-    func record(from heartbeat: Heartbeat, verdict: HeartbeatReply.Verdict) -> Bool? {
-        guard let records = heartbeat.audit, verdict == .welcome, heartbeat.cluster == store.state.cluster,
-            store.state.node(named: heartbeat.name)?.isRemoved == false
-        else { return nil }
+    func record(from heartbeat: Heartbeat) -> Bool? {
+        guard let records = heartbeat.audit, heartbeat.cluster == store.state.cluster else { return nil }
         return records.prefix(AuditRecord.batchSize).allSatisfy(record) ? true : nil
     }
 

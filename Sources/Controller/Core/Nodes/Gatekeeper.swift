@@ -22,16 +22,19 @@ final class Gatekeeper {
     private var recoveryNeed: RecoveryNeed? { recovery.need(monitor.view) }
 
     /// - Returns: the final reply, or `nil` if the sender is a member that may receive the map.
-    func screen(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) -> HeartbeatReply? {
-        if heartbeat.isCopy == true { return rejectCopy(heartbeat) }
-        let isRemoved: Bool = store.state.node(named: heartbeat.name)?.isRemoved == true
-        if !isRemoved, monitor.noteBlockage(heartbeat, now: now) {
+    func screen(_ heartbeat: Heartbeat, as standing: Standing, now: Int) throws(ControllerError) -> HeartbeatReply? {
+        guard standing.permits(.apply) else {
+            return HeartbeatReply(
+                verdict: .refused, reason: "The certificate belongs to an earlier node named \(heartbeat.name).",
+                cluster: store.state.cluster, node: NodeID(0))
+        }
+        if heartbeat.isCopy == true { return rejectCopy(heartbeat, as: standing) }
+        if standing.permits(.participate), monitor.noteBlockage(heartbeat, now: now) {
             return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
         }
-        // Copies may have published maps of their own, which say nothing about this controller's state. A removed node
-        // must not be able to pause changes; if its removal is what the state has wrong, the members will show that.
-        if recoveryNeed != nil || !(isRemoved || admission.mayBeCopy(heartbeat, monitor.view)) {
-            recovery.compare(heartbeat, monitor.view, now: now, events: store.events)
+        // Copies may have published maps of their own, which say nothing about this controller's state.
+        if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
+            recovery.compare(heartbeat, as: standing, monitor.view, now: now, events: store.events)
         }
         if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
         if let need = recoveryNeed { return try bide(heartbeat, need, now: now) }
@@ -46,7 +49,7 @@ final class Gatekeeper {
         case .accepted(let id): try registry.adopt(heartbeat, id: id, now: now)
         case .new(let reason): return try offer(heartbeat, reason)
         case .refused(let reason): return refuse(heartbeat, reason)
-        case .copy: return rejectCopy(heartbeat)
+        case .copy: return rejectCopy(heartbeat, as: standing)
         case .postponed(let isOutdated, let suspendsLinks):
             var reply: HeartbeatReply = isOutdated ? refuseForNow(heartbeat) : MapRelay.hold(heartbeat)
             if suspendsLinks { reply.suspendsLinks = true }
@@ -72,8 +75,8 @@ final class Gatekeeper {
         intruders.expire(before: now - monitor.view.settings.failAfterMilliseconds, events: store.events)
     }
 
-    private func rejectCopy(_ heartbeat: Heartbeat) -> HeartbeatReply {
-        intruders.note(copy: heartbeat, monitor.view, events: store.events)
+    private func rejectCopy(_ heartbeat: Heartbeat, as standing: Standing) -> HeartbeatReply {
+        if standing.permits(.participate) { intruders.note(copy: heartbeat, monitor.view, events: store.events) }
         var reply = HeartbeatReply(
             verdict: .refused,
             reason: "Two processes are running as \(heartbeat.name), and this one uses a copy of the other's data "

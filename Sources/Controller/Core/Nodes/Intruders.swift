@@ -13,9 +13,7 @@ struct Intruders {
 
     mutating func note(copy heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         let name: String = heartbeat.name
-        guard view.state.node(named: name) != nil,
-            copies.updateValue((heartbeat.address, view.now), forKey: name) == nil
-        else { return }
+        guard copies.updateValue((heartbeat.address, view.now), forKey: name) == nil else { return }
         events.log(.alarmRaised, .error, Self.message(name, heartbeat.address), node: name, code: .nodeRejected)
     }
 

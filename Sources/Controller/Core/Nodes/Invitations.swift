@@ -9,11 +9,18 @@ struct Invitation: Hashable, Sendable, Codable {
     var expires: Int
     /// Set for a node that starts from a configuration file, possibly with the data directory of a removed node.
     var isConfigured: Bool?
+
+    /// Earlier releases read it as expired.
+    var withdrawn: Invitation { Invitation(name: name, id: id, expires: 0, isConfigured: isConfigured) }
+    var isWithdrawn: Bool { expires == 0 }
 }
 
 /// Decides which names may join besides those of the configuration file.
 struct Invitations {
     private static let maximumCount = 256
+    /// Withdrawn and expired invitations are remembered, because their certificates stay valid. A forgotten one is
+    /// `Standing.unknown`, which the operator of a recovery may have to exclude.
+    private static let maximumEnded = 1_000
 
     let store: StateStore
     let view: ClusterView
@@ -21,6 +28,18 @@ struct Invitations {
     let wall: Int
 
     private var all: [Invitation] { view.state.invitations ?? [] }
+
+    /// The standing of the sender, by all that the controller's state knows about its name.
+    func standing(of heartbeat: Heartbeat) -> Standing {
+        let record: NodeRecord? = view.state.node(named: heartbeat.name)
+        return heartbeat.credential.standing(among: record.flatMap { $0.isRemoved ? nil : [$0.info] } ?? []) { name in
+            let invitation: Invitation? = all.first { $0.name == name }
+            let isInvited: Bool = invitation?.expires ?? 0 > wall
+            if record != nil { return isInvited ? .unknown : .barred }
+            if view.settings.nodes.isEmpty || view.settings.nodes.contains(name) { return .configured }
+            return invitation == nil || isInvited ? .unknown : .barred
+        }
+    }
 
     /// Checks that the name is free and that the ticket, if any, is valid. Changes nothing.
     func check(_ name: String, ticket: JoinTicket?, isConfigured: Bool = false) throws(ControllerError) -> JoinDocument
@@ -47,9 +66,8 @@ struct Invitations {
     /// Replaces any earlier invitation for the name. Durable on return.
     func invite(_ name: String, id: UInt64, seconds: Int, isConfigured: Bool) throws(ControllerError) -> JoinDocument {
         var document = try check(name, ticket: nil, isConfigured: isConfigured)
-        var others = all.filter { $0.name != name }
-        // Expired invitations are kept while there is space, for a precise error message.
-        if others.count >= Self.maximumCount { others.removeAll { $0.expires <= wall } }
+        let others = all.filter { $0.name != name && $0.expires > wall }
+        let ended = all.filter { $0.name != name && $0.expires <= wall }.suffix(Self.maximumEnded)
         guard others.count < Self.maximumCount else {
             throw ControllerError(
                 .conflict, "There are already \(Self.maximumCount) unused invitations. Withdraw one with kv remove NAME"
@@ -58,7 +76,7 @@ struct Invitations {
         let invitation = Invitation(
             name: name, id: id, expires: wall + seconds * 1_000, isConfigured: isConfigured ? true : nil)
         try store.commit { state, _ in
-            state.invitations = others + [invitation]
+            state.invitations = ended + others + [invitation]
             if state.nodes.count + others.count >= ControllerSettings.maximumNodes {
                 state.nodes.removeAll(where: isDisposable)
             }
@@ -71,8 +89,9 @@ struct Invitations {
 
     /// - Returns: whether the name had an unused invitation.
     func withdraw(_ name: String) throws(ControllerError) -> Bool {
-        guard all.contains(where: { $0.name == name }) else { return false }
-        try store.commit { state, _ in state.invitations?.removeAll { $0.name == name } }
+        guard let index = all.firstIndex(where: { $0.name == name && !$0.isWithdrawn }) else { return false }
+        let withdrawn: Invitation = all[index].withdrawn
+        try store.commit { state, _ in state.invitations?[index] = withdrawn }
         store.events.log(.invitationChanged, .info, "The invitation for \(name) was withdrawn")
         return true
     }
@@ -138,7 +157,9 @@ struct Invitations {
     }
 
     private func invalid(_ ticket: JoinTicket, for name: String) -> String? {
-        guard let invitation = all.first(where: { $0.name == name && $0.id == ticket.invitation }) else {
+        guard let invitation = all.first(where: { $0.name == name && $0.id == ticket.invitation }),
+            !invitation.isWithdrawn
+        else {
             return "The invitation for \(name) was already used, replaced or withdrawn. Create a new one with kv invite"
         }
         guard invitation.expires <= wall else { return nil }

@@ -10,6 +10,9 @@ struct NodeRegistry {
     /// The reservation is durable, so that no ID is ever assigned twice.
     func reserveID() throws(ControllerError) -> NodeID {
         let id = NodeID(store.state.nextNode)
+        guard id.rawValue < .max else {
+            throw ControllerError(.conflict, "No node ID is left. Restore a backup into a new cluster.")
+        }
         try store.commit { state, _ in state.nextNode += 1 }
         return id
     }

@@ -18,16 +18,6 @@ struct TokenDistributor {
     private var ledger: TokenLedger? { collected?.merging(store.state.tokens) ?? store.state.tokens }
     private var hasLevel: Bool { store.clusterMap?.level ?? 0 >= ClusterLevel.enrollment }
 
-    /// - Returns: the ledger to send to a node that was not rejected.
-    mutating func exchange(with heartbeat: Heartbeat, _ view: ClusterView) -> TokenLedger? {
-        guard let report = heartbeat.tokens else { return nil }
-        // A removed node still has a valid certificate. Without a map, only the configuration tells who belongs.
-        let isTrusted =
-            view.state.node(named: heartbeat.name).map { !$0.isRemoved }
-            ?? (view.settings.nodes.contains(heartbeat.name) || view.settings.nodes.isEmpty && view.clusterMap == nil)
-        return isTrusted ? exchange(report) : nil
-    }
-
     /// A rejected or removed node still serves local reads of its data, so it needs the revocations.
     func revocations(for heartbeat: Heartbeat, _ view: ClusterView) -> TokenLedger? {
         guard let report = heartbeat.tokens, !view.isForeign(heartbeat), let ledger, !ledger.revoked.isEmpty,
@@ -42,7 +32,8 @@ struct TokenDistributor {
         return exchange(report)
     }
 
-    private mutating func exchange(_ report: TokenReport) -> TokenLedger? {
+    /// - Returns: the ledger to send to the process, if its own differs.
+    mutating func exchange(_ report: TokenReport) -> TokenLedger? {
         guard hasLevel || report.digest != nil || ledger != nil else { return nil }
         let current = ledger ?? TokenLedger()
         var merged = current.merging(report.ledger)
@@ -94,7 +85,9 @@ struct TokenDistributor {
 
     func document(_ view: ClusterView) throws(ControllerError) -> TokensDocument {
         TokensDocument(
-            tokens: try currentLedger(view).tokens.map { .init(name: $0.name, rights: $0.rights, prefix: $0.prefix) },
+            tokens: try currentLedger(view).tokens.map {
+                .init(name: $0.name, rights: $0.rights, prefix: $0.prefix, id: $0.fingerprint)
+            },
             lagging: lagging(view))
     }
 

@@ -5,6 +5,7 @@ struct Inquiry {
     struct Answer: Sendable {
         var heartbeat: Heartbeat
         var holdings: Holdings
+        var standing: Standing
         /// Whether the controller or a peer has seen a newer state of the same folder.
         var isOlderThanKnown: Bool
     }
@@ -20,7 +21,7 @@ struct Inquiry {
     private(set) var answers: [String: Answer] = [:]
 
     /// The question to a node that has not answered yet; `nil` when there is none.
-    mutating func question(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
+    mutating func question(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
         guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
         if let holdings = heartbeat.holdings, holdings.fence >= fence {
             let known = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
@@ -29,7 +30,8 @@ struct Inquiry {
                     && (heartbeat.boot < known.boot || heartbeat.durable < known.durable)
             }
             answers[heartbeat.name] = Answer(
-                heartbeat: heartbeat, holdings: holdings, isOlderThanKnown: isOlder == true || heartbeat.isRolledBack)
+                heartbeat: heartbeat, holdings: holdings, standing: standing,
+                isOlderThanKnown: isOlder == true || heartbeat.isRolledBack)
             return nil
         }
         guard answers[heartbeat.name] == nil else { return nil }

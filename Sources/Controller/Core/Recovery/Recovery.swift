@@ -14,7 +14,7 @@ struct Recovery {
     /// The first proof that the folder is not the newest; it stays until a recovery.
     private var conflict: RecoveryNeed?
     /// The newest heartbeat of every node, members or not, by name.
-    private var heard: [String: (heartbeat: Heartbeat, at: Int)] = [:]
+    private var heard: [String: Vetting.Sender] = [:]
     /// The nodes that belong to another cluster, and the time since when there are any.
     private var strangers: Set<String> = []
     private var strangersSince: Int?
@@ -38,21 +38,30 @@ struct Recovery {
         return .unknownCluster(nodes: strangers.sorted())
     }
 
-    /// Compares a node's heartbeat with the folder.
-    mutating func compare(_ heartbeat: Heartbeat, _ view: ClusterView, now: Int, events: EventRecorder) {
-        let name = heartbeat.name
-        // A lost or outdated state does not list the nodes that joined.
-        let hasJoined = heartbeat.ticket != nil && heartbeat.mapEpoch > 0
-        guard
-            hasJoined || view.settings.nodes.isEmpty || view.settings.nodes.contains(name)
-                || view.state.node(named: name) != nil,
-            heard[name] != nil || heard.count < ControllerSettings.maximumNodes
+    /// Compares a node's heartbeat with the folder. A sender that may not testify is only noted for a recovery, because
+    /// a lost or outdated state does not list the nodes that joined. If it is a member, the others will show that.
+    mutating func compare(
+        _ heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView, now: Int, events: EventRecorder
+    ) {
+        let (name, isWitness) = (heartbeat.name, standing.permits(.testify))
+        guard isWitness || heartbeat.mapEpoch > 0, !isDisplaced(heartbeat, view),
+            heard[name] != nil || heard.count < ControllerSettings.maximumNodes * (isWitness ? 2 : 1)
         else { return }
-        heard[name] = (heartbeat, now)
-        if heartbeat.cluster == view.state.cluster { noteMap(of: heartbeat, view) }
-        if view.isForeign(heartbeat) { strangers.insert(name) } else { strangers.remove(name) }
+        heard[name] = Vetting.Sender(heartbeat: heartbeat, standing: standing, at: now)
+        if isWitness, heartbeat.cluster == view.state.cluster { noteMap(of: heartbeat, view) }
+        // Any evidence of an existing cluster keeps a controller without a map from creating another.
+        let isStranger: Bool = view.isForeign(heartbeat) && (isWitness || view.clusterMap == nil)
+        if isStranger { strangers.insert(name) } else { strangers.remove(name) }
         strangersSince = strangers.isEmpty ? nil : strangersSince ?? now
         announceNeed(view, now: now, events: events)
+    }
+
+    /// Whether a process with a newer certificate is using the name. Without a map, that is the only sign of its reuse.
+    private func isDisplaced(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
+        guard let other = heard[heartbeat.name], view.now - other.at < view.settings.failAfterMilliseconds,
+            other.heartbeat.incarnation != heartbeat.incarnation
+        else { return false }
+        return heartbeat.certificateStart ?? .max < other.heartbeat.certificateStart ?? .min
     }
 
     private mutating func noteMap(of heartbeat: Heartbeat, _ view: ClusterView) {
@@ -95,16 +104,17 @@ struct Recovery {
         guard need(view) != nil else { return [] }
         let now = view.now
         return strangers.sorted().compactMap { name in
-            guard let (heartbeat, heardAt) = heard[name], now - heardAt < view.settings.failAfterMilliseconds else {
-                return nil
-            }
-            return NodeEndpoint(name: name, address: heartbeat.address)
+            // Forwarded requests carry the clients' tokens.
+            guard let sender = heard[name], sender.standing.permits(.testify),
+                now - sender.at < view.settings.failAfterMilliseconds
+            else { return nil }
+            return NodeEndpoint(name: name, address: sender.heartbeat.address)
         }
     }
 
     /// The last heartbeat of a node of another cluster, as long as the mismatch may be the controller's fault.
     func stranger(_ name: String, _ view: ClusterView) -> (heartbeat: Heartbeat, at: Int)? {
-        need(view) != nil && strangers.contains(name) ? heard[name] : nil
+        need(view) != nil && strangers.contains(name) ? heard[name].map { ($0.heartbeat, $0.at) } : nil
     }
 
     /// Why `kv recover` is needed; empty when it isn't.
@@ -112,16 +122,30 @@ struct Recovery {
         need(view).map { [$0.reason] } ?? admission.recoveryReasons(view)
     }
 
+    /// Names the unknown nodes whose reports would call for a recovery if they were members.
+    func notes(_ view: ClusterView) -> [String] {
+        guard need(view) == nil, let epoch = view.clusterMap?.epoch else { return [] }
+        let names: [String] = senders(of: view.state.cluster, view).filter {
+            $0.standing == .unknown && $0.heartbeat.mapEpoch > epoch
+        }.prefix(8).map(\.heartbeat.name)
+        guard !names.isEmpty else { return [] }
+        return [
+            "Nodes that are not members report a newer cluster map, and are ignored: \(names.joined(separator: ", ")). "
+                + "Stop them. Only if the controller's state was restored from a copy, run kv recover"
+        ]
+    }
+
     // MARK: Rounds
 
     mutating func begin(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) {
         guard inquiry == nil else { throw ControllerError(.conflict, "A recovery is already in progress.") }
-        inquiry = Inquiry(request: request, cluster: try clusterToRecover(view), fence: 0, begunAt: view.now)
+        inquiry = Inquiry(request: request, cluster: try clusterToRecover(request, view), fence: 0, begunAt: view.now)
     }
 
     /// Records the node's response to the current round, or returns the request for it.
     mutating func question(to heartbeat: Heartbeat, _ view: ClusterView) -> HeartbeatReply? {
-        heard[heartbeat.name] == nil ? nil : inquiry?.question(to: heartbeat, view)
+        guard let sender = heard[heartbeat.name], !isDisplaced(heartbeat, view) else { return nil }
+        return inquiry?.question(to: heartbeat, as: sender.standing, view)
     }
 
     /// Evaluates the current round if it is over. The caller must call `abort` after an error.
@@ -130,13 +154,17 @@ struct Recovery {
     {
         guard let round = inquiry else { throw ControllerError(.conflict, "No recovery is in progress.") }
         guard round.isOver(citizens: citizens(of: round.cluster, view), view) else { return .waiting }
-        try checkWhoAnswered(of: round.cluster, round.answers, round.request, view)
+        let vetting = Vetting(
+            round, senders: senders(of: round.cluster, view),
+            own: view.state.cluster == round.cluster ? view.clusterMap : nil)
+        try checkWhoAnswered(round, vetting, view)
         let draft = try RecoveryDrafter(view: view, isNeeded: !reasons(view, admission).isEmpty).draft(
-            round, random: &random)
+            round, vetting, random: &random)
         if round.request.isRehearsal {
             inquiry = nil
             return .rehearsed(draft.answer)
         }
+        try vetting.requireDecisions()
         try draft.check(round.request)
         guard round.fence > 0 else {
             // The distance is so large that not even a forgotten epoch comes close.
@@ -160,18 +188,25 @@ struct Recovery {
         (inquiry, conflict, announced, strangers, strangersSince, published) = (nil, nil, nil, [], nil, [])
     }
 
-    /// The names of the cluster's nodes that send heartbeats.
+    /// The nodes that send heartbeats and claim to belong to the cluster, in order of their names.
+    private func senders(of cluster: UInt64, _ view: ClusterView) -> [Vetting.Sender] {
+        heard.values.filter {
+            $0.heartbeat.cluster == cluster && view.now - $0.at < view.settings.failAfterMilliseconds
+        }.sorted { $0.heartbeat.name < $1.heartbeat.name }
+    }
+
     private func citizens(of cluster: UInt64, _ view: ClusterView) -> [String] {
-        let now = view.now
-        return heard.filter {
-            $0.value.heartbeat.cluster == cluster && now - $0.value.at < view.settings.failAfterMilliseconds
-        }.keys.sorted()
+        senders(of: cluster, view).map(\.heartbeat.name)
     }
 
     /// The folder's own cluster, or the one to which most nodes belong when the folder doesn't know theirs.
-    private func clusterToRecover(_ view: ClusterView) throws(ControllerError) -> UInt64 {
+    private func clusterToRecover(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) -> UInt64 {
         guard case .unknownCluster? = need(view) else { return view.state.cluster }
-        let votes = Dictionary(grouping: strangers) { heard[$0]?.heartbeat.cluster ?? 0 }
+        let voters: Set<String> = strangers.subtracting(request.excluded)
+        let known: Set<String> = voters.filter {
+            request.included.contains($0) || heard[$0]?.standing.permits(.testify) == true
+        }
+        let votes = Dictionary(grouping: known.isEmpty ? voters : known) { heard[$0]?.heartbeat.cluster ?? 0 }
         guard let most = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), most.key != 0 else {
             throw ControllerError(
                 .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start the nodes.")
@@ -179,21 +214,23 @@ struct Recovery {
         return most.key
     }
 
-    private func checkWhoAnswered(
-        of cluster: UInt64, _ answers: [String: Inquiry.Answer], _ request: RecoveryRequest, _ view: ClusterView
-    ) throws(ControllerError) {
-        let old = citizens(of: cluster, view).filter { heard[$0]?.heartbeat.level ?? 0 < ClusterLevel.quorums }
+    private func checkWhoAnswered(_ round: Inquiry, _ vetting: Vetting, _ view: ClusterView) throws(ControllerError) {
+        let (answers, request) = (vetting.believed, round.request)
+        let old: [String] = senders(of: round.cluster, view).filter {
+            $0.standing.permits(.testify) && $0.heartbeat.level ?? 0 < ClusterLevel.quorums
+        }.map(\.heartbeat.name)
         guard old.isEmpty else {
             throw ControllerError(
                 .conflict,
                 "Cannot recover while nodes run an older release: \(old.joined(separator: ", ")). Restart them "
                     + "with this release, one at a time, then retry.")
         }
-        for name in request.restored where answers[name] == nil {
+        for name in request.restored + request.included where round.answers[name] == nil {
             throw ControllerError(
                 .unknownNode, "No node named \(name) responded. Check the name and that the node is running.")
         }
         guard !answers.isEmpty else {
+            try vetting.requireDecisions()
             throw ControllerError(
                 .notReady,
                 "Cannot recover: no node responded. Check that the nodes are running. If another controller is "

@@ -6,6 +6,8 @@ struct RecoveryDraft {
     var answer: RecoveryDocument
     var map: ClusterMap
     var records: [NodeRecord]
+    /// Nodes that responded, but are not members.
+    var departed: [Heartbeat]
     var former: [FormerNode]
     var policy: ReplicationPolicy?
     var highest: UInt64
@@ -15,6 +17,13 @@ struct RecoveryDraft {
     private static let numbersLeftOut: UInt32 = 100_000
 
     func check(_ request: RecoveryRequest) throws(ControllerError) {
+        // Only an included node can bring such numbers.
+        guard highest < CounterRange.limit - (1 << 50), highestNode < .max - (1 << 24) else {
+            throw ControllerError(
+                .conflict,
+                "Cannot recover: a node reports an epoch, a ballot or a node ID near its limit. Name that node with "
+                    + "--exclude.")
+        }
         guard answer.needed || !answer.incomplete.isEmpty else {
             throw ControllerError(.conflict, "No recovery is needed: the controller's state matches all nodes.")
         }
@@ -50,13 +59,19 @@ struct RecoveryDraft {
                 && !records.contains { $0.name == old.name || $0.id == old.id }
         }
         next.nodes = records + removed
-        // Invitations are dropped, because an outdated state could revive withdrawn ones.
+        // All invitations end, because an outdated state could revive withdrawn ones.
+        next.invitations = store.state.invitations?.filter { next.node(named: $0.name) == nil }.map(\.withdrawn)
         next.tokens = store.state.tokens
         next.former = former
         next.policy = policy
-        next.nextNode =
-            max(highestNode, store.state.nextNode) + Self.numbersLeftOut
-            + UInt32.random(in: 0...1_000_000, using: &random)
+        next.nextNode = highestNode + Self.numbersLeftOut + UInt32.random(in: 0...1_000_000, using: &random)
+        for heartbeat in departed where next.node(named: heartbeat.name) == nil {
+            // The ID that it claims could be a member's.
+            var record = NodeRecord(heartbeat, id: NodeID(next.nextNode))
+            record.isRemoved = true
+            next.nodes.append(record)
+            next.nextNode += 1
+        }
         try store.replace(next, map: map)
         store.events.log(
             .alarmCleared, .warning,

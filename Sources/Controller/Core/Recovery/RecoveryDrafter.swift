@@ -9,11 +9,11 @@ struct RecoveryDrafter {
     let isNeeded: Bool
 
     func draft(
-        _ round: Inquiry, random: inout any RandomNumberGenerator
+        _ round: Inquiry, _ vetting: Vetting, random: inout any RandomNumberGenerator
     ) throws(ControllerError) -> RecoveryDraft {
         let (cluster, epoch, request) = (round.cluster, round.fence, round.request)
-        let ordered = round.answers.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
-        var maps = ordered.compactMap(\.holdings.map)
+        let ordered = vetting.believed.values.sorted { $0.heartbeat.node < $1.heartbeat.node }
+        var maps = ordered.compactMap(\.holdings.map) + (vetting.map.map { [$0] } ?? [])
         if let own = view.clusterMap, view.state.cluster == cluster { maps.append(own) }
         let newest = try newestMap(of: maps)
         let putBack = Set(
@@ -45,7 +45,7 @@ struct RecoveryDrafter {
                 record.isRemoved = newest.node(node) == nil && !holders.contains(node)
                 return record
             } + kept.map { NodeRecord($0) }
-        let rivals = Self.fencesController(round, newest, restored: putBack) ? [] : silent.map(\.id)
+        let rivals = Self.fencesController(ordered, fence: epoch, newest, restored: putBack) ? [] : silent.map(\.id)
         let mustBeOff = Set(plan.absent + rivals).sorted()
         var map = newest
         map.epoch = epoch
@@ -54,24 +54,35 @@ struct RecoveryDrafter {
         map.nodes = records.filter { !$0.isRemoved }.map(\.info).sorted { $0.id < $1.id }
         let numbers =
             maps.flatMap { $0.nodes.map(\.id) + $0.partitions.flatMap(\.everyone) } + ordered.map(\.heartbeat.node)
+        let isAhead: Bool = request.included.contains { vetting.believed[$0]?.heartbeat.mapEpoch ?? 0 > ownEpoch }
         return RecoveryDraft(
             answer: RecoveryDocument(
-                cluster: map.name, done: false, needed: isNeeded || !putBack.isEmpty,
-                level: map.level,
-                nodes: ordered.map { answer in
-                    RecoveryDocument.Node(
-                        name: answer.heartbeat.name,
-                        state: putBack.contains(answer.heartbeat.node) ? .putBack : .answered,
-                        mapEpoch: answer.heartbeat.mapEpoch, keys: answer.heartbeat.keys)
-                } + silent.map { RecoveryDocument.Node(name: $0.name, state: .silent) },
-                partitions: map.partitions.count, incomplete: plan.incomplete,
+                cluster: map.name, done: false, needed: isNeeded || isAhead || !putBack.isEmpty,
+                level: map.level, nodes: Self.rows(ordered, restored: putBack, silent: silent, vetting.outsiders),
+                partitions: map.partitions.count,
+                incomplete: Set(plan.incomplete + vetting.undecided.flatMap(\.claims)).sorted(),
                 mustBeOff: mustBeOff.map { id in maps.lazy.compactMap { $0.node(id)?.name }.first ?? view.name(of: id)
                 }),
-            map: map, records: records,
+            map: map, records: records, departed: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
             former: silent.filter { _ in kept.isEmpty }.map { FormerNode(id: $0.id, name: $0.name) },
             policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? policySaid(in: newest),
             highest: ordered.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
-            highestNode: numbers.map(\.rawValue).max() ?? 0)
+            highestNode: numbers.map(\.rawValue).reduce(view.state.nextNode, max))
+    }
+
+    private var ownEpoch: UInt64 { view.clusterMap?.epoch ?? 0 }
+
+    private static func rows(
+        _ answers: [Inquiry.Answer], restored: Set<NodeID>, silent: [NodeInfo], _ outsiders: [Vetting.Outsider]
+    ) -> [RecoveryDocument.Node] {
+        func row(_ heartbeat: Heartbeat, _ state: RecoveryDocument.Node.State) -> RecoveryDocument.Node {
+            RecoveryDocument.Node(
+                name: heartbeat.name, state: state, mapEpoch: heartbeat.mapEpoch, keys: heartbeat.keys)
+        }
+        let absent: [NodeInfo] = silent.filter { node in !outsiders.contains { $0.heartbeat.name == node.name } }
+        return answers.map { row($0.heartbeat, restored.contains($0.heartbeat.node) ? .putBack : .answered) }
+            + absent.map { RecoveryDocument.Node(name: $0.name, state: .silent) }
+            + outsiders.map { row($0.heartbeat, $0.isUndecided ? .unverified : .excluded) }
     }
 
     private func newestMap(of maps: [ClusterMap]) throws(ControllerError) -> ClusterMap {
@@ -89,12 +100,13 @@ struct RecoveryDrafter {
     }
 
     /// Whether the responding nodes rule out an embedded controller among the silent ones.
-    private static func fencesController(_ round: Inquiry, _ map: ClusterMap, restored: Set<NodeID>) -> Bool {
+    private static func fencesController(
+        _ answers: [Inquiry.Answer], fence: UInt64, _ map: ClusterMap, restored: Set<NodeID>
+    ) -> Bool {
         // The lost controller may have retired, with only silent nodes receiving its last map.
         guard let system = map.system else { return map.nodes.contains { $0.controlAddress == nil } }
-        let answers = round.answers.values
         // An interrupted recovery may have created a system partition on other nodes.
-        if round.fence == 0, answers.contains(where: { $0.holdings.fence > map.epoch }) { return false }
+        if fence == 0, answers.contains(where: { $0.holdings.fence > map.epoch }) { return false }
         let intact = answers.map(\.heartbeat.node).filter { !restored.contains($0) }
         let reported = answers.flatMap(\.holdings.partitions).filter { $0.partition == .system }.map(\.membership)
         return ([system] + reported.filter { $0.epoch > system.epoch }).allSatisfy {

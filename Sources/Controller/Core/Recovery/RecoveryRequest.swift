@@ -6,6 +6,10 @@ public struct RecoveryRequest: Hashable, Sendable {
     public var restored: [String]
     /// Whether only to report what would happen.
     public var isRehearsal: Bool
+    /// The names of nodes to believe although no known member's map lists them. They can become members.
+    public var included: [String] = []
+    /// The names of nodes whose responses and data are to be ignored.
+    public var excluded: [String] = []
 
     public init(acceptsLoss: Bool = false, restored: [String] = [], isRehearsal: Bool = false) {
         self.acceptsLoss = acceptsLoss

@@ -21,7 +21,7 @@ struct ControllerState: Hashable, Sendable, Codable {
     var former: [FormerNode] = []
     /// Current moves, grouped by purpose.
     var work: [Work] = []
-    /// The unused invitations.
+    /// The unused invitations, including those that have expired or were withdrawn.
     var invitations: [Invitation]?
     /// `nil` in a cluster without security.
     var tokens: TokenLedger?

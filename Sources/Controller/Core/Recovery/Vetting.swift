@@ -1,0 +1,102 @@
+import KVDocuments
+import KVProtocols
+
+/// Decides whose responses a recovery believes: those of members, and of the nodes that the operator includes.
+///
+/// The maps are followed in ascending order of their epochs, and each counts only if its sender is in the one before. A
+/// removed node that claims a newer map is therefore dropped by a member's map before its own is considered.
+struct Vetting {
+    /// A node that sends heartbeats.
+    struct Sender {
+        var heartbeat: Heartbeat
+        var standing: Standing
+        /// Monotonic milliseconds.
+        var at: Int
+    }
+
+    /// A sender that is not believed.
+    struct Outsider {
+        let heartbeat: Heartbeat
+        /// The partitions of which it claims to have records.
+        let claims: [Int]
+        /// Whether the recovery needs the operator to include or exclude it.
+        let isUndecided: Bool
+        /// Whether it is to be remembered as a removed node.
+        let hasLeft: Bool
+    }
+
+    let believed: [String: Inquiry.Answer]
+    /// The newest map that is believed.
+    let map: ClusterMap?
+    /// In order of their names.
+    let outsiders: [Outsider]
+
+    /// - Parameter own: the controller's map, if it is of the cluster that is being recovered.
+    init(_ round: Inquiry, senders: [Sender], own: ClusterMap?) {
+        let request: RecoveryRequest = round.request
+        // An earlier recovery, or the first round of this one, may have started from the highest plausible number.
+        let ceiling: UInt64 = max(CounterRange.plausible, max(round.fence, own?.epoch ?? 0) + 1 << 32)
+        let candidates: [String: Inquiry.Answer] = round.answers.filter { name, answer in
+            request.included.contains(name)
+                || !request.excluded.contains(name) && Self.isPlausible(answer, upTo: ceiling)
+        }
+        func members(of map: ClusterMap?) -> [String: Inquiry.Answer] {
+            candidates.filter { name, answer in
+                if request.included.contains(name) { return true }
+                guard let map else { return answer.standing.permits(.testify) }
+                return answer.heartbeat.credential.standing(among: map.nodes).permits(.participate)
+            }
+        }
+        var (believed, map): ([String: Inquiry.Answer], ClusterMap?) = (members(of: own), own)
+        // If no member of the controller's map responds, only the configuration is left.
+        if believed.keys.allSatisfy(request.included.contains) { believed = members(of: nil) }
+        while let next = Self.map(after: map?.epoch ?? 0, in: believed) { (believed, map) = (members(of: next), next) }
+        (self.believed, self.map) = (believed, map)
+        outsiders = senders.filter { believed[$0.heartbeat.name] == nil && $0.heartbeat.mapEpoch > 0 }.compactMap {
+            Self.outsider($0, round, map)
+        }
+    }
+
+    private static func map(after epoch: UInt64, in answers: [String: Inquiry.Answer]) -> ClusterMap? {
+        answers.sorted { $0.key < $1.key }.compactMap(\.value.holdings.map).filter { $0.epoch > epoch }.min {
+            $0.epoch < $1.epoch
+        }
+    }
+
+    private static func isPlausible(_ answer: Inquiry.Answer, upTo ceiling: UInt64) -> Bool {
+        let holdings: Holdings = answer.holdings
+        let memberships: [Membership] = (holdings.map?.partitions ?? []) + holdings.partitions.map(\.membership)
+        let ids: [NodeID] = memberships.flatMap(\.everyone) + (holdings.map?.nodes.map(\.id) ?? [])
+        return memberships.reduce(holdings.highest) { max($0, $1.highestEpoch) } <= ceiling
+            && ids.reduce(answer.heartbeat.node, max) <= CounterRange.plausibleNode
+    }
+
+    /// `nil` for a member that has merely not responded.
+    private static func outsider(_ sender: Sender, _ round: Inquiry, _ map: ClusterMap?) -> Outsider? {
+        let (heartbeat, name): (Heartbeat, String) = (sender.heartbeat, sender.heartbeat.name)
+        let holdings: Holdings? = round.answers[name]?.holdings
+        let isExcluded: Bool = round.request.excluded.contains(name)
+        let isListed: Bool = map?.node(named: name) != nil
+        guard isExcluded || holdings != nil || !isListed else { return nil }
+        let all: Range<Int> = 0..<(map?.partitions.count ?? 1)
+        let reported: [Int]? = holdings?.partitions.filter(\.hasRecords).map { Int($0.partition.rawValue) }
+        let claims: [Int] = reported?.filter { map == nil || all.contains($0) } ?? Array(all)
+        let isBarred: Bool = sender.standing == .barred && !isListed
+        return Outsider(
+            heartbeat: heartbeat, claims: claims, isUndecided: !isExcluded && !isBarred && !claims.isEmpty,
+            hasLeft: !isListed && (isExcluded || heartbeat.mapEpoch <= map?.epoch ?? 0))
+    }
+
+    var undecided: [Outsider] { outsiders.filter(\.isUndecided) }
+
+    /// - Throws: `.conflict` while the operator has to decide about a node.
+    func requireDecisions() throws(ControllerError) {
+        let names: [String] = undecided.map(\.heartbeat.name)
+        guard !names.isEmpty else { return }
+        throw ControllerError(
+            .conflict,
+            "Cannot recover: these nodes claim to have data, but cannot be verified as members: "
+                + "\(names.joined(separator: ", ")). Name each with --include if you know that it is a member, or "
+                + "else with --exclude.")
+    }
+}

@@ -1,0 +1,130 @@
+/// The range of ballots, epochs, boot counters and journal positions.
+package enum CounterRange {
+    /// No message may carry this number or a higher one, so adding to a received counter cannot overflow.
+    package static let limit: UInt64 = 1 << 62
+    /// A restore raises ballots to at most 2^61, and a recovery adds at most 10^12, so no cluster gets here. A counter
+    /// may jump to this number, but can only creep beyond it. One wrong message therefore cannot exhaust it.
+    package static let plausible: UInt64 = 3 << 60
+    /// The same for node IDs, to which a recovery adds about a million.
+    package static let plausibleNode = NodeID(1 << 31)
+}
+
+/// A field of a heartbeat or its reply that no release sends.
+package struct RangeError: Error, Hashable, CustomStringConvertible {
+    package let field: String
+
+    package var description: String { "the field \(field) is out of range" }
+
+    fileprivate static func require(_ field: String, _ isValid: Bool) throws(RangeError) {
+        guard isValid else { throw RangeError(field: field) }
+    }
+
+    fileprivate static func require(_ field: String, counters: UInt64?...) throws(RangeError) {
+        try require(field, counters.allSatisfy { $0 ?? 0 < CounterRange.limit })
+    }
+}
+
+private enum Limit {
+    /// For names, addresses and versions, in bytes.
+    static let text: Int = 4_096
+    static let nodes: Int = 1_024
+    static let replicas: Int = 32
+    static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
+    /// The sum over all nodes and partitions still fits an `Int`.
+    static let figure: UInt64 = 1 << 48
+    /// The end of the year 9999.
+    static let second: UInt64 = 253_402_300_799
+}
+
+extension Heartbeat {
+    /// Call this on every heartbeat that was decoded. Statistics are clamped instead of rejected, because they are
+    /// estimates, and a wrong one must not cost a node its membership. O(size).
+    package func checked() throws(RangeError) -> Heartbeat {
+        try RangeError.require("boot or durable", counters: boot, durable)
+        try RangeError.require("map_epoch or pending_fence", counters: mapEpoch, pendingFence)
+        try RangeError.require("level", level.map(Limit.levels.contains) ?? true)
+        try RangeError.require("weight", weight.map((1...10_000).contains) ?? true)
+        let texts: [String?] = [name, address, peerAddress, controlAddress, zone, backend, backendName, version]
+        try RangeError.require("name, address or version", texts.allSatisfy { $0?.utf8.count ?? 0 <= Limit.text })
+        let lists: [[NodeID]?] = [unreachable, unnamed, system?.lagging] + leading.map(\.lagging)
+        try RangeError.require("list of nodes", lists.allSatisfy { $0?.count ?? 0 <= Limit.nodes })
+        try RangeError.require("leading", leading.count <= Slot.count)
+        for entry in leading + (system.map { [$0] } ?? []) {
+            try RangeError.require("leading", counters: entry.ballot.counter, entry.epoch)
+        }
+        try holdings?.check()
+        return clamped
+    }
+
+    private var clamped: Heartbeat {
+        func clamp(_ figure: UInt64) -> UInt64 { min(figure, Limit.figure) }
+        var result: Heartbeat = self
+        (result.keys, result.bytesOnDisk) = (clamp(keys), clamp(bytesOnDisk))
+        (result.unflushed, result.bytesReusable) = (unflushed.map(clamp), bytesReusable.map(clamp))
+        result.wallMilliseconds = wallMilliseconds.map { min($0, Limit.second * 1_000) }
+        result.certificateEnd = certificateEnd.map { min($0, Limit.second) }
+        result.authorityEnd = authorityEnd.map { min($0, Limit.second) }
+        for (index, entry) in leading.enumerated() {
+            result.leading[index].progress = entry.progress.map {
+                Progress(
+                    keys: clamp($0.keys), keysLeft: clamp($0.keysLeft), bytes: clamp($0.bytes),
+                    bytesLeft: clamp($0.bytesLeft))
+            }
+        }
+        if var traffic {
+            let steps: Int = Traffic.stepMilliseconds.count + 1
+            traffic.reads = traffic.reads.prefix(steps).map(clamp)
+            traffic.writes = traffic.writes.prefix(steps).map(clamp)
+            (traffic.refused, traffic.unknown) = (clamp(traffic.refused), clamp(traffic.unknown))
+            result.traffic = traffic
+        }
+        result.backendChange?.percent = min(max(backendChange?.percent ?? 0, 0), 100)
+        return result
+    }
+}
+
+extension HeartbeatReply {
+    /// Call this on every reply that was decoded. O(size).
+    package func checked() throws(RangeError) -> HeartbeatReply {
+        try RangeError.require("mapEpoch, fence or ballot", counters: mapEpoch, fence, ballot?.counter)
+        try RangeError.require("missedBy", missedBy?.count ?? 0 <= Limit.nodes)
+        try map?.check()
+        return self
+    }
+}
+
+extension Holdings {
+    fileprivate func check() throws(RangeError) {
+        try RangeError.require("holdings", counters: highest)
+        // One more for the system partition.
+        try RangeError.require("holdings", partitions.count <= Slot.count + 1)
+        try RangeError.require("holdings", partitions.allSatisfy(\.membership.isInRange))
+        try map?.check()
+    }
+}
+
+extension ClusterMap {
+    fileprivate func check() throws(RangeError) {
+        try RangeError.require("map.epoch", counters: epoch)
+        try RangeError.require("map.level", Limit.levels.contains(level))
+        try RangeError.require(
+            "map.partitions", partitions.count.nonzeroBitCount == 1 && partitions.count <= Slot.count)
+        try RangeError.require("map.partitions", partitions.allSatisfy(\.isInRange) && system?.isInRange != false)
+        try RangeError.require("map.nodes", nodes.count <= Limit.nodes && Set(nodes.map(\.id)).count == nodes.count)
+        try RangeError.require("map.nodes", Set(nodes.map(\.name)).count == nodes.count)
+        try RangeError.require("map.nodes", nodes.allSatisfy { $0.boot < CounterRange.limit })
+    }
+}
+
+extension Membership {
+    /// The highest epoch in it.
+    package var highestEpoch: UInt64 { joined.reduce(epoch) { max($0, $1.epoch) } }
+
+    /// Whether a controller could have published it.
+    package var isInRange: Bool {
+        func isSet(_ nodes: [NodeID]) -> Bool { nodes.count <= Limit.replicas && Set(nodes).count == nodes.count }
+        let sizes: [Int] = [quorum, previousQuorum].compactMap { $0 }.flatMap { [$0.write, $0.read] }
+        return highestEpoch < CounterRange.limit && isSet(members) && isSet(previous ?? [])
+            && joined.count <= 2 * Limit.replicas && sizes.allSatisfy((1...Quorum.recovery.read).contains)
+    }
+}

@@ -1,0 +1,54 @@
+import KVProtocols
+import Testing
+
+@testable import KVControllerHTTP
+
+@Suite struct ControllerDirectoryTests {
+    private struct Partition: SystemPartition {
+        var status = SystemStatus()
+        func run(_ request: SystemRequest) -> SystemResponse { .rejected }
+        func notePeer(_ heartbeat: Heartbeat) {}
+    }
+
+    private let directory = ControllerDirectory(
+        own: "a:1", separate: nil, configured: ["b:1", "a:1", "c:1"], names: ["b": "b:1", "a": "a:1", "c": "c:1"],
+        heartbeat: .seconds(3_600))
+
+    private func send(from address: String, certificate: Int?) {
+        var heartbeat = Heartbeat(
+            name: "joined", node: NodeID(4), cluster: 1, incarnation: 1, boot: 1, durable: 1, address: "",
+            peerAddress: "",
+            zone: "", mapEpoch: 5, backend: "", health: .init(ok: true), keys: 0, bytesOnDisk: 0, leading: [],
+            version: "")
+        (heartbeat.ticket, heartbeat.controlAddress) = (JoinTicket(cluster: 1, invitation: 1), address)
+        heartbeat.system = .init(partition: .system, ballot: .zero, epoch: 1, synced: true, lagging: [])
+        heartbeat.certificateStart = certificate
+        _ = directory.noteSender(of: heartbeat, as: directory.standing(of: heartbeat))
+    }
+
+    @Test func `a node without a map follows only the newest certificate of the name that the operator gives`() {
+        send(from: "real:1", certificate: 200)
+        #expect(!directory.alternatives().contains("real:1") && directory.claim?.contains("joined") == true)
+        #expect(directory.trust("joined") && !directory.trust("joined"))
+        send(from: "earlier:1", certificate: 100)
+        #expect(!directory.alternatives().contains("earlier:1"))
+        send(from: "real:1", certificate: 200)
+        #expect(directory.alternatives().contains("real:1"))
+    }
+
+    @Test func `without TLS it follows any sender`() {
+        send(from: "real:1", certificate: nil)
+        #expect(directory.alternatives().contains("real:1") && directory.claim == nil)
+    }
+
+    @Test func `a failover does not try a removed node that is still configured`() {
+        var partition = Partition()
+        let nodes = ["a", "c"].map {
+            NodeInfo(id: NodeID(1), name: $0, address: "", peerAddress: "", incarnation: 1, boot: 1)
+        }
+        partition.status.map = ClusterMap(
+            cluster: 1, name: "", epoch: 1, policy: .standard, nodes: nodes, partitions: [])
+        directory.attach(partition)
+        #expect(directory.alternatives() == ["a:1", "c:1"])
+    }
+}
