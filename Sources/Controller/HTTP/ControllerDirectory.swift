@@ -25,6 +25,8 @@ package final class ControllerDirectory: Sendable {
         var claimants: [String: Int] = [:]
         /// The node that the operator has named with `kv bootstrap --from`.
         var named: String?
+        /// When each claimant last sent a heartbeat.
+        var claimedAt: [String: ContinuousClock.Instant] = [:]
         var contact = ContinuousClock.now
         var isSearching = true
     }
@@ -117,17 +119,19 @@ package final class ControllerDirectory: Sendable {
                 known != nil || state.claimants.count < Self.maximumClaimants
             else { return false }
             state.claimants[heartbeat.name] = max(known ?? .min, heartbeat.certificateStart ?? .min)
+            state.claimedAt[heartbeat.name] = .now
             return known == nil
         }
     }
 
     /// The advice for a node without a map that only unknown nodes contact; `nil` if there are none.
     var claim: String? {
-        let names: [String] = state.locked { $0.claimants.keys.sorted() }
+        let names: [String] = state.locked {
+            $0.claimedAt.filter { .now < $1 + heartbeat + Self.takeoverTime }.keys.sorted()
+        }
         guard !names.isEmpty else { return nil }
-        return "It cannot verify that the nodes that report an existing cluster are members: "
-            + "\(names.joined(separator: ", ")). If kv nodes lists one of them, run kv bootstrap --from NAME against "
-            + "this node's control port"
+        return "It cannot verify the nodes that claim to run one: \(names.joined(separator: ", ")). If kv nodes "
+            + "against another node lists one of them, run kv bootstrap --from NAME against this node's control port"
     }
 
     /// Believes this node from now on. Returns whether that is new.

@@ -75,8 +75,9 @@ package struct EmbeddedService: ControllerService {
     package func snapshot() async -> StateDocument {
         let active = await controller.active()
         guard let source = active == nil ? await controller.standby() : active else {
-            let obstacles: [String] = [await controller.foundingObstacle, directory.claim].compactMap { $0 }
-            return emptyState(obstacle: obstacles.isEmpty ? nil : obstacles.joined(separator: ". "))
+            // While a controller is running elsewhere, the advice to recover would be wrong.
+            let obstacle: String? = await controller.foundingObstacle
+            return emptyState(obstacle: directory.claim ?? obstacle)
         }
         var state = await source.snapshot()
         let map = await source.clusterMap

@@ -29,7 +29,8 @@ package final class AuditedRequest {
     private static let reports = ["save": "snapshot.save", "restore": "snapshot.restore_end"]
     /// No other parameter is recorded, because it could be a value or a secret. A prefix is free text, so it is last.
     private static let recordedParameters = [
-        "name", "id", "rights", "ttl", "configured", "from", "accept_loss", "restored", "include", "exclude", "mode",
+        "name", "node", "id", "rights", "ttl", "configured", "from", "accept_loss", "restored", "include", "exclude",
+        "mode",
         "keys", "bytes",
         "written", "present", "deleted", "skipped", "rejected", "all", "prefix",
     ]
@@ -70,7 +71,9 @@ package final class AuditedRequest {
             let call = "\(method.rawValue) \(path)"
             let report: String? = path == "/backup/report" ? Self.reports[parameters["action", default: ""]] : nil
             action = report ?? Self.actions[call] ?? call
-            if action == "snapshot.restore" { success = .started }
+            if action == "snapshot.restore" || action == "cluster.bootstrap" && parameters["from"] != nil {
+                success = .started
+            }
             if report != nil, parameters["outcome"] == "failed" { success = .failed }
         }
         target = fields.joined(separator: " ")

@@ -63,7 +63,8 @@ struct Recover: AsyncParsableCommand {
                 """
                 data may be missing: these nodes claim to have data, but cannot be verified as members: \
                 \(unverified.joined(separator: ", "))
-                run the command again, and name each with --include if you know that it is a member, or else with --exclude
+                run the command again, and name each with --include if you know that it is a member, or else with --exclude; \
+                a node with an older map than the others has probably been removed
                 """)
         }
         if !document.incomplete.isEmpty {

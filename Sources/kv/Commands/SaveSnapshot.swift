@@ -73,7 +73,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         if folder == nil {
             await SnapshotReport(client: target.client(node: node), target: target).send(
                 "save", hasSucceeded: true,
-                [("keys", String(end.records)), ("bytes", String(end.bytes)), ("prefix", prefix)])
+                [("keys", String(end.records)), ("bytes", String(end.bytes)), ("prefix", prefix), ("node", node)])
         }
         Output.note(
             """

@@ -239,7 +239,8 @@ def cluster(ask):
     ask("GET", "/readyz/rollout", 200)
     ask("PUT", "/policy", 400, "bad_policy", body=b'{"replicas": 3, "writeQuorum": 3}', headers=JSON)
     ask("GET", "/recover", 200)
-    ask("GET", "/recover?restored=worker1&accept_loss=true&include=worker2&exclude=nobody", 200)
+    ask("GET", "/recover?restored=worker1&accept_loss=true&include=worker2&exclude=worker3", 200)
+    ask("GET", "/recover?exclude=nobody", 404, "unknown_node")
     ask("GET", "/recover?restored=nobody", 404, "unknown_node")
     ask("POST", "/recover", 409, "conflict")
 
@@ -281,4 +282,4 @@ def losses(controller, left, dead):
     left("GET", "/replicas?key=a", 200)
     controller("POST", "/alarm/acknowledge", 200)
     controller("POST", "/recover", 409, "conflict")
-    controller("POST", f"/recover?accept_loss=true&restored={left.name}&include={left.name}&exclude=nobody", 200)
+    controller("POST", f"/recover?accept_loss=true&restored={left.name}&include={left.name}&exclude={dead}", 200)

@@ -226,3 +226,14 @@ class Administration(Case):
             cluster.http[other], "POST", "/restore/floor?partition=0&counter=1", {"Authorization": f"Bearer {limited}"}
         )
         self.until(lambda: "snapshot.restore by the token limited" in self.kv("events"), "the restore without a floor")
+
+    def test_a_restore_that_fails_reports_the_keys_that_it_wrote(self):
+        self.start(nodes=1, secure=True)
+        for key in ("a1", "a2", "b"):
+            self.kv("put", key, "value")
+        self.kv("snapshot", "save", "saved.kvsnap")
+        self.kv("del", "--prefix", "a")
+        self.use(self.kv("security", "add", "limited", "--rights", "write", "--prefix", "a", "--timeout", "60s"))
+        self.kv("snapshot", "restore", "saved.kvsnap", fails="restricted to keys")
+        self.assertEqual(self.kv("count", "a"), "2")
+        self.until(lambda: "(outcome failed): mode=keep written=2 " in self.kv("events"), "the end of the restore")

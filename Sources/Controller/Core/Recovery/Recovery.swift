@@ -202,7 +202,8 @@ struct Recovery {
     /// The folder's own cluster, or the one to which most nodes belong when the folder doesn't know theirs.
     private func clusterToRecover(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) -> UInt64 {
         guard case .unknownCluster? = need(view) else { return view.state.cluster }
-        let voters: Set<String> = strangers.subtracting(request.excluded)
+        let rest: Set<String> = strangers.subtracting(request.excluded)
+        let voters: Set<String> = rest.isEmpty ? strangers : rest
         let known: Set<String> = voters.filter {
             request.included.contains($0) || heard[$0]?.standing.permits(.testify) == true
         }
@@ -229,8 +230,15 @@ struct Recovery {
             throw ControllerError(
                 .unknownNode, "No node named \(name) responded. Check the name and that the node is running.")
         }
+        for name in request.excluded where heard[name] == nil && vetting.map?.node(named: name) == nil {
+            throw ControllerError(.unknownNode, "No node named \(name) is known. Check the name after --exclude.")
+        }
         guard !answers.isEmpty else {
             try vetting.requireDecisions()
+            guard round.answers.isEmpty else {
+                throw ControllerError(
+                    .conflict, "Cannot recover: every node that responded is excluded. Start a member.")
+            }
             throw ControllerError(
                 .notReady,
                 "Cannot recover: no node responded. Check that the nodes are running. If another controller is "

@@ -73,9 +73,10 @@ struct RecoveryDraft {
             next.nextNode += 1
         }
         try store.replace(next, map: map)
+        let responders: Int = answer.nodes.count { [.answered, .putBack].contains($0.state) }
         store.events.log(
             .alarmCleared, .warning,
-            "The cluster was recovered from \(records.count) nodes"
+            "The cluster was recovered from \(responders) nodes"
                 + (answer.incomplete.isEmpty
                     ? "; no acknowledged writes were lost"
                     : "; the latest writes to \(Wording.partitions(answer.incomplete.count)) may be lost, "

@@ -19,8 +19,6 @@ final class Restore {
     private let writer: RestoreWriter
     private let tokens: SnapshotTokens.Plan
     private var redis: RedisRestore?
-    /// The totals after the last key, and whether they have been reported.
-    private var finalCounts: RestoreCounts?
     private var isReported: Bool = false
 
     /// - Parameter prefix: of the keys to restore.
@@ -82,7 +80,7 @@ final class Restore {
     private func report(hasSucceeded: Bool) async {
         guard !isReported else { return }
         isReported = true
-        let counts: RestoreCounts = finalCounts ?? writer.counts
+        let counts: RestoreCounts = writer.counts
         let numbers: [(String, Int)] = [
             ("written", counts.written), ("present", counts.present), ("deleted", counts.deleted),
             ("skipped", counts.gone + counts.different.count), ("rejected", counts.rejected),
@@ -140,11 +138,9 @@ final class Restore {
     }
 
     private func finish() async throws {
-        var counts: RestoreCounts = writer.counts
-        if mode == .replace { counts.deleted = try await comparison.deleteExtraKeys() }
-        finalCounts = counts
-        try await comparison.verify(&counts, source: source)
-        finalCounts = counts
+        if mode == .replace { try await comparison.deleteExtraKeys(counting: &writer.counts.deleted) }
+        try await comparison.verify(&writer.counts, source: source)
+        let counts: RestoreCounts = writer.counts
         var problems: [String] = try await redis?.resumeAll(except: counts.damaged) ?? []
         Output.note(counts.summary(mode))
         if counts.shortened > 0 {

@@ -31,10 +31,14 @@ struct RestoreComparison {
     }
 
     /// Deletes the keys that the snapshot does not have, and returns their number.
-    func deleteExtraKeys() async throws -> Int {
+    func deleteExtraKeys(counting deleted: inout Int) async throws {
         var extra: [RestoreTarget.Obsolete] = []
         try await scan { if $1 == .extra { extra.append(RestoreTarget.Obsolete($0)) } }
-        return try await RestoreTarget.map(extra) { [target] in try await target.delete($0) }.count { $0 }
+        try await RestoreTarget.each(extra) { [target] in
+            try await target.delete($0)
+        } done: {
+            if $1 { deleted += 1 }
+        }
     }
 
     /// Reads the keys back, and adds those that another client has changed to `counts`.

@@ -135,18 +135,33 @@ struct RestoreTarget: Sendable {
     static func map<Item: Sendable, Answer: Sendable>(
         _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Answer
     ) async throws -> [Answer] {
-        try await withThrowingTaskGroup(of: (Int, Answer).self) { group in
-            var answers: [(Int, Answer)] = []
-            for (index, item) in items.enumerated() {
-                if index >= concurrency, let answer = try await group.next() { answers.append(answer) }
-                group.addTask {
-                    let answer: Answer = try await request(item)
-                    return (index, answer)
-                }
+        var answers: [Answer] = []
+        try await each(items, request) { answers.append($1) }
+        return answers
+    }
+
+    /// Like `map`. After an error, the requests in flight still finish and reach `done`, so that counts stay true.
+    static func each<Item: Sendable, Answer: Sendable>(
+        _ items: [Item], _ request: @escaping @Sendable (Item) async throws -> Answer, done: (Item, Answer) -> Void
+    ) async throws {
+        var answers: [(Int, Answer)] = []
+        var failure: (any Error)?
+        await withThrowingTaskGroup(of: (Int, Answer).self) { group in
+            var waiting = items.enumerated().makeIterator()
+            for _ in 0..<concurrency {
+                if let (index, item) = waiting.next() { group.addTask { (index, try await request(item)) } }
             }
-            for try await answer in group { answers.append(answer) }
-            return answers.sorted { $0.0 < $1.0 }.map(\.1)
+            while let result = await group.nextResult() {
+                switch result {
+                case .success(let answer): answers.append(answer)
+                case .failure(let error): failure = failure ?? error
+                }
+                guard failure == nil, let (index, item) = waiting.next() else { continue }
+                group.addTask { (index, try await request(item)) }
+            }
         }
+        for (index, answer) in answers.sorted(by: { $0.0 < $1.0 }) { done(items[index], answer) }
+        if let failure { throw failure }
     }
 
     private static func stored(_ document: EntryDocument) throws -> Stored {

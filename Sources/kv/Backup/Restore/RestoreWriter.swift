@@ -42,9 +42,11 @@ final class RestoreWriter {
                 entries.append(entry)
             }
         }
-        let outcomes: [ImportOutcome] = try await RestoreTarget.map(entries) { [writer] in try await writer.write([$0])
+        try await RestoreTarget.each(entries) { [writer] in
+            try await writer.write([$0])
+        } done: {
+            count($0, $1, now: now)
         }
-        for (entry, outcome) in zip(entries, outcomes) { count(entry, outcome, now: now) }
         try await write(deduplicationRecords: replies)
         bar.show("restoring", UInt64(counts.all), of: redis == nil ? 0 : survey.records)
     }
