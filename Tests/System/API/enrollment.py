@@ -1,7 +1,6 @@
 """The requests for invitations and tokens, which need a secured cluster."""
 
 import http.client
-import json
 import os
 
 from caller import Caller
@@ -38,7 +37,7 @@ def ask_everything(folder, record):
         for method, target in (("GET", "/tokens"), ("POST", "/tokens?name=more"), ("POST", "/join?name=more")):
             ask(method, target, 403, "forbidden", headers={"Authorization": f"Bearer {reader}"})
         backup = ask("GET", "/tokens/backup", 200).content
-        app = next(token for token in json.loads(backup)["tokens"] if token["name"] == "app")
+        app = next(token for token in backup["tokens"] if token["name"] == "app")
         ask("DELETE", f"/tokens?name=app&id={app['sha256'][:16]}", 200)
         ask("POST", "/tokens/restore", 200, body=backup)
         ask("GET", "/events", 200)
