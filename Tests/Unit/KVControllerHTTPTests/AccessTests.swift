@@ -40,8 +40,8 @@ import HTTPTypes
                     let isProbe = ["/livez", "/readyz", "/readyz/rollout"].contains(path)
                     let refused = try await cluster.request(method, path).status
                     #expect((refused == 401) != isProbe, "\(method) \(path) \(refused)")
-                    guard method != .get || path == "/recover", !["/batch", "/txn", "/redis/describe"].contains(path)
-                    else { continue }
+                    let readers = ["/batch", "/txn", "/redis/describe", "/backup/report"]
+                    guard method != .get || path == "/recover", !readers.contains(path) else { continue }
                     #expect(try await cluster.request(method, path, [fields["read", default: ("", "")]]).status == 403)
                     let isKey = ["/kv/", "/keys", "/ttl/", "/restore/floor"].contains(where: path.hasPrefix)
                     let written = try await cluster.request(method, path, [fields["write", default: ("", "")]]).status

@@ -78,7 +78,8 @@ import Testing
                 let answer = try await http(method, path)
                 #expect((answer.status != 401) == isProbe, "\(method) \(path) \(answer.status)")
                 #expect(isProbe || answer.headers["www-authenticate"]?.hasPrefix("Basic") == true)
-                let isChange = !["GET", "HEAD"].contains(method) && !["/batch", "/txn"].contains(path)
+                let isChange =
+                    !["GET", "HEAD"].contains(method) && !["/batch", "/txn", "/backup/report"].contains(path)
                 let read = try await http(method, path, headers["reader", default: [:]])
                 #expect((read.status == 403) == isChange, "\(method) \(path) \(read.status)")
             }

@@ -15,6 +15,7 @@ import Testing
         let answer = await node.execute(
             .put(try Key(key), value: [1], expiresAt: 0, .none), timeoutMilliseconds: 5_000)
         if case .written = answer.outcome { return true }
+        print("\(key) was not written: \(answer.outcome)")
         return false
     }
 
