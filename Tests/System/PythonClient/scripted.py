@@ -4,6 +4,7 @@ import json
 import socket
 import threading
 
+from harness.waiting import eventually
 from kvstore import Client
 
 HANG_UP = b""
@@ -41,6 +42,16 @@ NODE = problem(404, "unknown_path")
 """What a node says when it is asked for the map."""
 NO_RESULTS = answer(200, b'{"results":[]}\n', "application/x-ndjson")
 """A node's response to an empty batch."""
+
+
+def close_and_wait_for_the_peer(connection):
+    """Returns when the client's kernel has acknowledged the FIN, so that the client can see the close."""
+    fin_wait_1, last_ack, closing = 4, 9, 11
+    connection.shutdown(socket.SHUT_WR)
+    eventually(
+        lambda: connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] not in (fin_wait_1, last_ack, closing),
+        "the client acknowledged the close",
+    )
 
 
 class Mock:

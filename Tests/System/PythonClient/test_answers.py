@@ -4,12 +4,12 @@ import contextlib
 import decimal
 import json
 import random
+import threading
 import unittest
 
 import kvstore
-from harness.waiting import eventually
 from kvstore import Conflict, Delete, Get, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Put, Refused, Unavailable
-from scripted import HANG_UP, Mock, answer, problem, value, written
+from scripted import HANG_UP, Mock, answer, close_and_wait_for_the_peer, problem, value, written
 
 LOGIN = answer(200, b"<html>Who are you?</html>", "text/html")
 GATEWAY = answer(502, b"<html>Bad gateway</html>", "text/html")
@@ -122,13 +122,17 @@ class OutcomeTests(unittest.TestCase):
                 self.assertEqual((caught.exception.code, mock.requests), (code, []))
 
     def test_connection_that_was_closed_at_rest_is_not_written_to(self):
+        closed = threading.Semaphore(0)
+
         def once(connection):
             connection.sendall(written())
+            close_and_wait_for_the_peer(connection)
+            closed.release()
 
         with Mock(once) as mock, mock.client() as client:
             for _ in range(20):
                 client.put("k", b"")
-                eventually(lambda: mock.connections[-1].fileno() < 0, "the server closed its end")
+                self.assertTrue(closed.acquire(timeout=60), "the server closed its end")
             self.assertEqual(len(mock.requests), 20)
 
     def test_nobody_there(self):
