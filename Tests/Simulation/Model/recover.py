@@ -3,21 +3,27 @@
 
     recover.py left SEEDS [FIRST] [BREAK=few]
     recover.py mixed SEEDS [FIRST] [BREAK=plain]
+    recover.py survivors SEEDS [FIRST] [BREAK=running|one_policy|restored]
 
 left   A read and a write quorum answer. Some nodes are silent and come back with their data, one folder may be an old
        copy. The whole history counts. few: one answer is enough.
 mixed  Folders are copies of different moments, and some machines are gone for good. What follows must begin with the
        newest value that is left. plain: all that answered are the members at once, without the move.
+survivors
+       The intact nodes meet every write quorum, but do not form one. The other nodes are cut off and keep serving until
+       the operator stops them. The whole history counts. running: they are not stopped. one_policy: during a move,
+       only the new sizes count. restored: an old copy counts as intact.
 """
 
 import collections
+import collections.abc
 import sys
 
 import seeds
 from history import Call, linearizable
 from member import ORDERS
 from sizes import Sizes
-from state import Membership
+from state import Membership, Message, Node
 
 
 class Recovery(Sizes):
@@ -158,6 +164,86 @@ class Mixed(Recovery):
         return max(records, key=lambda record: record[0])[1] if records else None
 
 
+class Survivors(Recovery):
+    rules = ("running", "one_policy", "restored")
+
+    def __init__(self, seed: int, broken: collections.abc.Iterable[str] = ()) -> None:
+        super().__init__(seed, broken)
+        self.cut: frozenset[int] = frozenset()
+        self.calls = 5
+        self.rates["reconfigure"] = self.random.choice([0, 0.1, 1])
+        self.rates["prepare"] = 2
+
+    def invoke(self) -> None:
+        """Saves most calls for the time after the recovery."""
+        if len(self.history) < self.calls:
+            super().invoke()
+
+    def deliver(self, message: Message) -> None:
+        if (message.to in self.cut) == (message.sender in self.cut) and message.to in (0, *self.nodes):
+            super().deliver(message)
+
+    def tell_when_synced(self, node: Node) -> None:
+        """Rule 7: a sync needs the promises of a write quorum, so some survivor knows of every finished move."""
+        if self.is_write_quorum(node.membership, node.promises):
+            super().tell_when_synced(node)
+
+    def hear_promise(self, node: Node, answer: Message) -> None:
+        super().hear_promise(node, answer)
+        if node.role == "leader" and node.membership.previous is not None:
+            self.tell_when_synced(node)
+
+    def play(self) -> bool | None:
+        self.live(self.random.randrange(100, 500))
+        if self.random.random() < 0.5:
+            self.reconfigure()
+            for node in self.nodes.values():
+                self.adopt(node, self.published)
+        names = self.random.sample(sorted(self.nodes), len(self.nodes))
+        count = self.random.randrange(1, len(names))
+        responders, self.cut = names[:count], frozenset(names[count:])
+        restored = {name for name in responders[:1] if name in self.copies and self.random.random() < 0.5}
+        for name in restored:
+            self.put_back(self.nodes[name])
+        # A restored node gives wrong results as soon as it votes, which is not the recovery's fault.
+        self.gone, self.calls, number = frozenset(restored), 8, self.number()
+        for name in responders:
+            self.fences[name] = number
+            self.live(self.random.randrange(25))
+        newest = max((self.nodes[name].membership for name in responders), key=lambda found: found.epoch)
+        intact = set(responders) - (set() if "restored" in self.broken else restored)
+        if not self.has_every_write(newest, intact) or self.is_write_quorum(newest, intact):
+            return None
+        if "running" not in self.broken:
+            self.nodes = {name: self.nodes[name] for name in responders}
+        self.replace(newest, number, responders, intact)
+        self.calls = 16
+        self.live(1000)
+        return self.is_right()
+
+    def has_every_write(self, membership: Membership, intact: set[int]) -> bool:
+        if not membership.members:
+            return False
+        if "one_policy" in self.broken:
+            membership = membership._replace(previous=None)
+        # In the model, a read quorum is the smallest set that meets every write quorum.
+        return bool(self.is_read_quorum(membership, intact))
+
+    def replace(self, newest: Membership, number: int, responders: list[int], intact: set[int]) -> None:
+        members = frozenset(responders[: len(newest.members)])
+        previous = newest.everyone & set(responders)
+        since = {name: epoch for name, epoch in newest.joined if name in intact}
+        joined = frozenset((name, since.get(name, number)) for name in members | previous)
+        # The other nodes receive the map later.
+        first = {responders[0], *self.gone}
+        self.publish(Membership(number, members, previous, joined), (self.sizes(newest)[0], "one"), first)
+
+    def adopt(self, node: Node, membership: Membership) -> None:
+        super().adopt(node, membership)
+        if node.name in self.fences and node.membership.epoch >= self.fences[node.name]:
+            node.promised = max(node.promised, (self.fences[node.name], 0))
+
+
 def everybody_joined(epoch, members, previous):
     """Nobody drops what it has: all joined at epoch 0."""
     joined = frozenset((name, 0) for name in members | (previous or frozenset()))
@@ -165,7 +251,7 @@ def everybody_joined(epoch, members, previous):
 
 
 if __name__ == "__main__":
-    models = {"left": Left, "mixed": Mixed}
+    models = {"left": Left, "mixed": Mixed, "survivors": Survivors}
     if len(sys.argv) < 2 or sys.argv[1] not in models:
-        sys.exit("usage: recover.py left|mixed SEEDS [FIRST] [BREAK=RULE]")
+        sys.exit("usage: recover.py left|mixed|survivors SEEDS [FIRST] [BREAK=RULE]")
     sys.exit(seeds.main(models[sys.argv[1]], sys.argv[2:]))
