@@ -21,12 +21,11 @@ package final class ControllerDirectory: Sendable {
         var latest: String?
         /// The last joined node that sent a heartbeat here. A wiped node has no other way to learn its address.
         var sender: String?
-        /// Unknown nodes that claim to run the controller, with the start of the newest certificate of each name.
-        var claimants: [String: Int] = [:]
+        /// Unknown nodes that claim to run the controller: the start of each name's newest certificate, and its last
+        /// heartbeat.
+        var claimants: [String: (certified: Int, at: ContinuousClock.Instant)] = [:]
         /// The node that the operator has named with `kv bootstrap --from`.
         var named: String?
-        /// When each claimant last sent a heartbeat.
-        var claimedAt: [String: ContinuousClock.Instant] = [:]
         var contact = ContinuousClock.now
         var isSearching = true
     }
@@ -68,12 +67,12 @@ package final class ControllerDirectory: Sendable {
     }
 
     /// The addresses to try if `current` fails.
-    package func alternatives() -> Set<String> {
+    package func alternatives(at now: ContinuousClock.Instant = .now) -> Set<String> {
         let map = status.map
         let replicas = (map?.system?.members ?? []).map { map?.node($0)?.controlAddress }
         let sender: String? = map == nil ? state.locked({ $0.sender }) : nil
         let hints: [String?] = [own, configured.first, map?.system == nil ? separate : nil, sender]
-        let outsiders: Set<String> = outsiders(of: map)
+        let outsiders: Set<String> = outsiders(of: map, at: now)
         let likely = Set((replicas + hints).compactMap { $0 }).subtracting(outsiders)
         guard state.locked({ $0.isSearching }) else { return likely }
         let others = Set(configured + (map?.nodes ?? []).compactMap(\.controlAddress)).subtracting(likely)
@@ -81,8 +80,8 @@ package final class ControllerDirectory: Sendable {
     }
 
     /// The configured addresses that must not be tried yet.
-    private func outsiders(of map: ClusterMap?) -> Set<String> {
-        guard let map, state.locked({ .now < $0.contact + heartbeat + Self.strandedTime }) else { return [] }
+    private func outsiders(of map: ClusterMap?, at now: ContinuousClock.Instant) -> Set<String> {
+        guard let map, state.locked({ now < $0.contact + heartbeat + Self.strandedTime }) else { return [] }
         let unlisted: [String] = names.filter { map.node(named: $0.key) == nil && $0.value != own }.map(\.value)
         return Set(unlisted).subtracting(map.nodes.compactMap(\.controlAddress))
     }
@@ -103,7 +102,8 @@ package final class ControllerDirectory: Sendable {
         heartbeat.credential.standing(among: status.map?.nodes ?? []) { name in
             // Without TLS, there is nothing to verify.
             guard let start = heartbeat.certificateStart else { return .configured }
-            return state.locked { $0.named == name && start >= $0.claimants[name] ?? .min } ? .configured : .unknown
+            return state.locked { $0.named == name && start >= $0.claimants[name]?.certified ?? .min }
+                ? .configured : .unknown
         }
     }
 
@@ -114,12 +114,11 @@ package final class ControllerDirectory: Sendable {
         else { return false }
         return state.locked { state in
             if standing.permits(.testify) { state.sender = address }
-            let known: Int? = state.claimants[heartbeat.name]
+            let known: Int? = state.claimants[heartbeat.name]?.certified
             guard !standing.permits(.testify), heartbeat.system != nil,
                 known != nil || state.claimants.count < Self.maximumClaimants
             else { return false }
-            state.claimants[heartbeat.name] = max(known ?? .min, heartbeat.certificateStart ?? .min)
-            state.claimedAt[heartbeat.name] = .now
+            state.claimants[heartbeat.name] = (max(known ?? .min, heartbeat.certificateStart ?? .min), .now)
             return known == nil
         }
     }
@@ -127,7 +126,7 @@ package final class ControllerDirectory: Sendable {
     /// The advice for a node without a map that only unknown nodes contact; `nil` if there are none.
     var claim: String? {
         let names: [String] = state.locked {
-            $0.claimedAt.filter { .now < $1 + heartbeat + Self.takeoverTime }.keys.sorted()
+            $0.claimants.filter { .now < $1.at + heartbeat + Self.takeoverTime }.keys.sorted()
         }
         guard !names.isEmpty else { return nil }
         return "It cannot verify the nodes that claim to run one: \(names.joined(separator: ", ")). If kv nodes "

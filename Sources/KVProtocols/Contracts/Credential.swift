@@ -24,7 +24,7 @@ package enum Standing: Comparable, Sendable {
     case superseded
     /// A removed node, or a withdrawn or expired invitation. Only the controller remembers these.
     case barred
-    /// An unused invitation, or a node that the receiver has not heard of.
+    /// An unused invitation, or a node that is unknown to the receiver.
     case unknown
     /// Not in the map, but the operator has named it, usually in the configuration file.
     case configured

@@ -7,6 +7,8 @@ package enum CounterRange {
     package static let plausible: UInt64 = 3 << 60
     /// The same for node IDs, to which a recovery adds about a million.
     package static let plausibleNode = NodeID(1 << 31)
+    /// The end of the year 9999, in seconds since 1970. Later times cannot be formatted.
+    package static let lastSecond: UInt64 = 253_402_300_799
 }
 
 /// A field of a heartbeat or its reply that no release sends.
@@ -32,8 +34,6 @@ private enum Limit {
     static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
     /// The sum over all nodes and partitions still fits an `Int`.
     static let figure: UInt64 = 1 << 48
-    /// The end of the year 9999.
-    static let second: UInt64 = 253_402_300_799
 }
 
 extension Heartbeat {
@@ -61,9 +61,9 @@ extension Heartbeat {
         var result: Heartbeat = self
         (result.keys, result.bytesOnDisk) = (clamp(keys), clamp(bytesOnDisk))
         (result.unflushed, result.bytesReusable) = (unflushed.map(clamp), bytesReusable.map(clamp))
-        result.wallMilliseconds = wallMilliseconds.map { min($0, Limit.second * 1_000) }
-        result.certificateEnd = certificateEnd.map { min($0, Limit.second) }
-        result.authorityEnd = authorityEnd.map { min($0, Limit.second) }
+        result.wallMilliseconds = wallMilliseconds.map { min($0, CounterRange.lastSecond * 1_000) }
+        result.certificateEnd = certificateEnd.map { min($0, CounterRange.lastSecond) }
+        result.authorityEnd = authorityEnd.map { min($0, CounterRange.lastSecond) }
         for (index, entry) in leading.enumerated() {
             result.leading[index].progress = entry.progress.map {
                 Progress(

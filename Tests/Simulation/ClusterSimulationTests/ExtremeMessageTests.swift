@@ -1,4 +1,3 @@
-import Foundation
 import KVProtocols
 import KVReplication
 import KVTestSupport
@@ -82,13 +81,7 @@ final class Tamperer {
 /// A member that lies can corrupt data, so these runs check only that no process traps, and that every counter can
 /// still grow after a recovery.
 @Suite(.serialized) struct ExtremeMessageTests {
-    /// TEST_EXTREME_SEEDS=FIRST...LAST selects other seeds.
-    private static var seeds: ClosedRange<UInt64> {
-        let bounds = ProcessInfo.processInfo.environment["TEST_EXTREME_SEEDS"]?.split(separator: "...").map {
-            UInt64($0)!
-        }
-        return bounds.map { $0[0]...$0[1] } ?? 0...(TestRun.isShort ? 3 : 23)
-    }
+    private static let seeds = TestRun.extremeSeeds ?? 0...(TestRun.isShort ? 3 : 23)
 
     @Test func `no message traps or exhausts a counter`() {
         for seed in Self.seeds {

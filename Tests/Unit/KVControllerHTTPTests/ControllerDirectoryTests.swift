@@ -50,5 +50,7 @@ import Testing
             cluster: 1, name: "", epoch: 1, policy: .standard, nodes: nodes, partitions: [])
         directory.attach(partition)
         #expect(directory.alternatives() == ["a:1", "c:1"])
+        #expect(
+            directory.alternatives(at: .now + .seconds(3_610)) == ["a:1", "b:1", "c:1"], "unless nothing else helps")
     }
 }

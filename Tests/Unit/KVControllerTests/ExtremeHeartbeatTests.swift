@@ -1,4 +1,3 @@
-import Foundation
 import KVDocuments
 import KVProtocols
 import KVTestSupport
@@ -8,13 +7,7 @@ import Testing
 
 /// A member sends heartbeats with extreme numbers and lengths, before, during and after a recovery.
 @Suite struct ExtremeHeartbeatTests {
-    /// TEST_EXTREME_SEEDS=FIRST...LAST selects other seeds.
-    private static var seeds: ClosedRange<UInt64> {
-        let bounds = ProcessInfo.processInfo.environment["TEST_EXTREME_SEEDS"]?.split(separator: "...").map {
-            UInt64($0)!
-        }
-        return bounds.map { $0[0]...$0[1] } ?? 0...149
-    }
+    private static let seeds = TestRun.extremeSeeds ?? 0...149
 
     @Test func `no heartbeat traps or exhausts a counter`() throws {
         var (accepted, recoveries) = (0, 0)

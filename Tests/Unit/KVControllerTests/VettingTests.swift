@@ -121,6 +121,51 @@ import Testing
         #expect(cluster.core.clusterMap?.nodes.map(\.name) == ["extra1", "extra2"])
     }
 
+    @Test(arguments: [true, false]) func `an unverified node that goes silent stays in the plan`(responds: Bool) throws
+    {
+        var cluster = try CoreCluster()
+        let name = try addImpostor(.forgotten, to: &cluster)
+        try cluster.loseController()
+        try cluster.run(1_000)
+        // The round lasts until its timeout, because a member is silent too.
+        cluster.fake.nodes[3].isUp = false
+        try cluster.core.beginRecovery(RecoveryRequest(isRehearsal: true))
+        if responds { try cluster.run(1_000) }
+        cluster.fake.nodes[4].isUp = false
+        try cluster.run(5_000)
+        let plan = try #require(try cluster.core.pollRecovery())
+        #expect(plan.incomplete.contains(0) && plan.nodes.first { $0.name == name }?.state == .unverified)
+    }
+
+    @Test func `an included node cannot bring a number near its limit`() throws {
+        var cluster = try CoreCluster()
+        let name = try addImpostor(.forgotten, to: &cluster)
+        let forge = cluster.fake.nodes[4].adjust
+        cluster.fake.nodes[4].adjust = {
+            forge(&$0)
+            if $0.holdings != nil { $0.holdings?.partitions[0].ballot = CounterRange.limit - 1 }
+        }
+        try cluster.run(1_000)
+        let before = cluster.core.clusterMap
+        var request = RecoveryRequest(acceptsLoss: true)
+        request.included = [name]
+        let error = #expect(throws: ControllerError.self) { try cluster.recover(request) }
+        #expect(error?.message.contains("near its limit") == true && cluster.core.clusterMap == before)
+    }
+
+    @Test func `the last node ID is not assigned`() throws {
+        let fake = try FakeCluster(four)
+        var state = ControllerState(cluster: 1, name: "")
+        state.nextNode = .max - 1
+        let store = try StateStore(
+            ControllerStore(backend: FakeBackend()), initial: state, logger: FakeCluster.silent, clock: fake.clock.clock
+        )
+        let registry = NodeRegistry(
+            store: store, monitor: NodeMonitor(settings: fake.settings, store: store, clock: fake.clock.clock))
+        #expect(try registry.reserveID() == NodeID(.max - 1))
+        #expect(#expect(throws: ControllerError.self) { try registry.reserveID() }?.code == .conflict)
+    }
+
     private func expectOutside(_ name: String, of cluster: CoreCluster) throws {
         let map = try #require(cluster.core.clusterMap)
         #expect(map.node(named: name) == nil && !map.partitions.contains { $0.contains(NodeID(99)) })

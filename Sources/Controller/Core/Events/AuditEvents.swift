@@ -3,9 +3,6 @@ import KVProtocols
 
 /// Turns audit records into events. The process that performed the action has already logged it.
 struct AuditEvents {
-    /// The end of the year 9999.
-    private static let lastMillisecond: UInt64 = 253_402_300_799_999
-
     let store: StateStore
 
     /// - Returns: `true` if the sender may forget the heartbeat's records, and otherwise `nil`.
@@ -22,7 +19,7 @@ struct AuditEvents {
         let isKnown = store.events.eventLog.events.contains { $0.audit?.id == record.id }
         guard map.level >= ClusterLevel.auditEvents, !isKnown else { return true }
         var audit = ClusterEvent.Audit(
-            id: record.id, time: ControllerClock.text(ofWall: Int(min(record.timeMs, Self.lastMillisecond))),
+            id: record.id, time: ControllerClock.text(ofWall: Int(min(record.timeMs, CounterRange.lastSecond * 1_000))),
             action: record.action, client: record.client, outcome: record.outcome)
         (audit.target, audit.token, audit.via) = (record.target.isEmpty ? nil : record.target, record.token, record.via)
         store.events.append(audit, Self.message(of: record))

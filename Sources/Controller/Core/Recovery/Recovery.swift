@@ -155,7 +155,8 @@ struct Recovery {
         guard let round = inquiry else { throw ControllerError(.conflict, "No recovery is in progress.") }
         guard round.isOver(citizens: citizens(of: round.cluster, view), view) else { return .waiting }
         let vetting = Vetting(
-            round, senders: senders(of: round.cluster, view),
+            // A node that claims data must not drop out of the plan by going silent during the round.
+            round, senders: senders(of: round.cluster, view, upAt: round.begunAt),
             own: view.state.cluster == round.cluster ? view.clusterMap : nil)
         try checkWhoAnswered(round, vetting, view)
         let draft = try RecoveryDrafter(view: view, isNeeded: !reasons(view, admission).isEmpty).draft(
@@ -189,9 +190,9 @@ struct Recovery {
     }
 
     /// The nodes that send heartbeats and claim to belong to the cluster, in order of their names.
-    private func senders(of cluster: UInt64, _ view: ClusterView) -> [Vetting.Sender] {
+    private func senders(of cluster: UInt64, _ view: ClusterView, upAt time: Int? = nil) -> [Vetting.Sender] {
         heard.values.filter {
-            $0.heartbeat.cluster == cluster && view.now - $0.at < view.settings.failAfterMilliseconds
+            $0.heartbeat.cluster == cluster && (time ?? view.now) - $0.at < view.settings.failAfterMilliseconds
         }.sorted { $0.heartbeat.name < $1.heartbeat.name }
     }
 
