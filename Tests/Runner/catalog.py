@@ -134,6 +134,7 @@ SYSTEM = [
     system("chart", "Kubernetes", only="test_chart.py", python="python"),
     system("joining", "Joining", omit="test_credentials.py"),
     system("credentials", "Joining", only="test_credentials.py"),
+    system("policies", "Policies"),
     system("rollback", "Rollback"),
     system("monitoring", "Monitoring"),
     system("packages", "Packages"),

@@ -13,6 +13,7 @@ tests:
       - &active {series: 'kv_controller_active{job="kv", instance="c:8000"}', values: 1x1600}
       - {series: 'kv_partitions{job="kv", instance="c:8000", state="leaderless"}', values: 0 4 0 0 4x30}
       - {series: 'kv_partitions{job="other", instance="c:8000", state="leaderless"}', values: 4x30}
+      - {series: 'kv_partitions_unavailable{job="kv", instance="c:8000", operation="write"}', values: 0 4 0 0 4x30}
       - {series: 'kv_http_requests_total{job="kv", instance="a:8001", route="kv", status="5xx"}', values: 0+60x30}
     promql_expr_test:
       - expr: &firing sum without (alertstate) (ALERTS{alertstate="firing"})
@@ -23,6 +24,34 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="KVPartitionsUnavailable", job="kv", severity="critical"}', value: 1}
+
+  - name: writes fail although every partition has a leader
+    interval: 1m
+    input_series:
+      - *active
+      - {series: 'kv_partitions{job="kv", instance="c:8000", state="leaderless"}', values: 0x30}
+      - {series: 'kv_partitions_unavailable{job="kv", instance="c:8000", operation="write"}', values: 0 6 0 0 6x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="KVWritesUnavailable", job="kv", severity="critical"}', value: 1}
+
+  - name: a restart raises nothing, but two nodes in one zone do
+    interval: 1m
+    input_series:
+      - *active
+      - {series: 'kv_partitions{job="kv", instance="c:8000", state="under_replicated"}', values: 0 64x3 0x90}
+      - {series: 'kv_tolerated_failures{job="kv", instance="c:8000", domain="node"}', values: 1 0x3 1x90}
+      - {series: 'kv_tolerated_failures{job="kv", instance="c:8000", domain="zone"}', values: 1 0x3 1x40 0x50}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - {expr: *firing, eval_time: 70m, exp_samples: []}
+      - expr: *firing
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="KVZoneHoldsQuorum", job="kv", severity="warning"}', value: 1}
 
   - name: an embedded controller moves to another node, and then loses its majority
     interval: 1m

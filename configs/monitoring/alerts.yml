@@ -19,7 +19,20 @@ groups:
             and start the nodes that are down or restore their network. If their data is permanently lost, run
             `kv recover`.
 
-      # Only the active controller reports kv_partitions, so this alert replaces the one above when a majority is down.
+      # A leader can still serve reads when its partition has no write quorum.
+      - alert: KVWritesUnavailable
+        expr: |
+          max by (job) (kv_partitions_unavailable{job="kv", operation="write"}) > 0
+          unless on (job) kv_partitions{job="kv", state="leaderless"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions that reject writes: {{ $value }}"
+          description: >-
+            Too few of their replicas can store a write. Run `kv status`, and start the nodes that are down, or repair
+            their disks or network.
+
+      # Only the active controller reports kv_partitions, so this alert replaces those above when a majority is down.
       - alert: KVNoActiveController
         expr: |
           (group by (job) (up{job="kv"}) or absent(up{job="kv"}))
@@ -42,6 +55,19 @@ groups:
           description: >-
             Another failure may cause an outage. Run `kv status` to see whether the missing replicas are being rebuilt.
             If they are not, start or add a node, or free disk space.
+
+      - alert: KVZoneHoldsQuorum
+        expr: |
+          max by (job) (kv_tolerated_failures{job="kv", domain="zone"}) == 0
+          and on (job) kv_tolerated_failures{job="kv", domain="node"} > 0
+          unless on (job) kv_partitions{job="kv", state="under_replicated"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The failure of one zone would cause an outage
+          description: >-
+            Some partitions have too many replicas in one zone or on one machine, which `kv status` names. Move a node
+            elsewhere. In Kubernetes, delete one of the pods that share a machine, so that it is scheduled again.
 
       - alert: KVNodeDown
         expr: |

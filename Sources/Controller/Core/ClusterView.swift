@@ -91,15 +91,6 @@ struct ClusterView {
             && (heartbeat.mapEpoch > 0 || heartbeat.level == nil)
     }
 
-    func partitionsWithoutQuorum() -> Int {
-        guard let map = clusterMap else { return 0 }
-        return map.partitions.count { membership in
-            let everyone = membership.everyone
-            return !everyone.allSatisfy(detector.isLive)
-                && !membership.canWork(with: everyone.filter(detector.isLive), policy: map.unsizedPolicy)
-        }
-    }
-
     // MARK: Partial failures
 
     /// The limit of conditions taken from one heartbeat.

@@ -244,6 +244,11 @@ public actor Controller {
 
     package func policy() throws(ControllerError) -> PolicyDocument { try core.policy() }
 
+    /// The effect of `setPolicy`, whose errors it shares. Changes nothing.
+    package func plan(for policy: ReplicationPolicy) throws(ControllerError) -> PolicyPlanDocument {
+        try core.plan(for: policy)
+    }
+
     package func upgrade() -> UpgradeDocument { UpgradeStatus(view: core.view).document() }
 
     /// Why the node can't start again with an empty folder; `nil` when it can. O(partitions).

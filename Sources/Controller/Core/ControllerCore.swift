@@ -25,6 +25,7 @@ package final class ControllerCore {
     private var verdictMemory: VerdictMemory
     private var handovers = Handovers()
     private var outages = OutageMonitor()
+    private var policyWarnings = PolicyWarnings()
     private var host = HostProblems()
     private var invariants = StateInvariants()
 
@@ -139,18 +140,23 @@ package final class ControllerCore {
         monitor.detectFailures(now: now)
         gatekeeper.tick(now: now)
         gatekeeper.bootstrap.makeFirstMap(view, store: store, now: now)
-        // An outdated map says nothing about which keys are available.
-        if !store.isReadOnly {
-            outages.step(unavailable: view.partitionsWithoutQuorum(), now: now, events: store.events)
-        }
+        watchPartitions(now: now)
         losses.watchForLosses(view, now: now)
         changes.adoptPolicy()
+        policyWarnings.log(PolicyStatus(view: view), to: store.events.logger)
         planMoves(now: now)
         followUp(now: now)
-        verdictMemory.step(view, now: now)
         monitor.checkLinksAndClocks(now: now)
         distributor.saveIfDue(now: now)
         store.saveIfDue(now: now)
+    }
+
+    private func watchPartitions(now: Int) {
+        let (view, leaders): (ClusterView, [LeaderReport?]) = (view, view.leaders())
+        let health: [ClusterHealth.Partition] = leaders.indices.map(view.health(leaders: leaders).partition)
+        // An outdated map says nothing about which keys are available.
+        if !store.isReadOnly { outages.step(health, now: now, events: store.events) }
+        verdictMemory.step(view, leaders: leaders, health: health, now: now)
     }
 
     package func flush() { store.flush() }
@@ -269,13 +275,16 @@ package final class ControllerCore {
     package func health() -> HealthDocument { snapshot().health }
 
     package func snapshot() -> StateDocument {
-        let (nodes, partitions) = (nodesReport.nodes(), partitions())
+        let assessment = Assessment(view, plannedChanges)
+        let (nodes, partitions) = (nodesReport.nodes(), partitions(assessment))
         let report = HealthReport(
-            view: view, wall: clock.wall(), changes: plannedChanges, admission: gatekeeper.admission,
+            view: view, wall: clock.wall(), changes: plannedChanges, assessment: assessment,
+            admission: gatekeeper.admission,
             intruders: gatekeeper.intruders, recovery: gatekeeper.recovery, alarm: losses.alarm,
             clocks: monitor.clocks, host: host,
             storageFailure: store.failure,
-            accessNotes: distributor.notes(view) + monitor.invitations.notes + gatekeeper.recovery.notes(view)
+            otherNotes: RestoreReport.notes(store.events.eventLog.events, wall: clock.wall()) + distributor.notes(view)
+                + monitor.invitations.notes + gatekeeper.recovery.notes(view)
                 + AuthorityExpiry.notes(view, wall: clock.wall()))
         return StateDocument(
             health: report.document(nodes.nodes, partitions.summary), nodes: nodes, partitions: partitions)
@@ -288,6 +297,8 @@ package final class ControllerCore {
     package func obstacle(toSparing name: String) -> String? {
         Dispensability.objection(toWiping: name, view, health: health(), rejections: gatekeeper.admission.rejections)
             ?? SystemReport(view: view).objection(toLosing: name)
+            // The verdict does not show this while it is degraded.
+            ?? (plannedChanges.isStarting(Assessment(view, plannedChanges)) ? "the controller has just started" : nil)
     }
 
     var nodesReport: NodesReport {
@@ -298,13 +309,19 @@ package final class ControllerCore {
         PlannedChanges(view: view, verdictMemory: verdictMemory, rejections: gatekeeper.admission.rejections)
     }
 
-    func partitions() -> PartitionsDocument {
+    func partitions() -> PartitionsDocument { partitions(Assessment(view, plannedChanges)) }
+
+    private func partitions(_ assessment: Assessment) -> PartitionsDocument {
         let work = WorkProgress(speed: tracker.speed, waiting: scheduler.waiting)
-        return PartitionsReport(view: view, changes: plannedChanges, work: work).document()
+        return PartitionsReport(view: view, assessment: assessment, work: work).document()
     }
 
     func policy() throws(ControllerError) -> PolicyDocument {
-        try PolicyStatus(view: view).document(alarm: losses.alarm)
+        PolicyStatus(view: view).document(of: try view.currentMap(), alarm: losses.alarm)
+    }
+
+    func plan(for policy: ReplicationPolicy) throws(ControllerError) -> PolicyPlanDocument {
+        try changes.plan(for: policy)
     }
 
     func reachableNodes() -> [NodeEndpoint] {

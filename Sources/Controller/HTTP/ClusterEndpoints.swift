@@ -57,7 +57,8 @@ struct ClusterEndpoints {
     /// GET reports what a recovery would do; POST carries it out.
     func recover(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head, .post)
-        let query = try QueryParameters(request.query, known: ["accept_loss", "restored", "include", "exclude"])
+        let query = try QueryParameters(
+            request.query, known: ["accept_loss", "restored", "include", "exclude", "stopped"])
         func names(_ parameter: String) throws -> [String] {
             try query.text(parameter)?.split(separator: ",").map(String.init) ?? []
         }
@@ -65,6 +66,7 @@ struct ClusterEndpoints {
             acceptsLoss: try query.boolean("accept_loss") ?? false, restored: try names("restored"),
             isRehearsal: request.method != .post)
         (recovery.included, recovery.excluded) = (try names("include"), try names("exclude"))
+        recovery.stopped = try names("stopped")
         guard Set(recovery.included).isDisjoint(with: recovery.excluded) else {
             throw Problem.badRequest("bad_parameter", "a node cannot be both included and excluded")
         }
@@ -86,6 +88,18 @@ struct ClusterEndpoints {
         return try JSON.response(await service.policy())
     }
 
+    func policyPlan(_ request: RequestContext) async throws -> Response {
+        try request.allow(.get, .head)
+        let query = try QueryParameters(request.query, known: ["replicas", "write_quorum", "read_quorum"])
+        guard let replicas = try query.integer("replicas", in: 1...9) else {
+            throw Problem.badRequest("bad_parameter", "replicas is required")
+        }
+        let wanted = PolicyDocument.Wanted(
+            replicas: replicas, writeQuorum: try query.integer("write_quorum", in: 1...9),
+            readQuorum: try query.integer("read_quorum", in: 1...9))
+        return try JSON.response(await service.plan(for: Self.policy(wanted)))
+    }
+
     /// Rejects unknown and repeated fields, which `Decodable` skips. The read-only fields of `GET /policy` are allowed,
     /// so that a client can edit that document and send it back.
     private static func checkPolicyFields(_ json: inout JSONScanner) throws(JSONError) {
@@ -93,7 +107,7 @@ struct ClusterEndpoints {
             switch name {
             case "replicas", "write_quorum", "read_quorum", "nodes", "partitions_left":
                 if !json.acceptNull() { _ = try json.double() }
-            case "source", "pending": _ = try json.string()
+            case "source", "pending", "unapplied": _ = try json.string()
             default: throw json.error("unknown field \"\(name)\"; use replicas, write_quorum and read_quorum")
             }
         }
@@ -113,6 +127,10 @@ struct ClusterEndpoints {
                 "bad_policy",
                 "the body must be a JSON object such as {\"replicas\": 3, \"write_quorum\": 2, \"read_quorum\": 2}")
         }
+        return try Self.policy(body)
+    }
+
+    private static func policy(_ body: PolicyDocument.Wanted) throws -> ReplicationPolicy {
         // The limit is far above what a policy allows, so that halving and adding can't overflow.
         guard [body.replicas, body.writeQuorum ?? 1, body.readQuorum ?? 1].allSatisfy({ 0...1000 ~= $0 }) else {
             throw Problem.badRequest("bad_policy", "replicas and quorums must be integers from 1 to 9")

@@ -57,6 +57,7 @@ extension Routes {
                 respond: cluster.acknowledge),
             Route(
                 "/policy", label: "state", access: operating, inputs: [.get: [], .put: .body], respond: cluster.policy),
+            Route("/policy/plan", label: "state", access: operating, respond: cluster.policyPlan),
             .get("/upgrade", label: "state") { _ in try JSON.response(await service.upgrade()) },
             Route(
                 "/upgrade/finish", label: "state", access: operating, inputs: [.post: []],
@@ -148,6 +149,15 @@ enum ControllerFigures {
         text.sample("kv_partitions", "state=\"moving\"", health.partitions.moving)
         text.sample("kv_partitions", "state=\"under_replicated\"", health.partitions.underReplicated)
         text.sample("kv_partitions", "state=\"leaderless\"", health.partitions.leaderless)
+        if let unavailable = health.unavailable, let redundancy = health.redundancy {
+            text.family("kv_partitions_unavailable", "Partitions in which this operation fails.", "gauge")
+            text.sample("kv_partitions_unavailable", "operation=\"read\"", unavailable.reads)
+            text.sample("kv_partitions_unavailable", "operation=\"write\"", unavailable.writes)
+            text.gauge("kv_complete_replicas", "Complete replicas of the partition with the fewest.", redundancy.copies)
+            text.family("kv_tolerated_failures", "Further failures that every partition survives.", "gauge")
+            text.sample("kv_tolerated_failures", "domain=\"node\"", redundancy.nodeFailures)
+            if let zones = redundancy.zoneFailures { text.sample("kv_tolerated_failures", "domain=\"zone\"", zones) }
+        }
         text.family("kv_node_condition", "1 while the node has this condition.", "gauge")
         for condition in health.conditions ?? [] {
             let (node, code) = (PrometheusText.escaped(condition.node), PrometheusText.escaped(condition.code))

@@ -69,6 +69,7 @@ package protocol ControllerService: Sendable {
     /// Confirms that nodes that were lost at once are to be replaced; returns their names.
     func acknowledgeAlarm() async throws -> [String]
     func policy() async throws -> PolicyDocument
+    func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument
     func setPolicy(_ policy: ReplicationPolicy) async throws
     func upgrade() async throws -> UpgradeDocument
     func finishUpgrade() async throws

@@ -114,6 +114,9 @@ package struct EmbeddedService: ControllerService {
     package func map() async throws -> MapDocument { try await readable().map() }
     package func map(key: String) async throws -> KeyMapDocument { try await readable().map(key: key) }
     package func policy() async throws -> PolicyDocument { try await readable().policy() }
+    package func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument {
+        try await active().plan(for: policy)
+    }
     package func upgrade() async throws -> UpgradeDocument { try await readable().upgrade() }
     package func drainPlan(_ name: String) async throws -> DrainPlanDocument { try await active().drainPlan(name) }
 

@@ -23,11 +23,12 @@ public struct RecoveryPlan: Hashable, Sendable {
     private static let maximumNodes = 32
 
     public private(set) var partitions: [Membership] = []
-    /// The partitions without a read and write quorum of answers from intact folders: their newest writes may be
-    /// missing.
+    /// The partitions whose newest writes may be missing, because a write quorum of them is not intact.
     public private(set) var incomplete: [Int] = []
-    /// Members of those partitions that did not answer. If one of them still served, two sets of members would serve at
-    /// once.
+    /// The partitions whose intact replicas have every acknowledged write, but do not form a quorum.
+    package private(set) var withoutQuorum: [Int] = []
+    /// The members of both kinds of partition that the cluster continues without. If one of them still served, two sets
+    /// of members would serve at once.
     public private(set) var absent: [NodeID] = []
 
     /// - Parameters:
@@ -48,21 +49,26 @@ public struct RecoveryPlan: Hashable, Sendable {
         }
         let targets = Assignment.repaired(
             bases.map { $0.first?.members ?? [] }, nodes: witnesses.map(\.node), replicas: newest.policy.replicas)
-        let current = witnesses.filter { !$0.isPutBack }.map(\.node.id)
-        let restored = answered.subtracting(current)
+        let restored: Set<NodeID> = Set(witnesses.filter(\.isPutBack).map(\.node.id))
+        let health: ClusterHealth = Self.health(of: witnesses, policy: newest.unsizedPolicy)
         var absent: Set<NodeID> = []
         for (index, base) in bases.enumerated() {
             // A quarantined replica does not vote, so it can neither vouch for the data nor be required to respond.
-            let corrupt = zip(witnesses, told).filter { $1[PartitionID(UInt16(index))]?.isQuarantined == true }
-                .map(\.0.node.id)
-            let sound = current.filter { !corrupt.contains($0) }
-            let isWhole = base.allSatisfy { membership in
-                membership.isReadQuorum(sound, policy: newest.unsizedPolicy)
-                    && membership.isWriteQuorum(sound, policy: newest.unsizedPolicy)
-            }
+            let sound: [NodeID] = witnesses.map(\.node.id).filter { health.isIntact($0, in: index) }
             let quorum = base.first?.quorum ?? newest.unsizedPolicy.quorum
-            if isWhole {
+            let survivors: ClusterHealth.Survivors? = base.map { health.survivors(of: $0, in: index) }.max()
+            if survivors == .quorum {
                 partitions.append(Self.whole(base, epoch: epoch, quorum: quorum, sound: sound, restored: restored))
+                continue
+            }
+            if survivors == .complete {
+                withoutQuorum.append(index)
+                // The machine from which a restored directory was copied may still be running, too.
+                absent.formUnion(base.flatMap(\.everyone).filter { !answered.contains($0) || restored.contains($0) })
+                partitions.append(
+                    Self.replacing(
+                        base, epoch: epoch, members: targets[index].filter(answered.contains), quorum: quorum,
+                        sound: sound, answered: answered))
                 continue
             }
             incomplete.append(index)
@@ -78,6 +84,15 @@ public struct RecoveryPlan: Hashable, Sendable {
                     holders: holders, quorum: quorum))
         }
         self.absent = absent.sorted()
+    }
+
+    private static func health(of witnesses: [Witness], policy: ReplicationPolicy) -> ClusterHealth {
+        var nodes: [NodeID: ClusterHealth.Node] = [:]
+        for witness in witnesses where !witness.isPutBack {
+            nodes[witness.node.id, default: ClusterHealth.Node()].quarantined = Set(
+                witness.holdings.partitions.filter { $0.isQuarantined == true }.map { Int($0.partition.rawValue) })
+        }
+        return ClusterHealth(partitions: [], policy: policy, nodes: nodes)
     }
 
     /// One membership, unless two controllers gave the same epoch to different ones.
@@ -103,6 +118,21 @@ public struct RecoveryPlan: Hashable, Sendable {
             let isPutBack = restored.contains(node)
             let known = base.compactMap { $0.joinEpoch(of: node) }.min() ?? 0
             return Membership.Joined(node: node, epoch: isPutBack ? epoch : known)
+        }
+        return Membership(
+            epoch: epoch, members: members, previous: previous, joined: joined, quorum: quorum,
+            previousQuorum: .recovery)
+    }
+
+    /// The intact replicas supply all data, and the others start empty. Those that responded are previous members
+    /// nevertheless, so that they have left the old membership before the new one commits a write.
+    private static func replacing(
+        _ base: [Membership], epoch: UInt64, members: [NodeID], quorum: Quorum, sound: [NodeID], answered: Set<NodeID>
+    ) -> Membership {
+        let previous: [NodeID] = answered.intersection(base.flatMap(\.everyone)).sorted()
+        let joined: [Membership.Joined] = Set(members + previous).map { node in
+            let known: UInt64? = sound.contains(node) ? base.compactMap { $0.joinEpoch(of: node) }.min() : nil
+            return Membership.Joined(node: node, epoch: known ?? epoch)
         }
         return Membership(
             epoch: epoch, members: members, previous: previous, joined: joined, quorum: quorum,

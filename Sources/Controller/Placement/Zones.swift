@@ -20,6 +20,20 @@ struct Zones {
         }
     }
 
+    /// Each node's zone at every level that has more than one, outermost first. Empty if no node has a zone.
+    static func levels<Node>(of names: [Node: String]) -> [[Node: String]] {
+        let paths: [Node: [Substring]] = names.mapValues { $0.split(separator: "/", maxSplits: maximumDepth - 1) }
+        let depths: Int = paths.values.map(\.count).max() ?? 0
+        return (0..<depths).compactMap { depth in
+            var zones: [Node: String] = [:]
+            for (node, path) in paths {
+                // No other name begins with a slash, so a node without a zone gets one of its own.
+                zones[node] = path.isEmpty ? "/\(node)" : path.prefix(depth + 1).joined(separator: "/")
+            }
+            return Set(zones.values).count > 1 ? zones : nil
+        }
+    }
+
     /// Whether no two nodes share a zone.
     var areDistinct: Bool { levels[0].elementsEqual(levels[0].indices) }
 

@@ -24,6 +24,8 @@ package struct AuditRecord: Hashable, Sendable, Codable {
 
     package enum Outcome: String, Sendable {
         case ok, started, failed
+        /// A restore stopped before it had gone through all keys.
+        case interrupted
         /// The action failed, but may have taken effect.
         case unknown
     }

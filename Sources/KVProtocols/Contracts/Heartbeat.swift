@@ -44,6 +44,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var unnamed: [NodeID]?
     /// Whether the node was told to stop and is handing over its leadership.
     public var isStopping: Bool?
+    /// Set while the node rejects new values, because its disk is full or read-only.
+    package var isFull: Bool?
     /// Folders with data that the node held before it began anew, and that have not been removed yet.
     public var setAside: [String]?
     /// When the node's certificate expires, in seconds since 1970.
@@ -213,6 +215,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case wallMilliseconds = "wall_ms"
         case mapChecksum = "map_checksum"
         case isStopping = "stopping"
+        case isFull = "full"
         case peerAddress = "peer_address"
         case mapEpoch = "map_epoch"
         case bytesOnDisk = "bytes_on_disk"

@@ -102,6 +102,11 @@ public struct Membership: Hashable, Sendable, Codable {
         reaches(have, policy: policy) { $0.write(of: $1) }
     }
 
+    /// Whether `have` includes a node of every write quorum, in every member set in force.
+    package func meetsEveryWrite(_ have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
+        reaches(have, policy: policy) { $1 - $0.write(of: $1) + 1 }
+    }
+
     private func reaches(
         _ have: some Sequence<NodeID>, policy: ReplicationPolicy, _ size: (Quorum, Int) -> Int
     ) -> Bool {

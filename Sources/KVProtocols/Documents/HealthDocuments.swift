@@ -50,6 +50,11 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var controllerNodes: [String]?
     /// Absent when there are none.
     package var conditions: [ConditionDocument]?
+    /// These three are absent without a cluster map, and in older releases.
+    package var policy: PolicyDocument?
+    package var unavailable: UnavailableDocument?
+    /// The lowest figures of all partitions.
+    package var redundancy: RedundancyDocument?
 
     package init(
         verdict: Verdict, reasons: [String], notes: [String], cluster: String, mapEpoch: UInt64, nodes: Nodes,
@@ -63,6 +68,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions, active
+        case policy, unavailable, redundancy
         case controllerNodes = "controller_nodes"
         case reasonCodes = "reason_codes"
         case reasonNodes = "reason_nodes"

@@ -41,6 +41,8 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
     package var partitionsLeft: Int
     /// What a pending policy change is waiting for; absent when no change is pending.
     package var pending: String?
+    /// Present if the configuration has another policy: why that is not applied, and the command that applies it.
+    package var unapplied: String?
 
     package init(
         replicas: Int, writeQuorum: Int, readQuorum: Int, source: Source, nodes: Int, partitionsLeft: Int
@@ -50,7 +52,7 @@ package struct PolicyDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case replicas, source, nodes, pending
+        case replicas, source, nodes, pending, unapplied
         case writeQuorum = "write_quorum"
         case readQuorum = "read_quorum"
         case partitionsLeft = "partitions_left"
@@ -119,8 +121,18 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var partitions: Int
     /// Partitions whose newest writes may be missing; deleted keys may come back in them.
     package var incomplete: [Int]
-    /// Nodes that must not run meanwhile, as they could still serve those partitions.
+    /// Partitions that have every acknowledged write, but too few intact replicas for a quorum. Absent if empty.
+    package var withoutQuorum: [Int]?
+    /// Nodes that must be stopped, because they could still serve these partitions or run a controller.
     package var mustBeOff: [String]
+
+    /// `mustBeOff` as text. A name that has responded stands for the process with its previous data directory.
+    package var processesToStop: String {
+        mustBeOff.map { name in
+            let isRunning: Bool = nodes.contains { $0.name == name && [.answered, .putBack].contains($0.state) }
+            return isRunning ? "the earlier process of \(name)" : name
+        }.joined(separator: ", ")
+    }
 
     package init(
         cluster: String, done: Bool, needed: Bool, level: Int, nodes: [Node], partitions: Int, incomplete: [Int],
@@ -132,6 +144,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case cluster, done, needed, level, nodes, partitions, incomplete
+        case withoutQuorum = "without_quorum"
         case mustBeOff = "must_be_off"
     }
 }

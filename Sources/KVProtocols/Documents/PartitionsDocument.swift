@@ -33,6 +33,10 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         package var writeQuorum: Int?
         /// How many members must answer for a read, and for a write.
         package var readQuorum: Int?
+        /// Whether reads and writes work. Older releases send none of these three.
+        package var reads: Bool?
+        package var writes: Bool?
+        package var redundancy: RedundancyDocument?
 
         package init(
             partition: Int, epoch: UInt64, members: [String], previous: [String]?, leader: String?, synced: Bool,
@@ -45,6 +49,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
 
         private enum CodingKeys: String, CodingKey {
             case partition, epoch, members, previous, leader, synced, lagging, quarantined, state, progress
+            case reads, writes, redundancy
             case writeQuorum = "write_quorum"
             case readQuorum = "read_quorum"
         }

@@ -72,7 +72,7 @@ struct BackupEndpoints {
             throw Problem.badRequest("bad_parameter", "\(name) must be one of \(words.joined(separator: ", "))")
         }
         let action: String = try choice("action", ["save", "restore"])
-        _ = try choice("outcome", ["ok", "failed"])
+        _ = try choice("outcome", ["ok", "failed", "interrupted"])
         if action == "restore" || query.bytes("mode") != nil {
             _ = try choice("mode", ["keep", "overwrite", "replace"])
         }

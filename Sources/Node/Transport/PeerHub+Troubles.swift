@@ -32,10 +32,14 @@ extension PeerHub {
         link.isLogged = true
         var metadata = metadata(link)
         metadata["kv.error"] = "\(trouble.cause)"
+        // The address has worked and the machine responds, so the process has exited. The controller reports that.
+        if link.worked != nil, trouble.cause == words(for: IOError(errnoCode: ECONNREFUSED, reason: "connect")) {
+            return logger.notice("peer is down", metadata: metadata)
+        }
         logger.warning(
             trouble.kind == .unheard
                 ? "no inbound connection from peer: allow it to connect to this node's peer address"
-                : "peer unreachable: allow nodes to connect to each other's peer addresses",
+                : "peer unreachable: if it is running, allow nodes to connect to each other's peer addresses",
             metadata: metadata)
     }
 

@@ -30,9 +30,7 @@ package final class AuditedRequest {
     /// No other parameter is recorded, because it could be a value or a secret. A prefix is free text, so it is last.
     private static let recordedParameters = [
         "name", "node", "id", "rights", "ttl", "configured", "from", "accept_loss", "restored", "include", "exclude",
-        "mode",
-        "keys", "bytes",
-        "written", "present", "deleted", "skipped", "rejected", "all", "prefix",
+        "stopped", "mode", "keys", "bytes", "written", "present", "deleted", "skipped", "rejected", "all", "prefix",
     ]
 
     package let action: String
@@ -74,7 +72,9 @@ package final class AuditedRequest {
             if action == "snapshot.restore" || action == "cluster.bootstrap" && parameters["from"] != nil {
                 success = .started
             }
-            if report != nil, parameters["outcome"] == "failed" { success = .failed }
+            if report != nil, let outcome = parameters["outcome"].flatMap(AuditRecord.Outcome.init) {
+                success = outcome
+            }
         }
         target = fields.joined(separator: " ")
     }

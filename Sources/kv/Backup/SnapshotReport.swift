@@ -1,4 +1,5 @@
 import KVClient
+import KVProtocols
 import KVServer
 
 /// Tells the cluster how a save or a restore has ended, for its audit trail.
@@ -8,15 +9,19 @@ struct SnapshotReport {
 
     /// A failure is only a warning, because it does not affect the snapshot or the restored keys.
     /// - Parameter details: the parameters of `POST /backup/report`.
-    func send(_ action: String, hasSucceeded: Bool, _ details: [(String, String?)]) async {
+    func send(_ action: String, outcome: AuditRecord.Outcome, _ details: [(String, String?)]) async {
         let path: String = target.query(
-            "/backup/report", [("action", action), ("outcome", hasSucceeded ? "ok" : "failed")] + details)
+            "/backup/report", [("action", action), ("outcome", outcome.rawValue)] + details)
         do {
             _ = try await client.request(.post, path)
         } catch {
-            // Releases before 0.4.0 lack the route, and reject a read-only token before they notice that.
-            guard error.status != 404, error.status != 403 else { return }
-            Output.note("warning: cannot record this \(action) in the audit trail: \(error.message)")
+            if let warning = Self.warning(for: error, action: action) { Output.note(warning) }
         }
+    }
+
+    /// `nil` for releases before 0.4.0. They lack the route, and reject a save's read-only token first.
+    static func warning(for error: CommandFailure, action: String) -> String? {
+        if error.status == 404 || error.status == 403 && action == "save" { return nil }
+        return "warning: cannot record this \(action) in the audit trail: \(error.message)"
     }
 }

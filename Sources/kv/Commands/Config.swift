@@ -1,7 +1,6 @@
 import ArgumentParser
 import KVBackends
 import KVConfiguration
-import KVController
 import KVProtocols
 import KVServer
 
@@ -45,12 +44,9 @@ struct Config: AsyncParsableCommand {
                 isLocal: ThisMachine.has)
             if let warnings { Output.note(warnings.description) }
             let name = options.path(overrides) ?? "the built-in configuration"
-            Output.note(
-                """
-                \(name) is valid: \(counted(configuration.nodes.count, "node")), \
-                \(counted(configuration.policy.replicas, "replica"))
-                """)
-            if let remark = configuration.policy.remark(nodes: configuration.nodes.count) { Output.note(remark) }
+            Output.note("\(name) is valid: \(counted(configuration.nodes.count, "node"))")
+            configuration.policyOutlook.forEach(Output.note)
+            Output.note("an existing cluster can have another policy, which `kv policy` shows")
             for (database, listeners) in RedisHints.databases(of: configuration) {
                 Output.note("Redis database '\(database)': \(counted(listeners.count, "listener"))")
             }
@@ -59,7 +55,8 @@ struct Config: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Print the effective configuration, including defaults.")
+            abstract: "Print the effective configuration, including defaults.",
+            discussion: "An existing cluster can have another replication policy, which `kv policy` shows.")
 
         @OptionGroup var source: Source
 

@@ -86,6 +86,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         if isVolatile {
             Output.note("warning: the backend memory loses all data when the processes exit; use it only for tests")
         }
+        cluster.policyOutlook.forEach(Output.note)
         Output.note("Created \(file). \(next(cluster))")
     }
 

@@ -1,6 +1,6 @@
 import ArgumentParser
-import KVClient
 import Foundation
+import KVClient
 import KVController
 import KVDocuments
 import KVProtocols
@@ -11,46 +11,113 @@ struct Policy: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Show or change the replication factor and quorums.",
         discussion: """
-            Without options, shows the current policy. With options, changes the policy partition by partition \
-            while the cluster keeps serving requests. Run `kv moves` to see the progress. The new policy overrides \
-            `replication` in the configuration file.
+            Without options, shows the policy in force. With options, explains the change, and then applies it \
+            partition by partition while the cluster keeps serving requests. Run `kv moves` to see the progress. The \
+            new policy overrides `replication` in the configuration file.
+
+            With --replicas, an omitted quorum is a majority. Without it, omitted values stay as they are.
             """)
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
     @Option(help: "The replication factor, from 1 to 9. Each replica is on a different node.") var replicas: Int?
-    @Option(help: "Replicas that must have a write on disk before it is acknowledged. Defaults to a majority.")
-    var writeQuorum: Int?
-    @Option(help: "Replicas that must respond to a read. Defaults to a majority.") var readQuorum: Int?
+    @Option(help: "Replicas that must have a write on disk before it is acknowledged.") var writeQuorum: Int?
+    @Option(help: "Replicas that must respond to a read.") var readQuorum: Int?
+    @Flag(help: "Explain the change without applying it.") var dryRun: Bool = false
+    @Flag(help: "Delete replicas without asking. Only a terminal is asked.") var yes: Bool = false
+
+    private var isChange: Bool { replicas != nil || writeQuorum != nil || readQuorum != nil }
 
     func validate() throws {
-        guard replicas != nil || writeQuorum == nil && readQuorum == nil else {
-            throw ValidationError("--write-quorum and --read-quorum require --replicas")
+        guard isChange || !dryRun && !yes else {
+            throw ValidationError("--dry-run and --yes need --replicas, --write-quorum or --read-quorum")
         }
     }
 
     func run() async throws {
-        let client = target.controller()
-        let answer =
-            if let replicas {
-                try await client.request(
-                    .put, "/policy", headers: [("Content-Type", "application/json")],
-                    body: Array(
-                        try JSONEncoder().encode(
-                            PolicyDocument.Wanted(replicas: replicas, writeQuorum: writeQuorum, readQuorum: readQuorum))
-                    ))
-            } else {
-                try await client.request(.get, "/policy")
-            }
-        let policy = try client.decode(PolicyDocument.self, from: answer)
+        let client: CommandClient = target.controller()
+        let answer: ServerAnswer = try await client.request(.get, "/policy")
+        guard isChange else { return try show(answer, client) }
+        let current: PolicyDocument = try client.decode(PolicyDocument.self, from: answer)
+        let wanted: ReplicationPolicy = try wanted(after: current)
+        let plan: ServerAnswer? = try await plan(for: wanted, client)
+        if dryRun, output.output == .json, let plan { return plan.printJSON() }
+        let document: PolicyPlanDocument? = try plan.map { try client.decode(PolicyPlanDocument.self, from: $0) }
+        let lines: [String] =
+            ["now: \(current.text)", "new: \(wanted.text)"] + (document.map { Self.explain($0, wanted) } ?? [])
+        lines.forEach(dryRun ? Output.line : Output.note)
+        guard !dryRun else { return Output.note("dry run: nothing was changed") }
+        if document.map({ $0.removed > $0.added }) ?? (wanted.replicas < current.replicas), !yes { try confirm() }
+        let body = PolicyDocument.Wanted(replicas: wanted.replicas, writeQuorum: wanted.write, readQuorum: wanted.read)
+        try show(
+            try await client.request(
+                .put, "/policy", headers: [("Content-Type", "application/json")],
+                body: Array(try JSONEncoder().encode(body))), client)
+    }
+
+    private func wanted(after current: PolicyDocument) throws(CommandFailure) -> ReplicationPolicy {
+        let majority: Int? = replicas.map { $0 / 2 + 1 }
+        do {
+            return try ReplicationPolicy(
+                replicas: replicas ?? current.replicas, write: writeQuorum ?? majority ?? current.writeQuorum,
+                read: readQuorum ?? majority ?? current.readQuorum)
+        } catch {
+            throw CommandFailure(.error, "invalid policy: \(error)")
+        }
+    }
+
+    /// `nil` if the controller is older than 0.4.0, so that the policy can still be changed during an upgrade.
+    private func plan(for policy: ReplicationPolicy, _ client: CommandClient) async throws -> ServerAnswer? {
+        let path: String =
+            "/policy/plan?replicas=\(policy.replicas)&write_quorum=\(policy.write)&read_quorum=\(policy.read)"
+        do {
+            return try await client.request(.get, path)
+        } catch {
+            guard error.status == 404 else { throw error }
+            guard dryRun else { return nil }
+            throw CommandFailure(.error, "this controller cannot explain a change; upgrade it, or omit --dry-run")
+        }
+    }
+
+    static func explain(_ plan: PolicyPlanDocument, _ policy: ReplicationPolicy) -> [String] {
+        let (copies, failures): (Int, Int) = (plan.redundancy.copies, plan.redundancy.nodeFailures)
+        let (disks, reads): (Int, Int) = (
+            policy.writeQuorum(of: copies) - 1, copies - policy.readQuorum(of: copies)
+        )
+        let moves: [String?] = [
+            plan.added > 0 ? "adds \(counted(plan.added, "replica")) (about \(Wording.bytes(plan.bytes)))" : nil,
+            plan.removed > 0 ? "deletes \(counted(plan.removed, "replica"))" : nil,
+        ]
+        let change: String = moves.compactMap { $0 }.joined(separator: " and ")
+        return [
+            "reads and writes will survive \(plan.redundancy.failuresText)",
+            reads > failures
+                ? "reads will survive \(counted(reads, "node failure")) wherever the leader is spared" : nil,
+            disks > 0
+                ? "acknowledged writes will survive the loss of \(counted(disks, "disk"))"
+                : "the loss of a single disk can lose acknowledged writes",
+            "the change affects \(counted(plan.partitions, "partition")), and \(change.isEmpty ? "moves no data" : change)",
+        ].compactMap { $0 }
+    }
+
+    /// Scripts are not asked, because they never were.
+    private func confirm() throws(CommandFailure) {
+        guard isatty(STDIN_FILENO) == 1, Terminal.Stream.error.isTerminal else { return }
+        Terminal.write(Array("Delete these replicas? [y/N] ".utf8), to: .error)
+        guard ["y", "yes"].contains(readLine()?.trimmingCharacters(in: .whitespaces).lowercased()) else {
+            throw CommandFailure(.error, "nothing was changed; to delete the replicas, answer y or add --yes")
+        }
+    }
+
+    private func show(_ answer: ServerAnswer, _ client: CommandClient) throws {
+        let policy: PolicyDocument = try client.decode(PolicyDocument.self, from: answer)
         let quorum = Quorum(write: policy.writeQuorum, read: policy.readQuorum)
         if quorum.needsEveryReplica(of: max(1, min(policy.replicas, policy.nodes))) {
             Output.note("warning: \(Quorum.noFailureWarning)")
         }
+        if let unapplied = policy.unapplied { Output.note("warning: \(Terminal.printable(unapplied))") }
         if output.output == .json { return answer.printJSON() }
-        Output.line(
-            "replicas \(policy.replicas), write quorum \(policy.writeQuorum), read quorum \(policy.readQuorum) "
-                + (policy.source == "command" ? "(set by kv policy)" : "(from the configuration)"))
+        Output.line(policy.text)
         if policy.nodes < policy.replicas {
             Output.line(
                 "only \(counted(policy.nodes, "node")) can hold replicas; the rest are created when you add nodes")

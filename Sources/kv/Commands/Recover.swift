@@ -9,8 +9,8 @@ struct Recover: AsyncParsableCommand {
         abstract: "Rebuild the cluster map from the nodes after a data directory was lost.",
         discussion: """
             Prints a recovery plan; --yes applies it. Use this command if the controller's data directory is empty \
-            or outdated, if an embedded controller has permanently lost its majority, or if nodes were restored from \
-            backups. Nodes keep serving requests during recovery. If it is interrupted, run it again.
+            or outdated, if an embedded controller has permanently lost its majority, if nodes were restored from \
+            backups, or if partitions have permanently lost their quorum. Nodes keep serving requests during recovery. If it is interrupted, run it again.
             """)
 
     @OptionGroup var target: TargetOptions
@@ -36,6 +36,12 @@ struct Recover: AsyncParsableCommand {
     @Option(parsing: .upToNextOption, help: ArgumentHelp("Nodes whose data is to be ignored.", valueName: "node"))
     var exclude: [String] = []
 
+    @Option(
+        parsing: .upToNextOption,
+        help: ArgumentHelp(
+            "Confirm that the nodes that the plan names are stopped, not just cut off.", valueName: "node"))
+    var stopped: [String] = []
+
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
@@ -45,7 +51,7 @@ struct Recover: AsyncParsableCommand {
         let client = target.controller()
         let parameters: [(String, String?)] =
             [("accept_loss", acceptLoss ? "true" : nil)]
-            + lists.map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
+            + (lists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
         let answer = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
         if output.output == .json { return answer.printJSON() }
         let document = try client.decode(RecoveryDocument.self, from: answer)
@@ -102,15 +108,25 @@ struct Recover: AsyncParsableCommand {
                 \(document.partitions) partitions; recovery keeps the newest remaining data
                 """)
         }
+        if let partitions = document.withoutQuorum {
+            lines.append("\(counted(partitions.count, "partition")) will continue with the intact replicas alone")
+        }
         if !document.mustBeOff.isEmpty {
-            let names = document.mustBeOff.map { Terminal.printable($0) }.joined(separator: ", ")
-            lines.append("\(names) must be stopped. If a node still has its data, start it before recovering instead")
+            let isController: Bool = document.incomplete.isEmpty && document.withoutQuorum == nil
+            lines += [
+                "\(Terminal.printable(document.processesToStop)) must be stopped, because a node that is only cut off "
+                    + "could \(isController ? "run a second controller" : "serve stale reads")",
+                "if a node still has its data, start it instead of recovering"
+                    + (isController ? "" : "; afterwards it can return only as a new, empty member"),
+            ]
         }
         lines.append(
             "after recovery, only releases that support cluster level \(document.level) can run in this cluster")
+        let confirmed: [String] = document.incomplete.isEmpty ? document.mustBeOff.map { Terminal.printable($0) } : []
         let options =
-            (document.incomplete.isEmpty && document.mustBeOff.isEmpty ? "" : " --accept-loss")
-            + lists.flatMap { option, names in names.map { " --\(option) \($0)" } }.joined()
+            (document.incomplete.isEmpty ? "" : " --accept-loss")
+            + (lists + [("stopped", confirmed)]).flatMap { option, names in names.map { " --\(option) \($0)" } }
+            .joined()
         return lines + ["to apply this plan: kv recover --yes\(options)"]
     }
 }

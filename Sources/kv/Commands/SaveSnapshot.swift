@@ -72,7 +72,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         }
         if folder == nil {
             await SnapshotReport(client: target.client(node: node), target: target).send(
-                "save", hasSucceeded: true,
+                "save", outcome: .ok,
                 [("keys", String(end.records)), ("bytes", String(end.bytes)), ("prefix", prefix), ("node", node)])
         }
         Output.note(

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import KVController
 import KVDocuments
 import KVMeasure
 import KVServer
@@ -48,6 +49,7 @@ struct Status: AsyncParsableCommand {
         Output.line(
             "partitions: \(partitions.total), ok \(partitions.ok), moving \(partitions.moving), under-replicated "
                 + "\(partitions.underReplicated), leaderless \(partitions.leaderless)")
+        health.policyLines.forEach(Output.line)
         if let replicas = health.controllerNodes {
             let line = "controller: \(health.active ?? "none"), replicated on \(replicas.joined(separator: ", "))"
             Output.line(Terminal.printable(line))
@@ -102,11 +104,13 @@ extension NodesDocument {
             "node", "state", "address", "backend", "keys", "size", "replicas", "leading", "last seen", "reason")
         for node in nodes {
             let isDrained = node.state == .draining && node.replicas == 0
+            // Its last report would suggest that the cluster can still use that data.
+            let isDown: Bool = node.state == .down
             table.add(
                 node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
-                BenchFormat.thousands(Int64(clamping: node.keys)), node.sizeText,
+                isDown ? "-" : BenchFormat.thousands(Int64(clamping: node.keys)), isDown ? "-" : node.sizeText,
                 String(node.replicas), String(node.leading),
-                node.lastHeartbeatMsAgo.map { "\($0) ms ago" } ?? "not by this controller",
+                node.lastHeartbeatMsAgo.map { "\(Wording.duration($0)) ago" } ?? "not by this controller",
                 node.reasons.joined(separator: "; "))
         }
         return table

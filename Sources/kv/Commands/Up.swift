@@ -1,7 +1,6 @@
 import ArgumentParser
 import Foundation
 import KVConfiguration
-import KVController
 import KVProtocols
 import KVServer
 import Logging
@@ -31,14 +30,8 @@ struct Up: AsyncParsableCommand {
         let backend = cluster.controller?.backend ?? cluster.nodes[0].backend
         let lock = try InstanceLock(path: ClusterSupervisor.beside(backend.path, ".up"))
         defer { withExtendedLifetime(lock) {} }
-        Output.note(
-            """
-            cluster '\(cluster.name)': \(counted(cluster.nodes.count, "node")), \
-            \(counted(cluster.policy.replicas, "replica")), write quorum \(cluster.policy.write), read quorum \
-            \(cluster.policy.read),
-            """
-                + (path.map { " from \($0)" } ?? " built-in configuration"))
-        if let remark = cluster.policy.remark(nodes: cluster.nodes.count) { Output.note(remark) }
+        let origin: String = path.map { "from \($0)" } ?? "built-in configuration"
+        Output.note("cluster '\(cluster.name)': \(counted(cluster.nodes.count, "node")), \(origin)")
         for line in FolderReport.lines(of: cluster) { Output.note(Terminal.printable(line)) }
         let supervisor = try ClusterSupervisor(
             cluster: cluster, configurationPath: path, executable: try Up.executable(), restarts: !noRestart)

@@ -14,6 +14,7 @@ final class ClusterSupervisor: Service {
     private let executable: String
     private let restarts: Bool
     private let watcher: ClusterWatcher
+    private let processes = ProcessTable()
     private let longestName: Int
 
     /// - Parameters:
@@ -36,7 +37,7 @@ final class ClusterSupervisor: Service {
                 logPath: ClusterSupervisor.beside($0.backend.path, ".log"))
         }
         longestName = nodes.map(\.name.count).reduce(controller?.name.count ?? 0, max)
-        watcher = try ClusterWatcher(cluster: cluster)
+        watcher = try ClusterWatcher(cluster: cluster, processes: processes)
     }
 
     /// The path of a file next to a data folder.
@@ -80,7 +81,11 @@ final class ClusterSupervisor: Service {
     private func supervise(_ member: Member, mayStop: @escaping @Sendable () async -> Void) async throws {
         let keeper = ProcessKeeper(
             member: member, executable: executable, restarts: restarts, wasHealthy: { [watcher] in watcher.wasHealthy },
-            show: { [self] in show(member.name, $0) })
+            show: { [self] in show(member.name, $0) },
+            note: { [self] id in
+                processes.note(id, for: member.name)
+                if let id, watcher.wasHealthy { show(member.name, "restarted as process \(id)") }
+            })
         try await keeper.run(mayStop: mayStop)
     }
 

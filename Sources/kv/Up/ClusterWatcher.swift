@@ -12,12 +12,13 @@ final class ClusterWatcher: Sendable {
     private static let quietStart = Duration.seconds(5)
 
     private let cluster: ClusterConfiguration
+    private let processes: ProcessTable
     private let servers: [Endpoint]
     private let healthy = Atomic<Bool>(false)
 
     /// - Throws: `SecurityError`
-    init(cluster: ClusterConfiguration) throws {
-        self.cluster = cluster
+    init(cluster: ClusterConfiguration, processes: ProcessTable) throws {
+        (self.cluster, self.processes) = (cluster, processes)
         let name = cluster.controller == nil ? cluster.nodes[0].name : "controller"
         let security = try ServerSecurity(folder: cluster.securityFolder, name: name)
         let transport = ClientSecurity.member(of: security)
@@ -66,16 +67,24 @@ final class ClusterWatcher: Sendable {
 
     private func report(_ health: HealthDocument) {
         guard health.verdict == "ok" else {
+            let news: [String] = health.reasons.indices.filter {
+                !hasExited(health.reasonNodes?.dropFirst($0).first ?? nil)
+            }
+            .map { health.reasons[$0] }
             let reasons =
-                health.reasons.isEmpty
+                news.isEmpty
                 ? ""
-                : ": " + health.reasons.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }.joined(separator: "; ")
+                : ": " + news.map { $0.hasSuffix(".") ? String($0.dropLast()) : $0 }.joined(separator: "; ")
             return Output.note("cluster is \(health.verdict)\(Terminal.printable(reasons))")
         }
         Output.note("cluster is healthy: \(health.nodes.up) of \(health.nodes.total) nodes are up")
         guard !healthy.exchange(true, ordering: .relaxed) else { return }
+        health.policyLines.forEach(Output.note)
         Output.note("open \(cluster.consoleURLs[0]) in a browser; Ctrl-C stops the cluster")
-        for node in cluster.nodes { Output.note("  \(node.name): \(node.publicURL)") }
+        let separate: [(String, String)] = cluster.controller == nil ? [] : [("controller", cluster.consoleURLs[0])]
+        for (name, url) in separate + cluster.nodes.map({ ($0.name, $0.publicURL) }) {
+            Output.note("  \(name): \(url)" + (processes[name].map { ", process \($0)" } ?? ""))
+        }
         if cluster.consoleURLs.count > 1 {
             Output.note("for the CLI to fail over between the nodes, run:")
             Output.note("  export KV_URL=\(cluster.consoleURLs.joined(separator: ","))")
@@ -83,7 +92,13 @@ final class ClusterWatcher: Sendable {
         for line in RedisHints.lines(of: cluster) { Output.note(line) }
     }
 
+    /// Whether the supervisor has already printed that this node's process has exited.
+    private func hasExited(_ node: String?) -> Bool {
+        node.map { name in processes[name] == nil && cluster.nodes.contains { $0.name == name } } ?? false
+    }
+
     private func say(_ event: ClusterEvent) {
+        if event.kind == .failureDetected, hasExited(event.node) { return }
         let mark = event.severity == "info" ? "" : "\(event.severity): "
         Output.note("cluster: \(mark)\(Terminal.printable(event.message))")
     }

@@ -25,6 +25,8 @@ struct ProcessKeeper: Sendable {
     let wasHealthy: @Sendable () -> Bool
     /// Prints a line about the process, or from it, to the terminal.
     let show: @Sendable (String) -> Void
+    /// Receives the ID of each new process, and `nil` when it has exited.
+    var note: @Sendable (pid_t?) -> Void = { _ in }
 
     /// Keeps it running until cancelled; then returns when it has stopped.
     /// - Parameter mayStop: returns when the process may be told to stop.
@@ -39,9 +41,13 @@ struct ProcessKeeper: Sendable {
                 let child = try ChildProcess(executable: executable, arguments: member.arguments) { [self] line in
                     log.locked { $0.append(line) }
                     if let level = LogLine.level(of: line), level < .warning { return }
+                    // `ClusterWatcher` prints the controller's events.
+                    if wasHealthy(), line.contains("kv.event") { return }
                     show(String(line))
                 }
+                note(child.processID)
                 let ending = await wait(for: child, mayStop)
+                note(nil)
                 if Task.isCancelled { return showStop(ending) }
                 guard wasHealthy() else {
                     throw CommandFailure(.error, "\(member.name) could not start: it \(ending)")

@@ -13,7 +13,8 @@ PATHS = {
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
     "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
     "/nodes/{name}/hand-over", "/nodes/{name}/compact",
-    "/policy", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire", "/bootstrap", "/readyz/rollout",
+    "/policy", "/policy/plan", "/upgrade", "/upgrade/finish", "/recover", "/controller/retire", "/bootstrap",
+    "/readyz/rollout",
     "/nodes", "/partitions", "/map", "/events", "/stream", "/history", "/redis/describe", "/",
 }
 """What the servers' code tells apart."""
@@ -221,6 +222,9 @@ def cluster(ask):
     ask("GET", "/history?range=1y", 400, "bad_parameter")
     ask("POST", "/alarm/acknowledge", 409, "conflict")
     ask("GET", "/policy", 200)
+    ask("GET", "/policy/plan?replicas=2&write_quorum=2&read_quorum=1", 200)
+    ask("GET", "/policy/plan?replicas=3&write_quorum=1", 400, "bad_policy")
+    ask("GET", "/policy/plan?replicas=9", 409, "conflict")
     ask("PUT", "/policy", 200, body={"replicas": 3, "write_quorum": 2, "read_quorum": 2})
     ask("PUT", "/policy", 400, "bad_policy", body={"replicas": 3, "write_quorum": 1, "read_quorum": 1})
     ask("PUT", "/policy", 400, "bad_policy", body=b"three", headers=JSON)
@@ -239,7 +243,7 @@ def cluster(ask):
     ask("GET", "/readyz/rollout", 200)
     ask("PUT", "/policy", 400, "bad_policy", body=b'{"replicas": 3, "writeQuorum": 3}', headers=JSON)
     ask("GET", "/recover", 200)
-    ask("GET", "/recover?restored=worker1&accept_loss=true&include=worker2&exclude=worker3", 200)
+    ask("GET", "/recover?restored=worker1&accept_loss=true&include=worker2&exclude=worker3&stopped=worker3", 200)
     ask("GET", "/recover?exclude=nobody", 404, "unknown_node")
     ask("GET", "/recover?restored=nobody", 404, "unknown_node")
     ask("POST", "/recover", 409, "conflict")
@@ -282,4 +286,5 @@ def losses(controller, left, dead):
     left("GET", "/replicas?key=a", 200)
     controller("POST", "/alarm/acknowledge", 200)
     controller("POST", "/recover", 409, "conflict")
-    controller("POST", f"/recover?accept_loss=true&restored={left.name}&include={left.name}&exclude={dead}", 200)
+    names = f"restored={left.name}&include={left.name}&exclude={dead}&stopped={dead}"
+    controller("POST", f"/recover?accept_loss=true&{names}", 200)

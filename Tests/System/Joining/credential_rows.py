@@ -43,6 +43,7 @@ ROUTES = [
             "/stream",
             "/history",
             "/policy",
+            "/policy/plan",
             "/upgrade",
             "/metrics",
             "/version",

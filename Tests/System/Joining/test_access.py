@@ -236,4 +236,4 @@ class Administration(Case):
         self.use(self.kv("security", "add", "limited", "--rights", "write", "--prefix", "a", "--timeout", "60s"))
         self.kv("snapshot", "restore", "saved.kvsnap", fails="restricted to keys")
         self.assertEqual(self.kv("count", "a"), "2")
-        self.until(lambda: "(outcome failed): mode=keep written=2 " in self.kv("events"), "the end of the restore")
+        self.until(lambda: "(outcome interrupted): mode=keep written=2 " in self.kv("events"), "the end of the restore")

@@ -197,6 +197,7 @@ TRIVIAL = {
     "GET /readyz/rollout": ("/readyz/rollout", 200),
     "POST /bootstrap": ("/bootstrap", 200),
     "POST /upgrade/finish": ("/upgrade/finish", 200),
+    "GET /policy/plan": ("/policy/plan?replicas=1", 200),
     "POST /backup/report": ("/backup/report?action=save&outcome=ok", 200),
     "POST /restore/floor": ("/restore/floor?partition=0&counter=1", 200),
     # These are meant to move leaders or change the cluster, so they get requests that have no effect.

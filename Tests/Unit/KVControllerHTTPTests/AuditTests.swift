@@ -53,6 +53,13 @@ import Testing
         }
     }
 
+    @Test func `polling a hand-over adds no record`() async throws {
+        try await withCluster { (cluster: Cluster) async throws in
+            for _ in 0..<3 { #expect(try await cluster.request(.post, "/nodes/worker1/hand-over").status == 202) }
+            #expect(cluster.controller.script.withLock { $0.audited.map(\.action) } == ["node.hand_over"])
+        }
+    }
+
     @Test func `a rejected action is not recorded, and an uncertain one is`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             for code in [nil, ControllerError.Code.conflict, .outcomeUnknown] {

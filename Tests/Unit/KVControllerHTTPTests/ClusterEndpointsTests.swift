@@ -28,6 +28,16 @@ import Testing
         }
     }
 
+    @Test func `a plan takes a legal policy, with majorities unless given`() async throws {
+        try await withCluster { (cluster: Cluster) async throws in
+            #expect(try await cluster.request(.get, "/policy/plan?replicas=5&read_quorum=4").status == 200)
+            for bad in ["", "?replicas=10", "?replicas=3&write_quorum=1", "?replicas=3&other=1"] {
+                #expect(try await cluster.request(.get, "/policy/plan" + bad).status == 400, "\(bad)")
+            }
+            #expect(cluster.controller.script.withLock { $0.asked } == ["plan 5 3 4"])
+        }
+    }
+
     @Test func `an upgrade is shown and finished, and leads are handed over`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             #expect(try await cluster.request(.get, "/upgrade").body.contains("\"level\":6"))

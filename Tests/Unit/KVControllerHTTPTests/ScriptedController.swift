@@ -138,7 +138,7 @@ final class ScriptedController: ControllerService {
     }
     func transferLeadership(from name: String) async throws -> Bool {
         try ask("hand over \(name)")
-        return true
+        return script.withLock { $0.asked.count { $0 == "hand over \(name)" } == 1 }
     }
 
     func acknowledgeAlarm() async throws -> [String] {
@@ -150,6 +150,11 @@ final class ScriptedController: ControllerService {
         try ask("policy")
         return PolicyDocument(
             replicas: 3, writeQuorum: 2, readQuorum: 2, source: .configuration, nodes: 4, partitionsLeft: 0)
+    }
+
+    func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument {
+        try ask("plan \(policy.replicas) \(policy.write) \(policy.read)")
+        return PolicyPlanDocument(redundancy: RedundancyDocument(copies: 3, nodeFailures: 1, zoneFailures: nil))
     }
 
     func setPolicy(_ policy: ReplicationPolicy) async throws {

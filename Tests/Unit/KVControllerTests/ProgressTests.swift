@@ -36,7 +36,7 @@ import Testing
         #expect(told == 3, "after 10, 30 and 70 seconds")
         let event = try await cluster.last(.moveProgress)
         #expect(event.node == "worker1")
-        #expect(event.message.hasPrefix("Re-replication of worker1: 0 of 7 partitions done after 70."))
+        #expect(event.message.hasPrefix("Re-replication of worker1: 0 of 7 partitions done after 70 s,"))
         #expect(event.partitions == 0)
         #expect(try #require(event.durationMs) >= 70_000)
     }

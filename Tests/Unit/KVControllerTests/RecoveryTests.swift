@@ -97,6 +97,27 @@ import Testing
         #expect(cluster.nodes[1].id.rawValue > 100_000)
     }
 
+    @Test func withAWriteQuorumOfAllOnlyTheStopNeedsConfirmation() async throws {
+        var cluster = try await modern()
+        try await cluster.controller.setPolicy(ReplicationPolicy(replicas: 3, write: 3, read: 1))
+        try await cluster.run { try await $0.controller.policy().partitionsLeft == 0 }
+        try cluster.stop("worker2")
+        try await cluster.run(20_000)
+        #expect(try await cluster.map().partitions.count { $0.contains(NodeID(2)) } == 12, "nothing is automatic")
+        var request = RecoveryRequest()
+        for stopped in [[], ["worker3"]] {
+            request.stopped = stopped
+            let error = await #expect(throws: ControllerError.self) { _ = try await cluster.recover(request) }
+            #expect(error?.message.hasSuffix("kv recover --yes --stopped worker2") == true)
+        }
+        request.stopped = ["worker2"]
+        let answer = try await cluster.recover(request)
+        #expect(answer.done && answer.incomplete.isEmpty && answer.withoutQuorum?.count == 12)
+        try cluster.start("worker2")
+        try await cluster.run(2000)
+        #expect(cluster.nodes[1].id.rawValue > 100_000)
+    }
+
     @Test func oldProgramsAreNamed() async throws {
         var cluster = try await modern()
         cluster.nodes[2].level = nil

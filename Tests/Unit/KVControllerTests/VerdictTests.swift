@@ -35,22 +35,20 @@ import Testing
         #expect(try await cluster.controller.node("worker2").replicas > 0)
     }
 
-    @Test func aNodeThatIsStartedAnewIsAwaitedUntilItsReplicasAreMadeElsewhere() async throws {
+    @Test func aStoppedNodeIsAFaultUntilItIsBack() async throws {
         var cluster = try await started()
         try cluster.change("worker3") { $0.adjust = { $0.isStopping = true } }
-        _ = try await verdicts(&cluster, milliseconds: 500)
+        try await cluster.run(500)
+        #expect(await cluster.controller.health().reasons.first == "worker3 is stopping")
         try cluster.stop("worker3")
-        #expect(try await verdicts(&cluster, milliseconds: 6_000) == ["ok"])
-        #expect(await cluster.controller.health().remarks.contains { $0.hasPrefix("worker3 was stopped") })
+        #expect(try await verdicts(&cluster, milliseconds: 6_000).allSatisfy { $0.hasPrefix("degraded") })
+        let health = await cluster.controller.health()
+        #expect(health.reasons.first == "worker3 is down: It was stopped 6.0 s ago.")
+        #expect(health.reasonCodes == [.nodeDown, .underReplicated])
         try cluster.change("worker3") { ($0.isUp, $0.adjust) = (true, { _ in }) }
+        try await cluster.run(500)
         #expect(try await verdicts(&cluster, milliseconds: 3_000) == ["ok"])
-        #expect(await cluster.controller.health().remarks.contains { $0.hasPrefix("worker3") } == false)
-
-        try cluster.change("worker3") { $0.adjust = { $0.isStopping = true } }
-        _ = try await verdicts(&cluster, milliseconds: 500)
-        try cluster.stop("worker3")
-        try await cluster.run(9_000)
-        #expect(await cluster.controller.health().verdict == .degraded)
+        #expect(await cluster.controller.health().remarks.isEmpty)
     }
 
     @Test func aPartitionThatStaysWithoutALeaderIsAFault() async throws {

@@ -41,7 +41,8 @@ import Testing
         cluster.settings.isolatesZones = true
         try await cluster.restartController()
         try await cluster.run(5_000)
-        #expect(await cluster.controller.health().reasons.contains { $0.contains("share a zone in 4 partitions") })
+        let health = await cluster.controller.health()
+        #expect(health.verdict == .ok && health.remarks.contains { $0.contains("share a zone in 4 partitions") })
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.count == 3 })
     }
 

@@ -74,6 +74,35 @@ import Testing
         #expect(next.members == new.members)
     }
 
+    @Test func withAWriteQuorumOfAllOneIntactReplicaSuffices() throws {
+        let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)], quorum: Quorum(write: 3, read: 1))
+        let restored = witness(2, membership, isPutBack: true)
+        let (plan, next) = try plan(map(membership), [witness(1, membership), restored, witness(4, .none)])
+        #expect(plan.incomplete.isEmpty && plan.withoutQuorum == [0] && plan.absent == [NodeID(2), NodeID(3)])
+        #expect(next.members == [NodeID(1), NodeID(2), NodeID(4)] && next.previous == [NodeID(1), NodeID(2)])
+        #expect(next.joined.map(\.epoch) == [1, Self.epoch, Self.epoch])
+    }
+
+    @Test func restoredQuarantinedAndRebuildingReplicasAreNotIntact() throws {
+        let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)], quorum: Quorum(write: 3, read: 1))
+        var corrupt = witness(1, membership)
+        corrupt.holdings.partitions[0].isQuarantined = true
+        for survivor in [corrupt, witness(1, membership, isPutBack: true)] {
+            #expect(try plan(map(membership), [survivor]).0.incomplete == [0])
+        }
+        let evicted = try #require(membership.moving(to: [NodeID(2), NodeID(3)])).finishingMove()
+        let rebuilding = try #require(evicted.moving(to: membership.members))
+        #expect(try plan(map(rebuilding), [witness(1, rebuilding)]).0.incomplete == [0])
+    }
+
+    @Test(arguments: [true, false]) func aChangeOfPolicyCountsWithBoth(isRaised: Bool) throws {
+        let sizes = [Quorum(write: 2, read: 2), Quorum(write: 3, read: 1)]
+        let old = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)], quorum: sizes[isRaised ? 0 : 1])
+        let changing = try #require(old.moving(to: old.members, quorum: sizes[isRaised ? 1 : 0]))
+        #expect(try plan(map(changing), [witness(1, changing)]).0.incomplete == [0])
+        #expect(try plan(map(changing), [witness(1, changing), witness(2, changing)]).0.withoutQuorum == [0])
+    }
+
     @Test func ofMixedCopiesNobodyDropsAnything() throws {
         let membership = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
         let copies = [witness(1, membership, isPutBack: true), witness(5, .none, isPutBack: true)]

@@ -26,7 +26,7 @@ import Testing
         heartbeat.clusterName = "demo"
         heartbeat.unreachable = [NodeID(2)]
         heartbeat.unnamed = [NodeID(3)]
-        heartbeat.isStopping = true
+        (heartbeat.isStopping, heartbeat.isFull) = (true, true)
         heartbeat.setAside = ["a"]
         heartbeat.certificateEnd = 11
         heartbeat.unflushed = 18

@@ -1,15 +1,17 @@
 import KVDocuments
+import KVPlacement
 
-/// Logs the start and the end of each period in which some partition has no quorum of live replicas.
+/// Logs the start and the end of each period in which some partition has no quorum of working replicas.
 struct OutageMonitor {
     private var outage: (since: Int, peak: Int)?
 
-    mutating func step(unavailable: Int, now: Int, events: EventRecorder) {
+    mutating func step(_ partitions: [ClusterHealth.Partition], now: Int, events: EventRecorder) {
+        let unavailable: Int = partitions.count { !$0.hasQuorum }
         if unavailable > 0 {
-            if outage == nil {
+            if outage == nil, let effect = FailureReport.effect(on: partitions) {
                 events.log(
                     .alarmRaised, .error,
-                    "Outage: keys in \(Wording.partitions(unavailable)) are unavailable because too few replicas are up",
+                    "Outage: \(effect)",
                     code: .noQuorum, ClusterEvent.Figures(partitions: unavailable))
             }
             outage = (outage?.since ?? now, max(unavailable, outage?.peak ?? 0))
@@ -17,8 +19,8 @@ struct OutageMonitor {
             outage = nil
             events.log(
                 .alarmCleared, .info,
-                "The outage ended after \(Wording.seconds(now - since)). Keys in up to "
-                    + "\(Wording.partitions(peak)) were unavailable", code: .noQuorum,
+                "The outage ended after \(Wording.duration(now - since)). It affected up to "
+                    + Wording.partitions(peak), code: .noQuorum,
                 ClusterEvent.Figures(partitions: peak, durationMs: now - since))
         }
     }

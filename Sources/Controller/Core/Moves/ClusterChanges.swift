@@ -10,6 +10,18 @@ struct ClusterChanges {
     private var status: PolicyStatus { PolicyStatus(view: monitor.view) }
 
     func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) {
+        try check(policy)
+        let configured: ReplicationPolicy = monitor.view.settings.policy
+        try store.commit { state, _ in (state.policy, state.overriddenPolicy) = (policy, configured) }
+        adoptPolicy()
+    }
+
+    func plan(for policy: ReplicationPolicy) throws(ControllerError) -> PolicyPlanDocument {
+        try check(policy)
+        return try PolicyForecast.plan(for: policy, monitor.view)
+    }
+
+    private func check(_ policy: ReplicationPolicy) throws(ControllerError) {
         let map = try monitor.view.currentMap()
         guard map.level >= ClusterLevel.quorums else {
             throw ControllerError(
@@ -25,8 +37,6 @@ struct ClusterChanges {
                     + "cluster has \(status.takers). Add nodes first."
             )
         }
-        try store.commit { state, _ in state.policy = policy }
-        adoptPolicy()
     }
 
     /// Puts the wanted policy into force, once every node takes quorum sizes from the memberships.

@@ -102,7 +102,7 @@ struct Drains {
         let figures =
             work.map { tracker.end($0, partitions: $0.partitions, now: now) } ?? ClusterEvent.Figures(partitions: 0)
         if !node.isDrained {
-            let took = figures.durationMs.map { " after \(Wording.seconds($0))" } ?? ""
+            let took = figures.durationMs.map { " after \(Wording.duration($0))" } ?? ""
             store.events.log(
                 .nodeDrained, .info, "\(node.name) is drained\(took) and is safe to stop", node: node.name, figures)
         }

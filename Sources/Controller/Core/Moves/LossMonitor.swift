@@ -46,7 +46,7 @@ struct LossMonitor {
             let lasted = max(0, now - alarmedAt)
             store.events.log(
                 .alarmCleared, .info,
-                "Enough nodes have returned after \(Wording.seconds(lasted)). Re-replication is no longer "
+                "Enough nodes have returned after \(Wording.duration(lasted)). Re-replication is no longer "
                     + "paused",
                 code: .massFailure, ClusterEvent.Figures(durationMs: lasted))
         case nil:

@@ -120,11 +120,11 @@ final class WorkTracker {
                 case .drain: "Draining \(work.name)"
                 case .rebalance: "Rebalancing"
                 }
-            let rest = progress.msLeft.map { ", about \(Wording.seconds($0)) left" } ?? ""
+            let rest = progress.msLeft.map { ", about \(Wording.duration($0)) left" } ?? ""
             store.events.log(
                 .moveProgress, .info,
                 "\(what): \(done) of \(Wording.partitions(progress.partitions)) done after "
-                    + "\(Wording.seconds(progress.runningMs))\(rest)",
+                    + "\(Wording.duration(progress.runningMs))\(rest)",
                 node: progress.node,
                 ClusterEvent.Figures(
                     partitions: done, durationMs: progress.runningMs, keys: progress.keys,
@@ -144,7 +144,7 @@ final class WorkTracker {
         for repair in store.state.work where repair.kind == .repair {
             let held = map.partitions.count { $0.contains(repair.node) }
             let isUnderWay = map.partitions.contains(where: repair.includes)
-            let took = Wording.seconds(now - repair.startedAt)
+            let took = Wording.duration(now - repair.startedAt)
             if held == 0 {
                 store.events.log(
                     .rereplicationFinished, .info,
@@ -174,7 +174,7 @@ final class WorkTracker {
         store.events.log(
             .rebalanceFinished, .info,
             "Rebalanced \(Wording.partitions(rebalance.partitions)) in "
-                + Wording.seconds(now - rebalance.startedAt),
+                + Wording.duration(now - rebalance.startedAt),
             end(rebalance, partitions: rebalance.partitions, now: now))
     }
 

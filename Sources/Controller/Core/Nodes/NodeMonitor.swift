@@ -134,14 +134,14 @@ final class NodeMonitor {
                 .failureDetected, .warning,
                 (isFailing
                     ? "\(name) cannot persist writes\(reasons.isEmpty ? "" : ": " + reasons)"
-                    : "\(name) has sent no heartbeat for \(Wording.seconds(silentFor))")
+                    : "\(name) has sent no heartbeat for \(Wording.duration(silentFor))")
                     + "; it holds \(Wording.partitions(view.holding(node)))",
                 node: name, ClusterEvent.Figures(partitions: view.holding(node), durationMs: silentFor))
         case .returned(let node, let downFor):
             let name = view.name(of: node)
             store.events.log(
                 .nodeReturned, .info,
-                "\(name) is back after \(Wording.seconds(downFor)) and holds "
+                "\(name) is back after \(Wording.duration(downFor)) and holds "
                     + "\(Wording.partitions(view.holding(node)))",
                 node: name, ClusterEvent.Figures(partitions: view.holding(node), durationMs: downFor))
         case .replaceDue(let node):

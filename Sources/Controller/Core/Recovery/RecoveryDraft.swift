@@ -31,7 +31,7 @@ struct RecoveryDraft {
             let off =
                 answer.mustBeOff.isEmpty
                 ? ""
-                : " \(answer.mustBeOff.joined(separator: ", ")) must be stopped, and can only rejoin without "
+                : " \(answer.processesToStop) must be stopped, and can only rejoin without "
                     + "data."
             throw ControllerError(
                 .conflict,
@@ -39,11 +39,13 @@ struct RecoveryDraft {
                     + "writes or parts of transactions. Start the nodes that are down, or accept the loss with "
                     + "kv recover --yes --accept-loss.\(off)")
         }
-        guard request.acceptsLoss || answer.mustBeOff.isEmpty else {
+        guard request.acceptsLoss || answer.mustBeOff.allSatisfy(request.stopped.contains) else {
+            let risk: String = answer.withoutQuorum == nil ? "run a controller" : "serve stale reads"
             throw ControllerError(
                 .conflict,
-                "A controller may still be running on \(answer.mustBeOff.joined(separator: ", ")). Make sure that "
-                    + "these nodes are stopped, then run kv recover --yes --accept-loss.")
+                "No acknowledged write is missing, but \(answer.processesToStop) could still \(risk) if only cut off. "
+                    + "Stop or power off each one, then run kv recover --yes --stopped "
+                    + answer.mustBeOff.joined(separator: " "))
         }
     }
 
@@ -63,7 +65,7 @@ struct RecoveryDraft {
         next.invitations = store.state.invitations?.filter { next.node(named: $0.name) == nil }.map(\.withdrawn)
         next.tokens = store.state.tokens
         next.former = former
-        next.policy = policy
+        (next.policy, next.overriddenPolicy) = (policy, store.state.overriddenPolicy)
         next.nextNode = highestNode + Self.numbersLeftOut + UInt32.random(in: 0...1_000_000, using: &random)
         for heartbeat in departed where next.node(named: heartbeat.name) == nil {
             // The ID that it claims could be a member's.

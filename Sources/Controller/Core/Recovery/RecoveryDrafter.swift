@@ -34,8 +34,8 @@ struct RecoveryDrafter {
                     isPutBack: putBack.contains(answer.heartbeat.node), holdings: answer.holdings)
             })
         let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }
-        // Where data may be lost, silent nodes return as new members, because the others have gone on without them.
-        let kept = plan.incomplete.isEmpty ? silent : []
+        // Silent nodes return as new members if the others have gone on without them.
+        let kept = plan.incomplete.isEmpty ? silent.filter { !plan.absent.contains($0.id) } : []
         let holders = Set(plan.partitions.flatMap(\.everyone))
         let records =
             ordered.map { answer in
@@ -55,19 +55,25 @@ struct RecoveryDrafter {
         let numbers =
             maps.flatMap { $0.nodes.map(\.id) + $0.partitions.flatMap(\.everyone) } + ordered.map(\.heartbeat.node)
         let isAhead: Bool = request.included.contains { vetting.believed[$0]?.heartbeat.mapEpoch ?? 0 > ownEpoch }
-        return RecoveryDraft(
+        var draft = RecoveryDraft(
             answer: RecoveryDocument(
-                cluster: map.name, done: false, needed: isNeeded || isAhead || !putBack.isEmpty,
+                cluster: map.name, done: false,
+                needed: isNeeded || isAhead || !putBack.isEmpty || !plan.withoutQuorum.isEmpty,
                 level: map.level, nodes: Self.rows(ordered, restored: putBack, silent: silent, vetting.outsiders),
                 partitions: map.partitions.count,
                 incomplete: Set(plan.incomplete + vetting.undecided.flatMap(\.claims)).sorted(),
-                mustBeOff: mustBeOff.map { id in maps.lazy.compactMap { $0.node(id)?.name }.first ?? view.name(of: id)
-                }),
+                mustBeOff: mustBeOff.map { name(of: $0, in: maps) }),
             map: map, records: records, departed: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
-            former: silent.filter { _ in kept.isEmpty }.map { FormerNode(id: $0.id, name: $0.name) },
+            former: silent.filter { !kept.contains($0) }.map { FormerNode(id: $0.id, name: $0.name) },
             policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? policySaid(in: newest),
             highest: ordered.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
             highestNode: numbers.map(\.rawValue).reduce(view.state.nextNode, max))
+        if !plan.withoutQuorum.isEmpty { draft.answer.withoutQuorum = plan.withoutQuorum }
+        return draft
+    }
+
+    private func name(of node: NodeID, in maps: [ClusterMap]) -> String {
+        maps.lazy.compactMap { $0.node(node)?.name }.first ?? view.name(of: node)
     }
 
     private var ownEpoch: UInt64 { view.clusterMap?.epoch ?? 0 }

@@ -10,6 +10,8 @@ public struct RecoveryRequest: Hashable, Sendable {
     public var included: [String] = []
     /// The names of nodes whose responses and data are to be ignored.
     public var excluded: [String] = []
+    /// The names of nodes that the operator has made sure are stopped. `acceptsLoss` implies this for all nodes.
+    public var stopped: [String] = []
 
     public init(acceptsLoss: Bool = false, restored: [String] = [], isRehearsal: Bool = false) {
         self.acceptsLoss = acceptsLoss

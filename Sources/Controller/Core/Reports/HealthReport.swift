@@ -8,6 +8,7 @@ struct HealthReport {
     /// Milliseconds since 1970.
     let wall: Int
     let changes: PlannedChanges
+    let assessment: Assessment
     let admission: Admission
     let intruders: Intruders
     let recovery: Recovery
@@ -15,13 +16,12 @@ struct HealthReport {
     let clocks: ClockMonitor
     let host: HostProblems
     let storageFailure: String?
-    let accessNotes: [String]
+    let otherNotes: [String]
 
     func document(_ nodes: [NodeDocument], _ partitions: PartitionCountsDocument) -> HealthDocument {
         let live = view.state.members.count { view.detector.isLive($0.id) && view.reports[$0.id]?.isStopping != true }
-        let unavailable = view.partitionsWithoutQuorum()
-        let unled = changes.unledPartitions()
-        let reasons = reasons(nodes, unavailable: unavailable, leaderless: unled.lost)
+        let unavailable = assessment.partitions.count { !$0.health.hasQuorum }
+        let reasons = reasons(nodes, unavailable: unavailable)
         let verdict: HealthDocument.Verdict =
             if recovery.need(view) != nil && view.settings.mode != .standIn || unavailable > 0 {
                 .failed
@@ -30,7 +30,7 @@ struct HealthReport {
             } else if !reasons.isEmpty {
                 .degraded
             } else {
-                unled.areStarting || changes.hasUnheardMembers ? .starting : .ok
+                changes.isStarting(assessment) ? .starting : .ok
             }
         var health = HealthDocument(
             verdict: verdict, reasons: reasons.map(\.message), notes: notes(),
@@ -43,10 +43,14 @@ struct HealthReport {
         health.reasonNodes = reasons.map(\.node)
         health.conditions = conditionDocuments()
         health.clusterID = view.clusterMap.map { String($0.cluster) }
+        health.policy = view.clusterMap.map { PolicyStatus(view: view).document(of: $0, alarm: alarm) }
+        (health.unavailable, health.redundancy) = (assessment.unavailable, assessment.redundancy)
         return health
     }
 
-    private func reasons(_ nodes: [NodeDocument], unavailable: Int, leaderless: Int) -> [Reason] {
+    private var failures: FailureReport { FailureReport(view: view, assessment: assessment, isHalted: alarm.isRaised) }
+
+    private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
         var reasons = SystemReport(view: view).reasons()
         // A standby cannot tell whether the missing nodes will return.
         if view.settings.mode != .standIn {
@@ -59,12 +63,7 @@ struct HealthReport {
         if view.clusterMap == nil, !view.settings.allowsBootstrap {
             reasons.append(Reason(.nodeWaiting, Bootstrap.forbidden))
         }
-        if unavailable > 0 {
-            let message =
-                "Keys in \(Wording.partitions(unavailable)) are unavailable because too few replicas are up. "
-                + "Start the nodes that are down. If their data is permanently lost, run kv recover"
-            reasons.append(Reason(.noQuorum, message))
-        }
+        if let outage = failures.outage() { reasons.append(outage) }
         if alarm.isRaised {
             let message =
                 "\(alarm.nodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is "
@@ -72,8 +71,9 @@ struct HealthReport {
             reasons.append(Reason(.massFailure, message))
         }
         reasons += nodes.compactMap(problem)
+        let leaderless = assessment.partitions.count(where: \.hasLostLeader)
         if leaderless > unavailable { reasons.append(Reason(.noLeader, "Partitions without a leader: \(leaderless)")) }
-        let incomplete = changes.incompletePartitions().lost
+        let incomplete = assessment.partitions.count(where: \.hasLostReplica)
         if incomplete > 0 {
             let message = "\(Wording.partitions(incomplete)) \(incomplete == 1 ? "is" : "are") under-replicated"
             reasons.append(Reason(.underReplicated, message))
@@ -83,13 +83,14 @@ struct HealthReport {
     }
 
     private func problem(of node: NodeDocument) -> Reason? {
-        if node.state == .down, changes.isRestarting(NodeID(node.id)) { return nil }
+        if changes.isLeaving(NodeID(node.id)) { return nil }
         if node.state == .waiting, changes.isBeingAdded(node.name) { return nil }
         let codes: [NodeDocument.State: ReasonCode] = [
             .failed: .nodeFailed, .down: .nodeDown, .degraded: .nodeDegraded, .waiting: .nodeWaiting,
         ]
         guard let code = admission.rejections.displayed(node.name) == nil ? codes[node.state] : .nodeRejected else {
-            return nil
+            guard view.reports[NodeID(node.id)]?.isStopping == true else { return nil }
+            return Reason(.nodeDown, "\(node.name) is stopping", node: node.name)
         }
         return Reason(
             code, "\(node.name) is \(node.state)" + (node.reasons.first.map { ": \($0)" } ?? ""), node: node.name)
@@ -142,10 +143,11 @@ struct HealthReport {
 
     private func notes() -> [String] {
         [
-            changes.changeNotes(), UpgradeStatus(view: view).notes(), PolicyStatus(view: view).notes(alarm: alarm),
+            failures.notes(), changes.changeNotes(assessment), UpgradeStatus(view: view).notes(),
+            PolicyStatus(view: view).notes(alarm: alarm),
             SystemReport(view: view).notes(), BackendChanges.notes(view), intruders.notes,
-            ZoneReport(view: view).notes(),
-            nameNotes(), asideNotes(), certificateNotes(), accessNotes,
+            ZoneReport(view: view).notes(assessment),
+            nameNotes(), asideNotes(), certificateNotes(), otherNotes,
         ].flatMap { $0 }
     }
 
@@ -180,7 +182,7 @@ struct HealthReport {
             guard let end = view.reports[member.id]?.certificateEnd.flatMap({ Int(exactly: $0) }),
                 end < now + 30 * 86_400
             else { return nil }
-            let day = ControllerClock.text(ofWall: min(end, 253_402_300_799) * 1_000).prefix(10)
+            let day = ControllerClock.text(ofWall: min(end, Int(CounterRange.lastSecond)) * 1_000).prefix(10)
             return
                 "The certificate of \(member.name) \(end < now ? "expired" : "expires") on \(day). Run kv "
                 + "security init and copy the new files to its machine. The node reloads them automatically"

@@ -72,7 +72,9 @@ struct NodesReport {
         switch status?.condition ?? .down {
         case .down, .lost:
             state = status?.isFailing == true || rejections[record.name] != nil ? .failed : .down
-            if state == .down {
+            if state == .down, report?.isStopping == true {
+                reasons = [Reason(.heartbeatMissing, "It was stopped \(Wording.duration(silent)) ago.")]
+            } else if state == .down {
                 reasons = [view.blockage(of: record.id).map { Reason(.init($0.code), $0.message) } ?? .silence(silent)]
             }
         case .suspect:

@@ -5,7 +5,7 @@ import KVProtocols
 /// Builds the document of `GET /partitions`.
 struct PartitionsReport {
     let view: ClusterView
-    let changes: PlannedChanges
+    let assessment: Assessment
     let work: WorkProgress
 
     /// All partitions, problems first. Empty before the first map.
@@ -14,26 +14,14 @@ struct PartitionsReport {
             return PartitionsDocument(summary: PartitionCountsDocument(), work: [], partitions: [])
         }
         let now = view.now
-        let leaders = view.leaders()
         var summary = PartitionCountsDocument()
         summary.total = map.partitions.count
         summary.waiting = work.waiting
-        let wanted = min(map.policy.replicas, view.state.members.count { !$0.isDraining })
         var list = map.partitions.enumerated().map { index, membership in
-            let leader = leaders[index]
+            let assessed: Assessment.Partition = assessment.partitions[index]
+            let (leader, state) = (assessed.leader, assessed.state)
             let quarantined = membership.everyone.filter { view.isQuarantined($0, in: index) }
             let lagging = (leader?.lagging ?? []).filter { !quarantined.contains($0) } + quarantined
-            let isWhole =
-                membership.everyone.allSatisfy(view.detector.isLive) && membership.members.count >= wanted
-                && quarantined.isEmpty
-            let state: PartitionsDocument.State =
-                if leader == nil {
-                    changes.leaderlessState(index, membership)
-                } else if !isWhole {
-                    .underReplicated
-                } else {
-                    membership.isJoint ? .moving : .ok
-                }
             switch state {
             case .ok: summary.ok += 1
             case .moving: summary.moving += 1
@@ -46,6 +34,7 @@ struct PartitionsReport {
                 synced: leader.map { $0.isSynced && $0.epoch == membership.epoch } ?? false,
                 lagging: lagging.map(view.name), state: state,
                 progress: leader.flatMap { work.progress(of: index, $0) })
+            (answer.reads, answer.writes, answer.redundancy) = (assessed.reads, assessed.writes, assessed.redundancy)
             if !quarantined.isEmpty { answer.quarantined = quarantined.map(view.name) }
             let (quorum, count) = (membership.quorum ?? map.unsizedPolicy.quorum, membership.members.count)
             let needed = (write: quorum.write(of: count), read: quorum.read(of: count))

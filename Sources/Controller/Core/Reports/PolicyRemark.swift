@@ -3,11 +3,15 @@ public import KVProtocols
 extension ReplicationPolicy {
     /// What a small number of nodes means for people; `nil` when there are enough for one to fail.
     public func remark(nodes: Int) -> String? {
-        guard nodes > 0, replicas > 1 else { return nil }
+        guard nodes > 0, replicas > 1 else {
+            return nodes > 1
+                ? "Each key has a single replica, so any failed node stops keys, and a lost disk loses them." : nil
+        }
         let rest = nodes < replicas ? " Add nodes, and the cluster automatically grows to \(replicas) replicas." : ""
         switch nodes {
         case 1: return "With one node, each key has a single replica, so a disk failure loses data.\(rest)"
-        case 2: return "With two nodes, both must be up: while one is down, no key can be read or written.\(rest)"
+        case 2 where quorum.read(of: 2) == 2:
+            return "With two nodes, both must be up: while one is down, no key can be read or written.\(rest)"
         case _ where quorum.needsEveryReplica(of: min(nodes, replicas)): return "\(Quorum.noFailureWarning)\(rest)"
         case ..<replicas:
             return "With \(nodes) nodes, each key has \(nodes) replicas instead of \(replicas).\(rest)"

@@ -20,15 +20,43 @@ struct PolicyStatus {
         view.settings.policy.replicas < policy.replicas || view.settings.policy.write < policy.write
     }
 
-    /// - Throws: `ControllerError.notReady` before the first map.
-    func document(alarm: LossAlarm) throws(ControllerError) -> PolicyDocument {
-        let map = try view.currentMap()
-        let left = map.partitions.count { !isInForce(wantedPolicy, in: $0) }
+    func document(of map: ClusterMap, alarm: LossAlarm) -> PolicyDocument {
+        let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? wantedPolicy : map.policy
+        let takers: Int = takers
         var document = PolicyDocument(
-            replicas: wantedPolicy.replicas, writeQuorum: wantedPolicy.write, readQuorum: wantedPolicy.read,
-            source: view.state.policy == nil ? .configuration : .command, nodes: takers, partitionsLeft: left)
-        document.pending = pendingChange(in: map, alarm: alarm)
+            replicas: policy.replicas, writeQuorum: policy.write, readQuorum: policy.read,
+            source: view.state.policy == nil ? .configuration : .command, nodes: takers,
+            partitionsLeft: map.partitions.count { !isInForce(policy, in: $0, takers: takers) })
+        (document.pending, document.unapplied) = (pendingChange(in: map, alarm: alarm), unapplied)
         return document
+    }
+
+    /// Why the controller's configuration has no effect; `nil` if it has, or if it is unchanged since `kv policy`.
+    var unapplied: String? {
+        let configured: ReplicationPolicy = view.settings.policy
+        guard let map = view.clusterMap else { return nil }
+        if map.level < ClusterLevel.quorums, map.policy != wantedPolicy {
+            return "The policy changes from \(Self.words(map.policy)) to \(Self.words(wantedPolicy)) when the "
+                + "upgrade is finished (kv upgrade)"
+        }
+        guard configured != wantedPolicy, configured != view.state.overriddenPolicy else { return nil }
+        let cause: String = view.state.policy == nil ? "is weaker than the current policy" : "kv policy has overridden,"
+        return "The controller's configuration specifies \(Self.words(configured)), which \(cause) and is not applied "
+            + "automatically. To apply it, run \(Self.command(for: configured))"
+    }
+
+    /// Names the nodes whose configuration has a policy that neither the controller's nor the cluster has.
+    var unappliedOnNodes: String? {
+        let known: [ReplicationPolicy] = [view.settings.policy, wantedPolicy]
+        let policies: [ReplicationPolicy] = view.state.members.compactMap { view.reports[$0.id]?.policy }
+        guard view.clusterMap != nil, let other = policies.first(where: { !known.contains($0) }) else { return nil }
+        let names: [String] = view.state.members.filter { view.reports[$0.id]?.policy == other }.map(\.name)
+        return "The cluster.replication setting of \(names.joined(separator: ", ")) differs from the controller's, and "
+            + "is not applied. Copy the controller's setting, or apply this one: \(Self.command(for: other))"
+    }
+
+    private static func command(for policy: ReplicationPolicy) -> String {
+        "kv policy --replicas \(policy.replicas) --write-quorum \(policy.write) --read-quorum \(policy.read)"
     }
 
     /// What the change to the map's policy is waiting for; `nil` when all partitions have its sizes.
@@ -53,8 +81,8 @@ struct PolicyStatus {
         if !missing.isEmpty {
             return
                 "\(prefix) \(missing.map(view.name).sorted().joined(separator: ", ")), because a change needs "
-                + "both the old and the new quorums. An empty replacement cannot vote; if the data is lost, run "
-                + "kv recover"
+                + "both the old and the new quorums. An empty replacement cannot vote; if a node will not return "
+                + "with its data, run kv recover"
         }
         if alarm.isRaised { return "\(prefix) the failed nodes to return or the alarm to be acknowledged (kv alarm)" }
         let healthy = view.capacity(
@@ -68,37 +96,17 @@ struct PolicyStatus {
     /// Remarks about copies that are wanted but impossible, and about configuration files with another policy.
     func notes(alarm: LossAlarm) -> [String] {
         guard let map = view.clusterMap else { return [] }
-        var notes: [String] = []
-        if map.policy != wantedPolicy {
-            notes.append(
-                "The policy changes from \(Self.words(map.policy)) to \(Self.words(wantedPolicy)) when the "
-                    + "upgrade is finished (kv upgrade)")
-        } else if let remark = wantedPolicy.remark(nodes: takers) {
-            notes.append((view.isolatesZones ? "isolate_zones counts the nodes of a zone as one node. " : "") + remark)
-        }
-        if let pending = pendingChange(in: map, alarm: alarm) { notes.append(pending) }
-        if view.state.policy == nil, isFileWeaker(than: map.policy) {
-            notes.append(
-                "The controller's configuration specifies \(Self.words(view.settings.policy)), which is weaker "
-                    + "than the current policy and is not applied automatically. To apply it, run kv policy "
-                    + "--replicas \(view.settings.policy.replicas) --write-quorum \(view.settings.policy.write) "
-                    + "--read-quorum \(view.settings.policy.read)")
-        }
-        let others = view.state.members.filter { member in
-            view.reports[member.id]?.policy.map { $0 != view.settings.policy } ?? false
-        }
-        if !others.isEmpty {
-            notes.append(
-                "The cluster.replication setting of \(others.map(\.name).joined(separator: ", ")) differs from "
-                    + "the controller's. It is ignored, because the cluster's policy takes precedence (kv policy)")
-        }
-        return notes
+        let prefix: String =
+            view.isolatesZones && takers < map.policy.replicas
+            ? "isolate_zones counts the nodes of a zone as one node. " : ""
+        let remark: String? = map.policy == wantedPolicy ? map.policy.remark(nodes: takers).map { prefix + $0 } : nil
+        return [remark, pendingChange(in: map, alarm: alarm), unapplied, unappliedOnNodes].compactMap { $0 }
     }
 
     /// The number of nodes that may hold replicas.
     var takers: Int { view.capacity(of: view.state.members.filter { !$0.isDraining }) }
 
-    private func isInForce(_ policy: ReplicationPolicy, in partition: Membership) -> Bool {
+    private func isInForce(_ policy: ReplicationPolicy, in partition: Membership, takers: Int) -> Bool {
         !partition.isJoint && partition.members.count == min(policy.replicas, takers)
             && (partition.quorum ?? view.clusterMap?.unsizedPolicy.quorum) == policy.quorum
     }

@@ -14,7 +14,7 @@ struct Reason {
     }
 
     static func silence(_ milliseconds: Int) -> Reason {
-        Reason(.heartbeatMissing, "It has sent no heartbeat for \(milliseconds / 1000) s.")
+        Reason(.heartbeatMissing, "It has sent no heartbeat for \(Wording.duration(milliseconds)).")
     }
 }
 

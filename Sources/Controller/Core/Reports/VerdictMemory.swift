@@ -11,6 +11,7 @@ struct VerdictMemory {
     private static let joiningMilliseconds = 60_000
 
     private(set) var gaps: LeadGaps
+    private(set) var replicas: ReplicaGaps
     /// When the map last changed, and to which epoch.
     private(set) var map: (epoch: UInt64, since: Int)
     /// Until this time a configured node without a heartbeat counts as one that a person is adding.
@@ -19,13 +20,15 @@ struct VerdictMemory {
     /// - Parameter map: that of an earlier process.
     init(_ settings: ControllerSettings, map: ClusterMap?, now: Int) {
         gaps = LeadGaps(tolerated: Self.handoverMilliseconds + 2 * settings.heartbeatMilliseconds)
+        replicas = ReplicaGaps(tolerated: gaps.tolerated)
         self.map = (map?.epoch ?? 0, now)
         addingUntil = map == nil ? now : now + Self.joiningMilliseconds
     }
 
     /// To be called every 100 ms.
-    mutating func step(_ view: ClusterView, now: Int) {
-        gaps.step(isLed: view.leaders().map { $0 != nil }, now: now)
+    mutating func step(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
+        gaps.step(isLed: leaders.map { $0 != nil }, now: now)
+        replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
         if let epoch = view.clusterMap?.epoch, epoch != map.epoch { map = (epoch, now) }
     }
 }

@@ -14,16 +14,23 @@ struct ZoneReport {
                 node: $0.name)
         }
         let crowded: Int = crowdedPartitions(by: \.zone)
-        guard crowded > 0 else { return reasons }
+        guard crowded > 0, !lacksZones else { return reasons }
         let message: String =
             "Two replicas share a zone in \(Wording.partitions(crowded)), despite isolate_zones. Rebalancing "
-            + "separates them when all nodes are up. If there are fewer zones than replicas, add a zone"
+            + "separates them when all nodes are up"
         reasons.append(Reason(.underReplicated, message))
         return reasons
     }
 
-    func notes() -> [String] {
-        var notes: [String] = []
+    private var lacksZones: Bool { PolicyStatus(view: view).takers < view.clusterMap?.policy.replicas ?? 0 }
+
+    func notes(_ assessment: Assessment) -> [String] {
+        var notes: [String] = criticalZones(assessment)
+        if view.isolatesZones, lacksZones, case let crowded = crowdedPartitions(by: \.zone), crowded > 0 {
+            notes.append(
+                "Two replicas share a zone in \(Wording.partitions(crowded)), despite isolate_zones, because there are "
+                    + "fewer zones than replicas. Add a zone")
+        }
         if view.settings.isolatesZones, view.clusterMap != nil, !view.isolatesZones {
             notes.append("isolate_zones takes effect when the upgrade is finished (kv upgrade)")
         }
@@ -35,6 +42,19 @@ struct ZoneReport {
                     + "nodes share a machine, give them the same zone and set cluster.isolate_zones")
         }
         return notes
+    }
+
+    /// Failed nodes and moves make zones critical only for a while, and have their own messages.
+    private func criticalZones(_ assessment: Assessment) -> [String] {
+        let zones: [String] = assessment.partitions.indices.filter { assessment.partitions[$0].state == .ok }
+            .compactMap(assessment.health.criticalZone)
+        let names: [String] = Set(zones).sorted()
+        guard !names.isEmpty else { return [] }
+        return [
+            "A failure of zone \(names.joined(separator: " or ")) would stop \(names.count > 1 ? "up to " : "")"
+                + "\(Wording.partitions(zones.count)), because too many of their replicas are there. Spread the nodes "
+                + "over more zones"
+        ]
     }
 
     private func crowdedPartitions(by place: (NodeRecord) -> String) -> Int {

@@ -29,6 +29,8 @@ struct ControllerState: Hashable, Sendable, Codable {
     var acknowledged: [NodeID] = []
     /// The policy that a person set with `kv policy`; `nil`: that of the configuration file.
     var policy: ReplicationPolicy?
+    /// The configuration's policy at that time, so that a later edit of the file is noticed.
+    var overriddenPolicy: ReplicationPolicy?
 
     /// The record of a name, of a removed node too.
     func node(named name: String) -> NodeRecord? { nodes.first { $0.name == name } }
@@ -63,6 +65,7 @@ extension ControllerState {
         tokens = try container.decodeIfPresent(TokenLedger.self, forKey: .tokens)
         acknowledged = try container.decodeIfPresent([NodeID].self, forKey: .acknowledged) ?? []
         policy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .policy)
+        overriddenPolicy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .overriddenPolicy)
     }
 }
 

@@ -51,6 +51,7 @@ struct HeartbeatExchange: Sendable {
         }
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
         if report.isLeaving { heartbeat.isStopping = true }
+        if [.full, .readOnly].contains(report.degradation?.code) { heartbeat.isFull = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
         heartbeat.mapChecksum = report.map.map(bond.checksum)
         heartbeat.setAside = bond.setAside(now: now)

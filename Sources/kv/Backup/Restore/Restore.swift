@@ -72,12 +72,12 @@ final class Restore {
         do {
             try await apply(&floor)
         } catch {
-            if floor.isAnnounced { await report(hasSucceeded: false) }
+            if floor.isAnnounced { await report(.interrupted) }
             throw error
         }
     }
 
-    private func report(hasSucceeded: Bool) async {
+    private func report(_ outcome: AuditRecord.Outcome) async {
         guard !isReported else { return }
         isReported = true
         let counts: RestoreCounts = writer.counts
@@ -87,7 +87,7 @@ final class Restore {
         ]
         let prefix: String? = survey.scope.isEmpty ? nil : String(decoding: survey.scope, as: UTF8.self)
         await SnapshotReport(client: target.client, target: target.options).send(
-            "restore", hasSucceeded: hasSucceeded,
+            "restore", outcome: outcome,
             [("mode", mode.rawValue), ("prefix", prefix)] + numbers.map { ($0, String($1)) })
     }
 
@@ -148,7 +148,7 @@ final class Restore {
                 "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
                     + "cluster level \(RestoreTarget.fullLevel)")
         }
-        await report(hasSucceeded: counts.failure(mode, others: problems + skippedDatabases) == nil)
+        await report(counts.failure(mode, others: problems + skippedDatabases) == nil ? .ok : .failed)
         // This comes last, because it can revoke the token that runs the restore.
         problems += await tokens.apply()
         if let failure = counts.failure(mode, others: problems + skippedDatabases) { throw failure }

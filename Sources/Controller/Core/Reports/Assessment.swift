@@ -1,0 +1,102 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// The health of every partition at one moment, with planned changes told from faults. All documents are built from it.
+struct Assessment {
+    struct Partition {
+        let health: ClusterHealth.Partition
+        let leader: LeaderReport?
+        let state: PartitionsDocument.State
+        let redundancy: RedundancyDocument
+        /// It lacks a leader, or a complete replica, and no planned change explains that.
+        let hasLostLeader: Bool
+        let hasLostReplica: Bool
+        /// The controller has not seen it working yet.
+        let isStarting: Bool
+        /// It is getting more replicas than it had.
+        let isGrowing: Bool
+
+        var reads: Bool { health.reads && state != .leaderless }
+        var writes: Bool { health.writes && state != .leaderless }
+    }
+
+    let health: ClusterHealth
+    /// Empty before the first map.
+    let partitions: [Partition]
+
+    /// O(partitions).
+    init(_ view: ClusterView, _ changes: PlannedChanges) {
+        let (leaders, memory): ([LeaderReport?], VerdictMemory) = (view.leaders(), changes.verdictMemory)
+        let (health, memberships): (ClusterHealth, [Membership]) = (
+            view.health(leaders: leaders), view.clusterMap?.partitions ?? []
+        )
+        let wanted: Int = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).takers)
+        let isMoving: Bool =
+            memberships.contains(where: \.isJoint) || view.now < memory.map.since + VerdictMemory.planningMilliseconds
+        self.health = health
+        partitions = memberships.enumerated().map { index, membership in
+            let partition: ClusterHealth.Partition = health.partition(index)
+            let replicas: ReplicaGaps.State = memory.replicas.state(of: index, partition, isMoving: membership.isJoint)
+            let isShort: Bool = membership.members.count < wanted
+            let state: PartitionsDocument.State =
+                if leaders[index] == nil {
+                    changes.leaderlessState(index, membership)
+                } else if replicas == .incomplete || isShort {
+                    .underReplicated
+                } else {
+                    membership.isJoint ? .moving : .ok
+                }
+            let wasLed: Bool = memory.gaps.wasLed(index) || memory.gaps.isFault(index)
+            return Partition(
+                health: partition, leader: leaders[index], state: state,
+                redundancy: RedundancyDocument(copies: partition.copies, health.tolerance(index)),
+                hasLostLeader: state == .leaderless && wasLed,
+                hasLostReplica: replicas == .incomplete || isShort && !isMoving,
+                isStarting: state == .leaderless && !wasLed || replicas == .unknown,
+                isGrowing: replicas != .incomplete && isShort && isMoving)
+        }
+    }
+
+    /// `nil` before the first map.
+    var unavailable: UnavailableDocument? {
+        guard !partitions.isEmpty else { return nil }
+        return UnavailableDocument(reads: partitions.count { !$0.reads }, writes: partitions.count { !$0.writes })
+    }
+
+    var redundancy: RedundancyDocument? { RedundancyDocument(weakestOf: partitions.map(\.redundancy)) }
+}
+
+extension RedundancyDocument {
+    init(copies: Int, _ tolerance: ClusterHealth.Tolerance) {
+        self.init(copies: copies, nodeFailures: tolerance.nodes, zoneFailures: tolerance.zones)
+    }
+
+    init?(weakestOf all: [RedundancyDocument]) {
+        guard let copies = all.map(\.copies).min(), let nodes = all.map(\.nodeFailures).min() else { return nil }
+        self.init(copies: copies, nodeFailures: nodes, zoneFailures: all.compactMap(\.zoneFailures).min())
+    }
+}
+
+extension ClusterView {
+    /// O(nodes + missing links).
+    func health(leaders: [LeaderReport?]) -> ClusterHealth {
+        var nodes: [NodeID: ClusterHealth.Node] = [:]
+        for record in state.members {
+            let report: Heartbeat? = reports[record.id]
+            var node = ClusterHealth.Node(zone: record.zone)
+            node.isUp = detector.isLive(record.id) && blockage(of: record.id) == nil
+            (node.isStopping, node.isFull) = (report?.isStopping == true, report?.isFull == true)
+            node.isStalled = conditions(of: record.id).contains { $0.code == .diskStalled }
+            node.quarantined = Set((report?.corruption?.quarantined ?? []).map { Int($0.rawValue) })
+            nodes[record.id] = node
+        }
+        for link in lostLinks() {
+            nodes[link.from]?.unreachable.insert(link.to)
+            nodes[link.to]?.unreachable.insert(link.from)
+        }
+        return ClusterHealth(
+            partitions: clusterMap?.partitions ?? [], policy: clusterMap?.unsizedPolicy ?? .standard, nodes: nodes,
+            leaders: leaders.map { $0?.forPlacement })
+    }
+}

@@ -1,0 +1,69 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Describes the effect of missing replicas, and what happens to them next.
+struct FailureReport {
+    let view: ClusterView
+    let assessment: Assessment
+    let isHalted: Bool
+
+    /// What clients notice of the partitions without a quorum; `nil` if there are none.
+    static func effect(on partitions: [ClusterHealth.Partition]) -> String? {
+        let stuck: [ClusterHealth.Partition] = partitions.filter { !$0.hasQuorum }
+        guard !stuck.isEmpty else { return nil }
+        let (all, unreadable): (String, Int) = (Wording.partitions(stuck.count), stuck.count { !$0.reads })
+        let effect: String =
+            switch unreadable {
+            case stuck.count: "keys in \(all) are unavailable"
+            case 0: "writes fail in \(all), but reads work,"
+            default: "writes fail in \(all), and reads in \(unreadable) of them,"
+            }
+        return effect + " because too few replicas are working"
+    }
+
+    func outage() -> Reason? {
+        guard let map = view.clusterMap, let effect = Self.effect(on: assessment.partitions.map(\.health)) else {
+            return nil
+        }
+        let stuck: [Int] = map.partitions.indices.filter { !assessment.partitions[$0].health.hasQuorum }
+        let missing: Set<NodeID> = Set(
+            stuck.flatMap { map.partitions[$0].everyone }.filter { !view.detector.isLive($0) })
+        let isComplete: Bool = stuck.allSatisfy {
+            assessment.health.survivors(of: map.partitions[$0], in: $0) != .uncertain
+        }
+        let advice: String =
+            if missing.isEmpty {
+                "Repair the disks or the network of the nodes that are degraded"
+            } else if !isComplete {
+                "Start the nodes that are down. If their data is permanently lost, run kv recover"
+            } else if missing.contains(where: { map.node($0) != nil }) {
+                "The other replicas have every acknowledged write. Start the nodes that are down, or continue "
+                    + "without them: kv recover"
+            } else {
+                "The other replicas have every acknowledged write. To replace the missing ones, run kv recover"
+            }
+        return Reason(.noQuorum, "\(effect.prefix(1).uppercased())\(effect.dropFirst()). \(advice)")
+    }
+
+    /// One note for each node that is down, until its replicas begin to move.
+    func notes() -> [String] {
+        guard let map = view.clusterMap, !isHalted else { return [] }
+        let takers: [NodeRecord] = view.state.members.filter {
+            view.detector.isLive($0.id) && !$0.isDraining && !view.isDegraded($0.id)
+        }
+        return view.state.members.compactMap { node in
+            guard let status = view.detector.status(of: node.id), !status.condition.isLive else { return nil }
+            let held: [Int] = map.partitions.indices.filter { map.partitions[$0].members.contains(node.id) }
+            // The outage has advice of its own.
+            guard !held.isEmpty, held.allSatisfy({ assessment.partitions[$0].health.hasQuorum }) else { return nil }
+            guard view.capacity(of: takers) >= map.policy.replicas else {
+                return "No other node can take the replicas of \(node.name). Start it, or add a node"
+            }
+            let left: Int = status.since + view.settings.replaceAfterMilliseconds - view.now
+            guard status.condition == .down, left > 0 else { return nil }
+            return "The partitions of \(node.name) will be re-replicated unless it returns within "
+                + Wording.duration(left)
+        }
+    }
+}

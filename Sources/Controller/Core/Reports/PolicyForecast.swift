@@ -1,0 +1,60 @@
+package import KVDocuments
+import KVPlacement
+package import KVProtocols
+
+/// What a policy would survive on given nodes, once all of them are up and all moves have finished.
+package enum PolicyForecast {
+    /// For a cluster that is created with these nodes.
+    /// - Parameter nodes: each one's zone and weight, in the order of the configuration.
+    package static func redundancy(
+        of policy: ReplicationPolicy, nodes: [(zone: String, weight: Int?)], partitions: Int, isolatesZones: Bool
+    ) -> RedundancyDocument? {
+        let placed: [PlacementNode] = nodes.enumerated().map { index, node in
+            PlacementNode(
+                id: NodeID(UInt32(index + 1)), zone: node.zone, weight: node.weight ?? PlacementNode.standardWeight
+            ).excludingSiblings(isolatesZones)
+        }
+        let sets: [[NodeID]] = Assignment.initial(nodes: placed, partitions: partitions, replicas: policy.replicas)
+        return redundancy(of: policy, sets: sets, nodes: placed)
+    }
+
+    /// For a change in a running cluster. Sizes are estimates: each node's files divided by its replicas.
+    /// O(partitions × nodes).
+    static func plan(for policy: ReplicationPolicy, _ view: ClusterView) throws(ControllerError) -> PolicyPlanDocument {
+        let map: ClusterMap = try view.currentMap()
+        let nodes: [PlacementNode] = view.orderedMembers.map {
+            PlacementNode(
+                id: $0.id, zone: $0.zone, keeps: !$0.isDraining, accepts: !$0.isDraining,
+                weight: $0.weight ?? PlacementNode.standardWeight
+            ).excludingSiblings(view.isolatesZones)
+        }
+        let sets: [[NodeID]] = Assignment.repaired(
+            map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas)
+        guard let redundancy = redundancy(of: policy, sets: sets, nodes: nodes) else {
+            throw ControllerError(.notReady, "The cluster has no partitions yet.")
+        }
+        var plan = PolicyPlanDocument(redundancy: redundancy)
+        for (old, new) in zip(map.partitions, sets) {
+            let added: Int = new.count { !old.members.contains($0) }
+            let removed: Int = old.members.count { !new.contains($0) }
+            if added + removed > 0 || old.quorum != policy.quorum { plan.partitions += 1 }
+            (plan.added, plan.removed) = (plan.added + added, plan.removed + removed)
+        }
+        let stored: UInt64 = view.reports.values.reduce(0) { $0 + $1.bytesOnDisk }
+        let replicas: Int = view.reports.keys.reduce(0) { $0 + view.holding($1) }
+        plan.bytes = stored / UInt64(max(1, replicas)) * UInt64(plan.added)
+        return plan
+    }
+
+    private static func redundancy(of policy: ReplicationPolicy, sets: [[NodeID]], nodes: [PlacementNode])
+        -> RedundancyDocument?
+    {
+        let health = ClusterHealth(
+            partitions: sets.map { Membership(initial: $0, quorum: policy.quorum) }, policy: policy,
+            nodes: Dictionary(nodes.map { ($0.id, ClusterHealth.Node(zone: $0.zone)) }) { first, _ in first })
+        return RedundancyDocument(
+            weakestOf: sets.indices.map {
+                RedundancyDocument(copies: health.partition($0).copies, health.tolerance($0))
+            })
+    }
+}

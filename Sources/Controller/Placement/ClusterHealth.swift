@@ -1,0 +1,189 @@
+package import KVProtocols
+
+/// The one rule for what each partition can do now, and how many more failures it survives. The health status, the
+/// metrics, the console, a policy's forecast and a recovery all use it. Pure.
+package struct ClusterHealth: Sendable {
+    package struct Node: Sendable {
+        package var zone: String
+        package var isUp: Bool = true
+        /// It still votes, but is about to exit.
+        package var isStopping: Bool = false
+        /// With a hung disk, a node confirms reads but votes for no write.
+        package var isStalled: Bool = false
+        package var isFull: Bool = false
+        /// The partitions whose replica on this node is corrupt.
+        package var quarantined: Set<Int> = []
+        /// The nodes to which it has had no link for a while.
+        package var unreachable: Set<NodeID> = []
+
+        package init(zone: String = "") { self.zone = zone }
+    }
+
+    package struct Partition: Hashable, Sendable {
+        /// Whether enough replicas work to elect a leader and to commit its writes.
+        package var hasQuorum: Bool
+        /// Without a quorum, only a leader that already knows every key can serve reads. A new one could not tell
+        /// whether the records that it finds were committed.
+        package var reads: Bool
+        /// Whether values can be stored. Deletes need only `hasQuorum`.
+        package var writes: Bool
+        /// The working replicas that are not known to lack a record.
+        package var copies: Int
+        /// Whether a replica is down, stopping or corrupt.
+        package var lacksReplica: Bool
+        /// Whether the leader reports that every member has every record; `nil` without a report for this membership.
+        package var isInSync: Bool?
+    }
+
+    /// How many more failures a partition survives, whichever nodes they hit.
+    package struct Tolerance: Hashable, Sendable {
+        package var nodes: Int
+        /// `nil` unless the nodes are in several zones. Nested zones count at the outermost level that differs.
+        package var zones: Int?
+    }
+
+    /// What the intact replicas of a partition are known to hold.
+    package enum Survivors: Comparable, Sendable {
+        /// They form read and write quorums.
+        case quorum
+        /// They have every acknowledged write, but the missing replicas could still serve reads.
+        case complete
+        /// An acknowledged write may be only on the missing replicas.
+        case uncertain
+    }
+
+    private let partitions: [Membership]
+    private let policy: ReplicationPolicy
+    private let nodes: [NodeID: Node]
+    private let leaders: [MovePlanner.Leader?]
+    /// Each node's zone at each level that has several, outermost first.
+    private let zoneLevels: [[NodeID: String]]
+
+    /// - Parameters:
+    ///   - policy: applies to memberships without quorum sizes of their own.
+    ///   - nodes: a member that is absent here no longer exists.
+    ///   - leaders: one entry per partition, or none.
+    package init(
+        partitions: [Membership], policy: ReplicationPolicy, nodes: [NodeID: Node], leaders: [MovePlanner.Leader?] = []
+    ) {
+        (self.partitions, self.policy, self.nodes, self.leaders) = (partitions, policy, nodes, leaders)
+        zoneLevels = Zones.levels(of: nodes.mapValues(\.zone))
+    }
+
+    // MARK: Availability
+
+    /// O(replicas^2).
+    package func partition(_ index: Int) -> Partition {
+        let membership: Membership = partitions[index]
+        let everyone: [NodeID] = membership.everyone
+        let leader: MovePlanner.Leader? = leaders.indices.contains(index) ? leaders[index] : nil
+        let working: [NodeID] = everyone.filter { isIntact($0, in: index) && nodes[$0]?.isStopping == false }
+        let isCurrent: Bool = leader?.epoch == membership.epoch
+        let isSynced: Bool = isCurrent && leader?.isSynced == true
+        var result = Partition(
+            hasQuorum: true, reads: true, writes: true,
+            copies: working.count { node in
+                leader?.lagging.contains(node) != true && (isSynced || membership.previous?.contains(node) != false)
+            }, lacksReplica: working.count < everyone.count,
+            isInSync: isCurrent
+                ? isSynced && leader?.lagging.contains(where: membership.members.contains) == false : nil
+        )
+        guard !everyone.allSatisfy(isFlawless) else { return result }
+        func reached(from node: NodeID) -> [NodeID] {
+            nodes[node]?.isUp == true ? everyone.filter { nodes[$0]?.isUp == true && areLinked($0, node) } : []
+        }
+        // A leader that a read quorum follows stays, even if another node has better links.
+        let followers: [NodeID] = leader?.node.map(reached) ?? []
+        let isLed: Bool = membership.isReadQuorum(followers, policy: policy)
+        let quorums: [[NodeID]] = (isLed ? [followers] : everyone.map(reached))
+            .map { $0.filter { nodes[$0]?.isStalled == false } }
+            .filter {
+                isLed ? membership.isWriteQuorum($0, policy: policy) : membership.canWork(with: $0, policy: policy)
+            }
+        result.hasQuorum = !quorums.isEmpty
+        result.reads = result.hasQuorum || isLed && leader?.isSynced == true
+        result.writes = quorums.contains { voters in
+            membership.isWriteQuorum(voters.filter { nodes[$0]?.isFull == false }, policy: policy)
+        }
+        return result
+    }
+
+    private func isFlawless(_ id: NodeID) -> Bool {
+        nodes[id].map { $0.isUp && !$0.isStalled && !$0.isFull && $0.unreachable.isEmpty } ?? false
+    }
+
+    func isIntact(_ id: NodeID, in partition: Int) -> Bool {
+        nodes[id].map { $0.isUp && !$0.quarantined.contains(partition) } ?? false
+    }
+
+    private func areLinked(_ one: NodeID, _ other: NodeID) -> Bool {
+        nodes[one]?.unreachable.contains(other) != true && nodes[other]?.unreachable.contains(one) != true
+    }
+
+    // MARK: Data
+
+    /// During a move both sets count, each with its own sizes: the previous set has the older writes, and the new set
+    /// shows whether the move has ended unnoticed. A replica that is being rebuilt is only in the new set.
+    package func survivors(of membership: Membership, in index: Int) -> Survivors {
+        let intact: [NodeID] = membership.everyone.filter { isIntact($0, in: index) }
+        if membership.canWork(with: intact, policy: policy) { return .quorum }
+        return membership.meetsEveryWrite(intact, policy: policy) ? .complete : .uncertain
+    }
+
+    // MARK: Further failures
+
+    /// It is the same for reads and writes, because a failure may hit the leader, and an election needs both quorums.
+    package func tolerance(_ index: Int) -> Tolerance {
+        let sets: [(voters: [NodeID], spare: Int)] = margins(index)
+        return Tolerance(
+            nodes: max(0, sets.map(\.spare).min() ?? 0),
+            zones: zoneLevels.first.map { zones in
+                sets.map { set in
+                    var left: Int = set.spare
+                    return Self.sizes(of: set.voters, in: zones).prefix { zone in
+                        left -= zone.count
+                        return left >= 0
+                    }.count
+                }.min() ?? 0
+            })
+    }
+
+    /// The narrowest zone whose failure would cost the partition its quorum, although that of one node would not.
+    package func criticalZone(_ index: Int) -> String? {
+        guard !zoneLevels.isEmpty, case let sets = margins(index), sets.allSatisfy({ $0.spare > 0 }) else { return nil }
+        for zones in zoneLevels.reversed() {
+            for set in sets {
+                if let zone = Self.sizes(of: set.voters, in: zones).first, zone.count > set.spare { return zone.name }
+            }
+        }
+        return nil
+    }
+
+    /// The reliable voters of each member set, and by how many they exceed its quorums.
+    private func margins(_ index: Int) -> [(voters: [NodeID], spare: Int)] {
+        let membership: Membership = partitions[index]
+        let sets: [([NodeID]?, Quorum?)] = [
+            (membership.members, membership.quorum), (membership.previous, membership.previousQuorum),
+        ]
+        return sets.compactMap { set, quorum in
+            guard let set else { return nil }
+            let voters: [NodeID] = set.filter { id in
+                guard isIntact(id, in: index), let node = nodes[id], !node.isStopping, !node.isStalled else {
+                    return false
+                }
+                // Of two nodes without a link, the one with fewer links is left out.
+                return !set.contains { other in
+                    guard let peer = nodes[other], peer.isUp, !areLinked(id, other) else { return false }
+                    return (node.unreachable.count, id) > (peer.unreachable.count, other)
+                }
+            }
+            return (voters, voters.count - (quorum ?? policy.quorum).both(of: set.count))
+        }
+    }
+
+    /// The number of these nodes in each zone, largest first.
+    private static func sizes(of voters: [NodeID], in zones: [NodeID: String]) -> [(name: String, count: Int)] {
+        Dictionary(grouping: voters) { zones[$0] ?? "" }.map { (name: $0.key, count: $0.value.count) }
+            .sorted { ($1.count, $0.name) < ($0.count, $1.name) }
+    }
+}

@@ -1,0 +1,43 @@
+/// Distinguishes partitions that have lost a complete replica from those whose replicas differ for a moment, as after
+/// every election, or during a planned move. Pure: the time is an input.
+package struct ReplicaGaps: Sendable {
+    package enum State: Hashable, Sendable {
+        case complete
+        /// The replicas differ, and have not been seen equal yet.
+        case unknown
+        case incomplete
+    }
+
+    private struct Gap {
+        var state: State = .unknown
+        var lagsSince: Int?
+    }
+
+    /// How long replicas may differ outside a move, in milliseconds.
+    private let tolerated: Int
+    private var gaps: [Gap] = []
+
+    package init(tolerated: Int) { self.tolerated = tolerated }
+
+    /// O(partitions).
+    package mutating func step(_ partitions: [ClusterHealth.Partition], isMoving: (Int) -> Bool, now: Int) {
+        if gaps.count != partitions.count { gaps = [Gap](repeating: Gap(), count: partitions.count) }
+        for (index, partition) in partitions.enumerated() {
+            let lags: Bool = partition.isInSync == false && !isMoving(index)
+            gaps[index].lagsSince = lags ? gaps[index].lagsSince ?? now : nil
+            if partition.lacksReplica || now - (gaps[index].lagsSince ?? now) >= tolerated {
+                gaps[index].state = .incomplete
+            } else if partition.isInSync == true {
+                gaps[index].state = .complete
+            }
+        }
+    }
+
+    /// A partition stays incomplete until its replicas are equal again, so the moves of a rebuild are not planned ones.
+    package func state(of index: Int, _ partition: ClusterHealth.Partition, isMoving: Bool) -> State {
+        if partition.lacksReplica { return .incomplete }
+        if partition.isInSync == true { return .complete }
+        let state: State = gaps.indices.contains(index) ? gaps[index].state : .unknown
+        return state == .unknown && (isMoving || partition.isInSync == nil) ? .complete : state
+    }
+}

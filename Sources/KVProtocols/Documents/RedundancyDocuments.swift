@@ -1,0 +1,43 @@
+// What a partition, or the weakest partition of a cluster, can do now and will survive.
+
+package struct RedundancyDocument: Codable, Hashable, Sendable {
+    /// The working replicas that are not known to lack a record.
+    package var copies: Int
+    /// How many more nodes may fail, whichever they are, before reads or writes do.
+    package var nodeFailures: Int
+    /// The same for zones. Absent unless the nodes are in several.
+    package var zoneFailures: Int?
+
+    package init(copies: Int, nodeFailures: Int, zoneFailures: Int?) {
+        (self.copies, self.nodeFailures, self.zoneFailures) = (copies, nodeFailures, zoneFailures)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case copies
+        case nodeFailures = "node_failures"
+        case zoneFailures = "zone_failures"
+    }
+}
+
+/// The numbers of partitions in which reads and writes fail.
+package struct UnavailableDocument: Codable, Hashable, Sendable {
+    package var reads: Int
+    package var writes: Int
+
+    package init(reads: Int, writes: Int) { (self.reads, self.writes) = (reads, writes) }
+}
+
+/// `GET /policy/plan`: the effect of changing the policy now.
+package struct PolicyPlanDocument: Codable, Hashable, Sendable {
+    /// After the change, with all nodes up.
+    package var redundancy: RedundancyDocument
+    /// The partitions whose replicas or quorums change.
+    package var partitions: Int = 0
+    /// The replicas that are created and deleted.
+    package var added: Int = 0
+    package var removed: Int = 0
+    /// The estimated size of the added replicas.
+    package var bytes: UInt64 = 0
+
+    package init(redundancy: RedundancyDocument) { self.redundancy = redundancy }
+}

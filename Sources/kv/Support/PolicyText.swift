@@ -1,0 +1,62 @@
+import KVConfiguration
+import KVController
+import KVDocuments
+import KVProtocols
+
+extension ReplicationPolicy {
+    var text: String { "replicas \(replicas), write quorum \(write), read quorum \(read)" }
+}
+
+extension PolicyDocument {
+    /// The policy in force, and its source.
+    var text: String {
+        let origin: String =
+            source == .command
+            ? "set by kv policy" : unapplied == nil ? "from the configuration" : "kept from an earlier configuration"
+        return "replicas \(replicas), write quorum \(writeQuorum), read quorum \(readQuorum) (\(origin))"
+    }
+}
+
+extension RedundancyDocument {
+    /// Such as `1 node failure` or `2 node failures or 1 zone failure`.
+    var failuresText: String {
+        guard nodeFailures > 0 else { return "no node failure" }
+        let nodes: String = counted(nodeFailures, "node failure")
+        guard let zoneFailures else { return nodes }
+        return zoneFailures > 0
+            ? "\(nodes) or \(counted(zoneFailures, "zone failure"))" : "\(nodes), but no zone failure"
+    }
+}
+
+extension HealthDocument {
+    /// The policy, and what the cluster survives now. Empty for an older release, and without a map.
+    var policyLines: [String] {
+        guard let policy, let unavailable, let redundancy else { return [] }
+        let state: String =
+            unavailable.writes > 0
+            ? "writes fail in \(counted(unavailable.writes, "partition")), reads in \(unavailable.reads)"
+            : "survives \(redundancy.failuresText)"
+        return [
+            "policy: \(policy.text)",
+            "redundancy: at least \(counted(redundancy.copies, "complete replica")) of each key; \(state)",
+        ]
+    }
+}
+
+extension ClusterConfiguration {
+    /// What the policy means for a cluster that is created from this configuration.
+    var policyOutlook: [String] {
+        guard
+            let redundancy = PolicyForecast.redundancy(
+                of: policy, nodes: nodes.map { ($0.zone, $0.weight) }, partitions: partitions,
+                isolatesZones: isolateZones)
+        else { return [] }
+        let limit: String = redundancy.copies < nodes.count ? "isolate_zones allows" : "the nodes allow"
+        let shortage: String = redundancy.copies < policy.replicas ? " (\(limit) no more)" : ""
+        return [
+            "policy in this configuration: \(policy.text)",
+            "a new cluster keeps \(counted(redundancy.copies, "replica")) of each key\(shortage), and survives "
+                + redundancy.failuresText,
+        ]
+    }
+}
