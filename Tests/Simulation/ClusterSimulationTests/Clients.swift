@@ -51,13 +51,14 @@ final class Clients: @unchecked Sendable {
         }
     }
 
-    /// Reads or writes every key, using all nodes. Each request must succeed.
-    func probe(writing: Bool) {
-        let processes = hosts.compactMap(\.process)
-        for (index, key) in scenario.keys.enumerated() {
+    /// Reads or writes every key. Through all nodes, each request must succeed.
+    func probe(writing: Bool, through some: [NodeHost]? = nil) {
+        let processes = (some ?? hosts).compactMap(\.process)
+        for (index, key) in scenario.keys.enumerated() where !processes.isEmpty {
             let put = Operation.put(key, value: Array("\((lastID + 1) * 1_000)".utf8), expiresAt: 0, .none)
             send(
-                writing ? put : .get(key), to: processes[index % processes.count], timeout: 5_000_000, mustSucceed: true
+                writing ? put : .get(key), to: processes[index % processes.count], timeout: 5_000_000,
+                mustSucceed: some == nil
             )
         }
     }

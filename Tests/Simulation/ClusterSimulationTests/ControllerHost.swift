@@ -22,15 +22,24 @@ final class ControllerHost {
     /// Runs once, on the thread of the next embedded controller that writes its state.
     var beforeNextCommit: ((EmbeddedHost) -> Void)?
 
+    /// When a heartbeat of each name last reached any controller.
+    var lastHeartbeats: [String: UInt64] = [:]
+    var afterTick: (ControllerCore) -> Void = { _ in }
+
     init(_ scenario: Scenario, time: Timeline) {
         (self.scenario, self.time) = (scenario, time)
         clock = ControllerClock(monotonic: { Int(time.now / 1_000) }, wall: { Int(time.wallMilliseconds) })
         settings = ControllerSettings(
-            cluster: "simulated", partitions: scenario.partitions, nodes: scenario.names,
+            cluster: "simulated", partitions: scenario.partitions, policy: scenario.policy, nodes: scenario.names,
             heartbeatMilliseconds: Int(Scenario.heartbeatMilliseconds), failAfterMilliseconds: 1_300,
             replaceAfterMilliseconds: 700)
         settings.isolatesZones = scenario.profile == .zones
-        time.every(100_000) { [self] in callSeparate { $0.tick(nowMilliseconds: Int(time.now / 1_000)) } }
+        time.every(100_000) { [self] in
+            callSeparate {
+                $0.tick(nowMilliseconds: Int(time.now / 1_000))
+                afterTick($0)
+            }
+        }
     }
 
     subscript(name: String) -> EmbeddedHost? { embedded.first { $0.process.name == name } }

@@ -46,6 +46,7 @@ struct ControllerSearch {
     }
 
     private func deliver(to name: String) -> HeartbeatReply? {
+        controller.lastHeartbeats[heartbeat.name] = time.now
         let reply =
             name == ControllerHost.name
             ? controller.callSeparate { try $0.heartbeat(heartbeat) }

@@ -19,6 +19,8 @@ final class Drive: @unchecked Sendable {
     }
 
     var faults = Faults()
+    /// The cluster has continued without this node, so it may be told to set its data aside.
+    var isAbandoned = false
     private(set) var disk = SimulatedDisk()
     private(set) var backend: FakeBackend
     private(set) var wasCorrupted = false

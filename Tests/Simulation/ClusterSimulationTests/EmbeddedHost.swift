@@ -73,9 +73,11 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
     private func tick() {
         process.after(100_000) { [self] in
             tick()
-            call { core in
+            call { core -> Void? in
                 core.tick()
-                return isRecovering ? nil : core.active().map(controller.check)
+                guard !isRecovering, let active = core.active() else { return nil }
+                controller.check(active)
+                return controller.afterTick(active)
             }
         }
     }

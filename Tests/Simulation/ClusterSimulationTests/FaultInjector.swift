@@ -110,6 +110,7 @@ final class FaultInjector {
             guard damaged == nil, fault == .wipe || spareNodes > 0, host !== draining else { return false }
             damaged = host
             if fault == .wipe { host.wipe(downFor: duration) } else { host.lose() }
+        case .policyChange: return cluster.changePolicy()
         case .drain: return toggleDrain(host)
         case .slowReads: host.drive.faults.slowReads = end + duration
         case .hungReads: host.drive.faults.hungReads = end

@@ -21,6 +21,7 @@ struct HeartbeatLoop: @unchecked Sendable {
                 var heartbeat = process.exchange.heartbeat(from: report)
                 heartbeat.unreachable = process.endpoint.unreachable
                 heartbeat = network.tamperer?.alter(heartbeat) ?? heartbeat
+                if process.exchange.bond.owed != nil { heartbeat.holdings = CoreReporter.holdings(of: process.core) }
                 guard !process.isMuted else { return rest(100) }
                 if controller.scenario.profile.hasControlPorts { search(heartbeat) } else { send(heartbeat) }
             })
@@ -30,7 +31,6 @@ struct HeartbeatLoop: @unchecked Sendable {
         var heartbeat = heartbeat
         if heartbeat.mapEpoch == 0, controller[process.name]?.hearsCluster == true { heartbeat.hearsCluster = true }
         let owed = process.exchange.bond.owed
-        if owed != nil { heartbeat.holdings = CoreReporter.holdings(of: process.core) }
         ControllerSearch(heartbeat: heartbeat, process: process, controller: controller, network: network, time: time) {
             reply in
             guard let reply else { return fail(retryingAfter: 100) }
@@ -40,20 +40,29 @@ struct HeartbeatLoop: @unchecked Sendable {
     }
 
     private func send(_ heartbeat: Heartbeat) {
+        let owed = process.exchange.bond.owed
         guard !network.isCut(from: process.name, to: ControllerHost.name) else {
             // The request may still arrive, even after later ones or after a restart of its sender.
             if time.random.chance(0.5) {
-                time.after(time.duration(2_500)) { controller.call { try $0.heartbeat(heartbeat) } }
+                time.after(time.duration(2_500)) { _ = deliver(heartbeat) }
             }
             return process.after(Self.timeout) { fail(retryingAfter: 0) }
         }
         time.after(network.latency()) {
-            guard let reply = controller.call({ try $0.heartbeat(heartbeat) }) else { return fail(retryingAfter: nil) }
+            guard let reply = deliver(heartbeat) else { return fail(retryingAfter: nil) }
             guard !network.isCut(from: ControllerHost.name, to: process.name) else {
                 return process.after(Self.timeout) { fail(retryingAfter: 0) }
             }
-            process.after(network.latency()) { process.put(.perform { if let core = $0 { apply(reply, to: core) } }) }
+            process.after(network.latency()) {
+                process.exchange.bond.delivered(owed)
+                process.put(.perform { if let core = $0 { apply(reply, to: core) } })
+            }
         }
+    }
+
+    private func deliver(_ heartbeat: Heartbeat) -> HeartbeatReply? {
+        controller.lastHeartbeats[heartbeat.name] = time.now
+        return controller.call { try $0.heartbeat(heartbeat) }
     }
 
     private func fail(retryingAfter milliseconds: Int?) {
@@ -73,7 +82,8 @@ struct HeartbeatLoop: @unchecked Sendable {
         switch step {
         case .ignored: rest(reply.nextMilliseconds)
         case .wait(let milliseconds): rest(milliseconds)
-        case .succeeded where process.drive.wasRestored: process.after(0, process.discardData)
+        case .succeeded where process.drive.wasRestored || process.drive.isAbandoned:
+            process.after(0, process.discardData)
         case .succeeded: time.fail(.durability, "\(process.name) was told to discard its data: \(reply.reason)")
         case .accepted: install(reply.map) { rest(reply.nextMilliseconds) }
         case .newIdentity(let identity):

@@ -36,7 +36,7 @@ final class NodeHost: @unchecked Sendable {
         time.trace("\(name) starts")
         let advertised: String = copy?.isMoved == true ? Endpoint.host(ofCopy: name) : name
         var settings = NodeSettings(
-            name: name, clusterName: "simulated", policy: .standard, partitions: scenario.partitions,
+            name: name, clusterName: "simulated", policy: scenario.policy, partitions: scenario.partitions,
             address: "\(advertised):1", peerAddress: "\(advertised):2", zone: scenario.zone(of: name),
             backend: "fake",
             heartbeatMilliseconds: Scenario.heartbeatMilliseconds, version: "simulated")

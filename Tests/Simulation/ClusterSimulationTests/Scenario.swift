@@ -10,7 +10,7 @@ enum ClusterFault: String, CaseIterable {
     case slowReads, hungReads, slowWrites, hungWrites, fullDisk, failedSync
     case garbledRecord, droppedRecord, revertedRecord
     case activeCrash, interruptedCommit, stalledCommit, retirement, recovery, controllerLoss
-    case zoneOutage
+    case zoneOutage, policyChange
 
     /// The faults that need no embedded controller.
     static let general = Array(allCases.prefix { $0 != .activeCrash })
@@ -32,6 +32,8 @@ enum ClusterProfile: String, CaseIterable {
     case emptyFounders
     /// `swarm` and `redis` on a `LaxBackend`, whose tiny value limit makes the node split most Redis records.
     case lax, laxRedis
+    /// Each seed has one of the legal policies, changes it during the faults, and ends with an `OutageFault`.
+    case policies
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
@@ -56,6 +58,11 @@ enum ClusterProfile: String, CaseIterable {
         case .controllerLoss: [.controllerLoss, .crash, .linkReset]
         case .crashes: [.crash, .powerCut, .blackout, .gracefulRestart, .slowWrites]
         case .rollback, .copies, .embeddedCopies, .emptyFounders: [.crash, .powerCut, .linkReset]
+        case .policies:
+            [
+                .policyChange, .policyChange, .crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition,
+                .controllerCrash,
+            ]
         case .zones: [.zoneOutage, .zoneOutage, .crash, .drain, .wipe]
         case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
         case .restarts: [.crashLoop]
@@ -74,7 +81,13 @@ struct Scenario {
     static let faultPhase: UInt64 = 6_000_000
     static let heartbeatMilliseconds: UInt64 = 400
 
+    /// Every legal policy of up to five replicas.
+    static let policies = (1...5).flatMap { n in
+        (1...n).flatMap { w in (1...n).compactMap { try? ReplicationPolicy(replicas: n, write: w, read: $0) } }
+    }
+
     let names: [String]
+    let policy: ReplicationPolicy
     let profile: ClusterProfile
     let partitions: Int
     let keys: [Key]
@@ -90,9 +103,13 @@ struct Scenario {
     let verifiesReads: Bool
     let redis: RedisScenario?
 
-    init(_ profile: ClusterProfile, random: inout KVSimulator.Random) {
+    init(_ profile: ClusterProfile, seed: UInt64, random: inout KVSimulator.Random) {
         self.profile = profile
-        let sizes: [ClusterProfile: [Int]] = [.controllerLoss: [4, 5], .zones: [6], .emptyFounders: [5]]
+        policy = profile == .policies ? Self.policies[Int(seed % UInt64(Self.policies.count))] : .standard
+        let sizes: [ClusterProfile: [Int]] = [
+            .controllerLoss: [4, 5], .zones: [6], .emptyFounders: [5],
+            .policies: [max(3, policy.replicas), max(4, policy.replicas + 1)],
+        ]
         names = (1...random.pick(sizes[profile] ?? [3, 3, 4, 4, 5])).map { "n\($0)" }
         partitions = random.pick([1, 2, 2, 4])
         keys = (0..<random.pick([6, 10, 16])).map { Key(unchecked: Array("k\($0)".utf8)) }.sorted()

@@ -21,7 +21,7 @@ final class SimulatedCluster {
     let clients: Clients
 
     private init(_ profile: ClusterProfile, time: Timeline) {
-        let scenario = Scenario(profile, random: &time.random)
+        let scenario = Scenario(profile, seed: time.seed, random: &time.random)
         let (network, controller) = (
             Network(time, latency: scenario.networkLatency), ControllerHost(scenario, time: time)
         )
@@ -90,6 +90,7 @@ final class SimulatedCluster {
 
     private func run(_ profile: ClusterProfile) {
         time.trace("\(scenario)")
+        controller.afterTick = HealthOracle(self).check
         controller.start()
         for host in hosts { host.start() }
         // The founder first waits for an existing cluster, and the faults are to hit the steps after that.
@@ -110,14 +111,32 @@ final class SimulatedCluster {
             fault()
             require { missingResponse ?? problem(draining: nil) }
         }
-        for isWriting in [false, true] {
-            clients.probe(writing: isWriting)
-            require { missingResponse }
+        probe()
+        if time.violations.isEmpty, profile == .policies || time.random.chance(0.25) {
+            if profile == .policies { controller.call { try $0.setPolicy(scenario.policy) } }
+            settle()
+            OutageFault(self).run()
+            require { missingResponse ?? problem(draining: nil) }
+            probe()
         }
         if scenario.hasSlowDisks { time.count(.slowRecoveries) }
         clients.checkHistory(proposedValues: network.proposedValues)
         for host in hosts { host.lose() }
         time.end()
+    }
+
+    private func probe() {
+        for isWriting in [false, true] {
+            clients.probe(writing: isWriting)
+            require { missingResponse }
+        }
+    }
+
+    /// Returns `false` if the controller is down.
+    @discardableResult
+    func changePolicy() -> Bool {
+        let policy = time.random.pick(Scenario.policies.filter { $0.replicas <= hosts.count })
+        return controller.call { try $0.setPolicy(policy) } != nil
     }
 
     /// Runs until the cluster has converged, and the controller has heard every process since.
@@ -199,7 +218,9 @@ final class SimulatedCluster {
             process.drive.backend.state.withLock { $0.content.records[partition] ?? [:] }
         }
         let members = processes.filter { membership.contains($0.core.cluster.me) }
-        guard !membership.isJoint, members.count == 3 else { return "has the replicas \(Words.text(membership))" }
+        guard let policy = controller.map?.policy, !membership.isJoint, members.count == policy.replicas,
+            membership.quorum == policy.quorum
+        else { return "has the replicas \(Words.text(membership))" }
         guard let leader = members.first(where: { $0.core.replicas[partition]?.machine.isSynced == true }) else {
             return "has no leader whose followers are in sync"
         }

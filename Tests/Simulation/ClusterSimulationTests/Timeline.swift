@@ -14,11 +14,14 @@ final class Timeline: @unchecked Sendable {
     private(set) var events = 0
     private(set) var violations: [Violation] = []
     private(set) var counts: [String: Int] = [:]
+    let seed: UInt64
     let isTracing: Bool
     /// The next event is last.
     private var queue: [(time: UInt64, action: () -> Void)] = []
 
-    init(seed: UInt64, isTracing: Bool) { (random, self.isTracing) = (KVSimulator.Random(seed: seed), isTracing) }
+    init(seed: UInt64, isTracing: Bool) {
+        (random, self.seed, self.isTracing) = (KVSimulator.Random(seed: seed), seed, isTracing)
+    }
 
     var wallMilliseconds: UInt64 { 1_700_000_000_000 + now / 1_000 }
 
@@ -80,6 +83,7 @@ enum Activity: String, CaseIterable {
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
     case rollbacks, rejectedCopies, emptyFounders, splitValues
     case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
+    case judgedVerdicts, judgedReplicas, judgedOutages, readOnlyPartitions, plannedLosses, replacements
     case redisResponses, redisRejections, redisUncertain, redisResends, redisConflicts, redisPartialBatches
     case redisWriteSetSteps, redisStalledSteps
     case redisAbortedTransactions, redisWakeUps, redisMessages

@@ -23,6 +23,8 @@ public struct Violation: Hashable, Sendable, CustomStringConvertible {
         case convergence
         /// When faults end, there is a leader, moves end, and operations are answered within a limit.
         case liveness
+        /// The reported health, and a recovery's statement about loss, are true.
+        case health
 
         /// Whether it concerns what was answered, rather than whether anything is.
         public var isSafety: Bool { self != .liveness && self != .convergence }

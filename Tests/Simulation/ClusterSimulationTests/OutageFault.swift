@@ -1,0 +1,167 @@
+import KVDocuments
+import KVProtocols
+import KVReplication
+
+@testable import KVController
+@testable import KVNode
+@testable import KVSimulator
+
+/// Takes any number of nodes out of a converged cluster, waits until the reported health has settled, and compares it
+/// with what requests do. In the profile `policies`, the operator may then continue without those nodes.
+final class OutageFault {
+    enum Kind: CaseIterable { case crash, powerCut, stop, isolation, hungDisk, cutOff, wipe }
+
+    private static let forever: UInt64 = 600_000_000
+
+    private unowned let cluster: SimulatedCluster
+    private let time: Timeline
+    private let victims: [NodeHost]
+    private let kind: Kind
+    private var mayRecover: Bool { cluster.scenario.profile == .policies }
+
+    init(_ cluster: SimulatedCluster) {
+        (self.cluster, time) = (cluster, cluster.time)
+        let hosts = time.random.shuffled(cluster.hosts.filter { !$0.isLost })
+        victims = Array(hosts.prefix(time.random.chance(0.5) ? 1 : 1 + time.random.below(hosts.count - 1)))
+        kind = time.random.pick(cluster.scenario.profile == .policies ? Kind.allCases : Array(Kind.allCases.prefix(5)))
+    }
+
+    func run() {
+        guard time.violations.isEmpty else { return }
+        if attempt("kept", writing: true).contains(false) { time.fail(.liveness, "a write failed before the outage") }
+        time.run(for: 1_000_000)
+        var tolerated = cluster.controller.call { $0.health().redundancy?.nodeFailures } ?? nil
+        if mayRecover, kind != .wipe, time.random.chance(0.4) {
+            cluster.changePolicy()
+            time.run(for: time.duration(120, 300))
+            tolerated = nil
+        }
+        // A wipe is within the fault model only while another replica has every write.
+        guard kind != .wipe || partitionsAtRisk().isEmpty else { return }
+        time.trace("outage: \(kind) of \(victims.map(\.name))")
+        victims.forEach(strike)
+        let acknowledged = attempt("probe", writing: true)
+        if kind == .hungDisk { requireIncompleteReplicas(where: acknowledged) }
+        if let report = settledReport() { compare(report, tolerated: tolerated) }
+        if mayRecover, ![.isolation, .hungDisk].contains(kind) { OutageRecovery(cluster, self).run(victims, kind) }
+        cluster.network.heal()
+        for host in victims {
+            // A hung sync has its end in the event queue already.
+            host.drive.faults = Drive.Faults()
+            if kind == .hungDisk || kind == .stop { host.crash(downFor: 0) }
+            host.start()
+        }
+    }
+
+    private func strike(_ host: NodeHost) {
+        switch kind {
+        case .crash, .powerCut: host.crash(losesPower: kind == .powerCut, downFor: Self.forever)
+        case .stop: host.restartGracefully(downFor: Self.forever)
+        case .wipe: host.wipe(downFor: 100_000)
+        case .hungDisk: host.drive.faults.hungWrites = time.now + Self.forever
+        case .isolation, .cutOff:
+            let others = cluster.scenario.names.filter { name in !victims.contains { $0.name == name } }
+            for other in others + (kind == .cutOff ? [ControllerHost.name] : []) {
+                cluster.network.cut(from: host.name, to: other, for: Self.forever)
+                cluster.network.cut(from: other, to: host.name, for: Self.forever)
+            }
+        }
+    }
+
+    /// The partitions in which the victims alone could have acknowledged a write.
+    func partitionsAtRisk(of ids: Set<NodeID>? = nil) -> [Int] {
+        let map = cluster.controller.map!
+        let ids = ids ?? Set(victims.compactMap { map.node(named: $0.name)?.id })
+        return map.partitions.indices.filter { index in
+            let partition = map.partitions[index]
+            return [(partition.members, partition.quorum), (partition.previous, partition.previousQuorum)].contains {
+                set, quorum in set.map { $0.count(where: ids.contains) >= min(quorum!.write, $0.count) } ?? false
+            }
+        }
+    }
+
+    // MARK: Comparing
+
+    /// The nodes do not report their hung disks yet, so only the leaders know that these replicas lack a write.
+    private func requireIncompleteReplicas(where acknowledged: [Bool]) {
+        time.run(for: 3_000_000)
+        guard let state = report(), let map = cluster.controller.map else { return }
+        let ids = victims.compactMap { map.node(named: $0.name)?.id }
+        for row in state.partitions where acknowledged[row.partition] && row.previous == nil {
+            guard ids.contains(where: map.partitions[row.partition].contains) else { continue }
+            time.count(.judgedReplicas)
+            if state.health.verdict == .ok || row.redundancy?.copies == row.members.count {
+                time.fail(.health, "a replica of partition \(row.partition) lacks a write, unreported: \(row)")
+            }
+        }
+    }
+
+    /// `nil` without a controller that has had the time to notice missing links.
+    private func report() -> StateDocument? {
+        cluster.controller.call { $0.view.now - $0.view.startedAt > 4_000 ? $0.snapshot() : nil } ?? nil
+    }
+
+    private func summary(_ state: StateDocument?) -> [String]? {
+        state?.partitions.map { "\($0.partition) \($0.epoch) \($0.reads!) \($0.writes!) \($0.leader ?? "")" }
+            .sorted()
+    }
+
+    private func settledReport() -> StateDocument? {
+        time.run(for: 2_000_000)
+        for _ in 0..<4 {
+            let before = summary(report())
+            time.run(for: 1_500_000)
+            if let state = report(), summary(state) == before { return state }
+        }
+        return nil
+    }
+
+    private func compare(_ state: StateDocument, tolerated: Int?) {
+        let (reads, writes) = (attempt("kept", writing: false), attempt("probe", writing: true))
+        guard summary(report()) == summary(state) else { return }
+        time.count(.judgedOutages)
+        if reads != writes { time.count(.readOnlyPartitions) }
+        for row in state.partitions where (row.reads, row.writes) != (reads[row.partition], writes[row.partition]) {
+            time.fail(.health, "reads work: \(reads), writes work: \(writes), but the report is \(row)")
+        }
+        let health = state.health
+        if health.unavailable != UnavailableDocument(reads: reads.count { !$0 }, writes: writes.count { !$0 }) {
+            time.fail(.health, "reads work: \(reads), writes work: \(writes), but the summary is \(health)")
+        }
+        if health.recoveryNeeded != true, (health.verdict == .failed) != writes.contains(false) {
+            time.fail(.health, "writes work: \(writes), but the verdict is \(health.verdict): \(health.reasons)")
+        }
+        if let tolerated, victims.count <= tolerated, writes.contains(false) {
+            time.fail(.health, "\(tolerated) failures were to be tolerated, but \(victims.count) stop writes")
+        }
+    }
+
+    /// Sends one request per partition to every node that the controller can hear, outside the clients' history.
+    /// - Returns: whether any of them succeeded, by partition.
+    func attempt(_ name: String, writing: Bool) -> [Bool] {
+        let partitions = cluster.scenario.partitionIDs
+        nonisolated(unsafe) var (successes, pending) = (partitions.map { _ in false }, 0)
+        let controller = cluster.controller.leader?.process.name ?? ControllerHost.name
+        let hosts = cluster.hosts.filter { !cluster.network.isCut(from: $0.name, to: controller) }
+        for (index, partition) in partitions.enumerated() {
+            let key = (0...).lazy.map { Key(unchecked: Array("{\($0)}\(name)".utf8)) }
+                .first { $0.partition(of: partitions.count) == partition }!
+            let operation = writing ? Operation.put(key, value: [0], expiresAt: 0, .none) : .get(key)
+            for process in hosts.compactMap(\.process) {
+                pending += 1
+                process.put(
+                    .operation(partition, operation, deadline: process.deadline(after: 1_500_000)) { [time] answer in
+                        pending -= 1
+                        switch answer.outcome {
+                        case .written, .value: successes[index] = true
+                        case .absent: time.fail(.durability, "the acknowledged write of \(key) is lost")
+                        default: break
+                        }
+                    })
+            }
+        }
+        // Hung disks are judged a fixed time after these requests.
+        time.run(for: 1_600_000) { pending == 0 && kind != .hungDisk }
+        return successes
+    }
+}
