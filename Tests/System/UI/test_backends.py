@@ -84,4 +84,4 @@ def test_backend_changes_are_planned_work(page):
     lines = page.browser.run(
         f"import('./incidents.js').then((m) => m.incidents({json.dumps(events)}).map((i) => [i.title, ...i.parts]))"
     )
-    assert lines == [["started"], ["finished", "after 12 s"]], lines
+    assert lines == [["finished", "took 12 s"], ["started"]], lines

@@ -13,6 +13,8 @@ def test_a_read_from_a_dead_node_fails_instead_of_using_another(page):
     page.see("#detail", f"{dead} is down")
     page.see("main h1", "All keys are available.")
     page.see("#health", "Degraded")
+    page.see(".policy", "no node failure")
+    page.see(".chart-labels", f"{dead} down")
     assert page.texts(".matrix-name") == list(page.cluster.nodes)
     page.fill("read-key", key)
     page.choose("read-from", dead)

@@ -73,14 +73,51 @@ def test_health_reasons_are_selected_by_code(page):
         "notes": [],
     }
     page.open()
-    detail = page.browser.run(
+    notes = page.browser.run(
         f"""Promise.all([import("./live.js"), import("./sentence.js")]).then(([{{ cluster }}, {{ sentence }}]) => {{
           Object.assign(cluster.health, {json.dumps(health)});
           cluster.nodes[0].reason_codes = ["disk_stalled", "isolated"];
-          return sentence().detail;
+          return sentence().notes;
         }})"""
     )
-    assert detail == "C. D. worker1: F.", detail
+    assert notes == ["C.", "D.", "worker1: F."], notes
+
+
+def test_the_policy_and_what_it_survives_are_shown(page):
+    page.open()
+    page.see(".policy", "1 node failure")
+    assert page.texts(".policy dd")[:4] == ["3", "2", "2", "the configuration"]
+
+
+def test_failing_writes_are_not_called_unavailable_keys(page):
+    page.open()
+    title = page.browser.run(
+        """Promise.all([import("./live.js"), import("./sentence.js")]).then(([{ cluster }, { sentence }]) => {
+          Object.assign(cluster.health, { verdict: "failed", unavailable: { reads: 16, writes: 48 } });
+          return sentence().title;
+        })"""
+    )
+    assert title == "Writes fail in 48 of 64 partitions. Reads fail in 16 of them.", title
+
+
+def test_a_replaced_node_is_not_still_down_and_a_change_has_the_time_of_its_end(page):
+    kinds = ["backend_change_started", "failure_detected", "node_replaced", "backend_change_finished"]
+    made = [
+        {"id": at, "kind": kind, "message": kind, "node": "a" if "backend" in kind else "b"}
+        | {"time": f"2026-03-01T10:00:0{at}Z"}
+        for at, kind in enumerate(kinds)
+    ]
+    page.open()
+    change, failure = page.browser.run(f"import('./incidents.js').then((m) => m.incidents({json.dumps(made)}))")
+    assert change["day"] == made[-1]["time"], change
+    assert failure["parts"] == ["replaced by an empty node", "back after 1.0 s"], failure
+
+
+def test_charts_have_round_time_ticks_that_fit(page):
+    page.open()
+    for span, width in ((900_000, 250), (43_200_000, 130), (604_800_000, 250)):
+        ticks = page.browser.run(f"import('./chart.js').then((m) => m.ticksOf(1767225630000, {span}, {width}))")
+        assert 1 <= len(ticks) <= width / 56 + 1 and all(0 <= tick["share"] <= 1 for tick in ticks), ticks
 
 
 def test_a_cancelled_repair_is_not_reported_as_finished(page):

@@ -20,11 +20,52 @@ function lineOf(values, x, y) {
       return;
     }
     path += `${drawing ? "L" : "M"}${x(index).toFixed(1)} ${y(value).toFixed(1)}`;
-    // A value alone between gaps would have no length, so it gets a short one.
-    if (!drawing && (values[index + 1] ?? null) === null) path += "h1.5";
+    // Without a length, a value alone between gaps would not be drawn.
+    if (!drawing) path += "h0";
     drawing = true;
   });
   return path;
+}
+
+/** A value alone between gaps has no line, so it gets a dot. */
+const dotsOf = (values, x, y) =>
+  values
+    .map((value, index) => {
+      const isAlone = Number.isFinite(value) && ![values[index - 1], values[index + 1]].some(Number.isFinite);
+      return isAlone ? `M${x(index).toFixed(1)} ${y(value).toFixed(1)}h0` : "";
+    })
+    .join("");
+
+const minute = 60_000;
+const tickSteps = [1, 2, 5, 10, 30, 60, 120, 180, 360, 720, 1440, 2880, 5760].map((count) => count * minute);
+const tickSpace = 56;
+
+/** Round local times in a span, as many as fit `width`: [{share, text}]. */
+export function ticksOf(from, span, width) {
+  const step = tickSteps.find((each) => (each / span) * width >= tickSpace) ?? tickSteps.at(-1);
+  const offset = new Date(from).getTimezoneOffset() * minute;
+  const format = step < 1440 * minute ? { hour: "2-digit", minute: "2-digit" } : { day: "numeric", month: "short" };
+  const ticks = [];
+  for (let at = Math.ceil((from - offset) / step) * step + offset; at <= from + span; at += step)
+    ticks.push({ share: (at - from) / span, text: new Date(at).toLocaleString("en-GB", format) });
+  return ticks;
+}
+
+/** Text at a share of a chart's width. Near an edge, it extends inwards. */
+function caption({ share, text }) {
+  const made = el("span", { textContent: text, title: text });
+  Object.assign(made.style, { left: `${share * 100}%`, translate: `${-share * 100}%` });
+  return made;
+}
+
+/** Joins the labels of marks that are too close to be read separately. */
+function labelsOf(marks, width) {
+  const groups = [];
+  for (const mark of marks) {
+    if (groups.length && (mark.share - groups.at(-1)[0].share) * width < 120) groups.at(-1).push(mark);
+    else groups.push([mark]);
+  }
+  return groups.map(([{ share, text }, ...more]) => ({ share, text: more.length ? `${more.length + 1} failures` : text }));
 }
 
 /** The area below each piece of the line. */
@@ -35,7 +76,7 @@ const areaOf = (line) =>
     .map((piece) => {
       const first = piece.split(" ")[0];
       const last = /L([\d.]+) [\d.]+$/.exec(piece)?.[1] ?? first;
-      return `M${first} ${height}L${piece.replace(/h[\d.]+$/, "")}L${last} ${height}Z`;
+      return `M${first} ${height}L${piece}L${last} ${height}Z`;
     })
     .join("");
 
@@ -54,15 +95,18 @@ export function chart({ title, read, more, text, lead = "", top, onPoint }) {
   );
   const wrong = el("span", { className: "chart-wrong" });
   const parts = Object.fromEntries(
-    ["area", "line", "wrong", "marks", "cursor"].map((name) => [name, svg("path", { class: `chart-${name}` })]),
+    ["ticks", "area", "line", "dots", "wrong", "marks", "cursor"].map((name) => [name, svg("path", { class: `chart-${name}` })]),
   );
   const picture = svg("svg", { class: "chart-picture", role: "img", height }, ...Object.values(parts));
   const upper = el("span");
+  const labels = el("div", { className: "chart-labels" });
+  const axis = el("div", { className: "chart-axis", aria: { "aria-hidden": "true" } });
   const place = el(
     "section",
     { className: "panel chart" },
     el("div", { className: "panel-head" }, el("h2", { textContent: title }), wrong, now),
-    el("div", { className: "chart-frame" }, picture, el("span", { className: "chart-top" }, upper)),
+    el("div", { className: "chart-frame" }, picture, el("span", { className: "chart-top" }, upper), labels),
+    axis,
   );
   let shown = null;
 
@@ -83,7 +127,7 @@ export function chart({ title, read, more, text, lead = "", top, onPoint }) {
   });
   picture.addEventListener("pointerleave", () => onPoint(null));
 
-  const draw = ({ series, marks }) => {
+  const draw = ({ series, marks, from, span }) => {
     const values = read(series);
     const bad = more?.(series);
     const width = Math.max(40, Math.floor(picture.parentElement.clientWidth));
@@ -96,6 +140,7 @@ export function chart({ title, read, more, text, lead = "", top, onPoint }) {
     setAttribute(picture, "width", width);
     const line = lineOf(values, x, y);
     setAttribute(parts.line, "d", line);
+    setAttribute(parts.dots, "d", dotsOf(values, x, y));
     setAttribute(parts.area, "d", areaOf(line));
     setAttribute(
       parts.wrong,
@@ -108,7 +153,12 @@ export function chart({ title, read, more, text, lead = "", top, onPoint }) {
           )
         : "",
     );
-    setAttribute(parts.marks, "d", marks.map((share) => `M${Math.round(share * width) + 0.5} 0V${height}`).join(""));
+    const ticks = ticksOf(from, span, width);
+    const rules = (all) => all.map(({ share }) => `M${Math.round(share * (width - 2)) + 0.5} 0V${height}`).join("");
+    setAttribute(parts.ticks, "d", rules(ticks));
+    setAttribute(parts.marks, "d", rules(marks));
+    axis.replaceChildren(...ticks.map(caption));
+    labels.replaceChildren(...labelsOf(marks, width).map(caption));
     setText(upper, values.some((value) => value !== null) ? text(highest) : "");
     point(null);
     setAttribute(

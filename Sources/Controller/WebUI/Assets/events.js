@@ -29,8 +29,9 @@ function update(row, incident) {
   setData(row, "severity", incident.severity);
   setData(row, "open", incident.open);
   const [summary, inner] = row.firstElementChild.children;
-  if (row.dataset.count === String(incident.events.length)) return;
-  row.dataset.count = incident.events.length;
+  const version = `${incident.events.length} ${incident.parts}`;
+  if (row.dataset.version === version) return;
+  row.dataset.version = version;
   summary.replaceChildren(when(incident), el("p", {}, parts(incident)));
   inner.replaceChildren(...incident.events.map(eventRow));
 }

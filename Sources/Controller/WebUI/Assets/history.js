@@ -93,9 +93,9 @@ export function history({ node = null, signal }) {
     const span = answer.step_ms * Math.max(1, (answer.series.writes?.length ?? 1) - 1);
     const marks = cluster.events
       .filter((event) => event.kind === "failure_detected" && (!node || event.node === node))
-      .map((event) => (Date.parse(event.time) - answer.from) / span)
-      .filter((at) => at >= 0 && at <= 1);
-    for (const each of charts) each.draw({ series: answer.series, marks });
+      .map((event) => ({ share: Math.min(1, (Date.parse(event.time) - answer.from) / span), text: `${event.node} down` }))
+      .filter(({ share }) => share >= 0);
+    for (const each of charts) each.draw({ series: answer.series, marks, from: answer.from, span });
     setText(from, `${lasting(span + answer.step_ms)} ago`);
   }
 

@@ -14,7 +14,8 @@ const hasOpenOutage = ({ events }) => events.findLast((event) => event.code === 
 function outageOf(incident) {
   const events = incident.events.filter((event) => event.code === "no_quorum");
   if (!events.length) return false;
-  const text = `${plural(Math.max(...events.map((event) => event.partitions ?? 0)), "partition")} unavailable`;
+  const state = events.some(({ message }) => /^Outage: writes/.test(message)) ? "without writes" : "unavailable";
+  const text = `${plural(Math.max(...events.map((event) => event.partitions ?? 0)), "partition")} ${state}`;
   const duration = events.reduce((sum, event) => sum + (event.duration_ms ?? 0), 0);
   return hasOpenOutage(incident) ? text : `${text} for ${lasting(duration)}`;
 }
@@ -42,6 +43,7 @@ const tell = {
       `${list(nodes)} went down`,
       outageOf(incident) || (held && `${plural(held, "replica")} affected`),
       repairOf(incident),
+      incident.events.some(({ kind }) => kind === "node_replaced") && "replaced by an empty node",
       gone.length
         ? `${back.size ? list(gone) : ""} still down`
         : `back after ${since(incident, Math.max(...back.values()))}`,
@@ -77,12 +79,12 @@ const tell = {
   },
   backend(incident) {
     const { events, doneAt } = incident;
-    return [events.at(-1).message, doneAt && `after ${since(incident, doneAt)}`];
+    return [events.at(-1).message, doneAt && `took ${since(incident, doneAt)}`];
   },
   other: ({ events }) => [events[0].message],
 };
 
-const returns = /^node_(returned|up|joined)$/;
+const returns = /^node_(returned|up|joined|replaced)$/;
 const opens = {
   failure_detected: "lost",
   node_draining: "drain",
@@ -183,15 +185,17 @@ export function incidents(events) {
       .map((text) => text.trim());
     const severity = ranks[Math.max(...incident.events.map((event) => ranks.indexOf(event.severity)))] ?? "info";
     const open = incident.kind === "lost" && incident.back.size < incident.nodes.length;
+    // The line of a backend change quotes its last event.
+    const { time } = incident.kind === "backend" ? incident.events.at(-1) : first;
     return {
       id: `${first.time} ${first.id}`,
-      day: first.time,
-      time: clock(first.time),
+      day: time,
+      time: clock(time),
       severity,
       open,
       title,
       parts,
       events: incident.events,
     };
-  });
+  }).sort((one, other) => Date.parse(other.day) - Date.parse(one.day));
 }

@@ -117,10 +117,11 @@ export function show(place, { name, signal }) {
     );
     panels.hidden = !node;
     if (!node) return;
+    const age = node.state === "down" ? " when last seen" : "";
     figures.replaceChildren(
       facts([
-        ["Keys", keysOf(node)],
-        ["On disk", bytes(node.bytes_on_disk)],
+        [`Keys${age}`, keysOf(node)],
+        [`On disk${age}`, bytes(node.bytes_on_disk)],
         ["Reusable", node.bytes_reusable ? bytes(node.bytes_reusable) : null],
         ["Replicas", number(node.replicas)],
         ["Leaders", number(node.leading)],

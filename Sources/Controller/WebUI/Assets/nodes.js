@@ -21,10 +21,10 @@ const columns = [
   ["State", (node) => (stateOf(node) === "drained" ? "drained: safe to stop" : words(stateOf(node)))],
   ["Backend", (node) => backendOf(node) || "–"],
   ["Zone", (node) => node.zone],
-  ["Keys", keysOf, true],
+  ["Keys", (node) => (node.state === "down" ? "–" : keysOf(node)), true],
   ["Replicas", (node) => number(node.replicas), true],
   ["Leaders", (node) => number(node.leading), true],
-  ["Data", (node) => bytes(node.bytes_on_disk), true],
+  ["Data", (node) => (node.state === "down" ? "–" : bytes(node.bytes_on_disk)), true],
   [
     "Disk used",
     (_, traffic) => (last(traffic.disk) === undefined ? "" : `${Math.round(last(traffic.disk) * 100)}%`),

@@ -2,38 +2,50 @@
 
 import { alarmLine } from "./alarm.js";
 import { conversions } from "./conversions.js";
-import { el, link, panel, reconcile, setData, setText } from "./dom.js";
+import { el, facts, link, panel, reconcile, setData, setText } from "./dom.js";
 import { history } from "./history.js";
 import { incidents } from "./incidents.js";
 import { incidentLine } from "./lines.js";
 import { cluster, watch } from "./live.js";
 import { matrix } from "./matrix.js";
 import { quickActions } from "./quick.js";
-import { sentence } from "./sentence.js";
+import { policyFacts, sentence } from "./sentence.js";
 
 const shownIncidents = 6;
+const createNote = () => el("li");
 
 export function show(place, { signal }) {
   const title = el("h1", { tabIndex: -1 });
   const detail = el("p", { id: "detail" });
+  const notes = el("ul", { id: "notes", aria: { "aria-label": "Notes" } });
   const alarm = alarmLine();
-  const head = el("header", { className: "sentence" }, title, detail, alarm.place);
+  const head = el("header", { className: "sentence" }, title, detail, notes, alarm.place);
+  const figures = el("div", { className: "figures" });
+  const policy = panel("Replication", { className: "policy" }, figures);
   const happened = el("ol", { className: "incidents" });
   place.append(
     head,
     quickActions(signal),
     conversions({ signal, runningOnly: true }),
+    policy,
     panel("Partition placement", {}, matrix({ signal })),
     history({ signal }),
     panel("Recent events", { aside: link("All events", "#/events") }, happened),
   );
 
   let told = null;
+  let shown = null;
   const render = () => {
     const now = sentence();
     setText(title, now.title);
     setText(detail, now.detail);
     setData(head, "tone", now.tone);
+    reconcile(notes, (now.notes ?? []).entries(), ([index]) => index, createNote, (item, [, text]) => setText(item, text));
+    notes.hidden = !notes.children.length;
+    const entries = policyFacts();
+    policy.hidden = !entries.length;
+    if (shown !== String(entries)) figures.replaceChildren(facts(entries));
+    shown = String(entries);
     alarm.render();
     // The alarm says the same of the same nodes, and more.
     detail.hidden = !alarm.place.hidden;

@@ -54,7 +54,7 @@ function otherWork() {
 }
 
 /** The codes of reasons that the other sentences and the alarm already cover. */
-const toldElsewhere = ["no_quorum", "mass_failure", "under_replicated", "no_leader", "node_down", "node_waiting"];
+const toldElsewhere = ["mass_failure", "under_replicated", "node_down", "node_waiting"];
 
 /** Reasons of the controller that the other sentences don't tell, such as a full disk or clocks that differ. */
 function otherReasons() {
@@ -71,15 +71,27 @@ function otherReasons() {
     ...conditions.map(({ node, message }) => `${node}: ${message}`),
     ...(cluster.health.notes ?? []),
   ];
-  return reasons.map((reason) => `${reason.replace(/\.$/, "")}.`);
+  return [...new Set(reasons.map((reason) => `${reason.replace(/\.$/, "")}.`))];
 }
 
-function copies(away) {
-  const wanted = Math.max(...cluster.partitions.map((partition) => partition.members.length));
-  const short = cluster.partitions.filter((partition) => partition.state === "under_replicated");
-  const present = ({ previous, members, quarantined = [] }) =>
-    (previous ?? members).filter((name) => !away.has(name) && !quarantined.includes(name)).length;
-  return { wanted, short: short.length, least: Math.min(wanted, ...short.map(present)) };
+/** The policy in force and what the cluster survives now, as terms and values. */
+export function policyFacts() {
+  const { policy, redundancy, unavailable } = cluster.health ?? {};
+  if (!policy || isDisconnected()) return [];
+  const earlier = policy.unapplied ? "an earlier configuration" : "the configuration";
+  const zones = redundancy.zone_failures;
+  const survives = redundancy.node_failures
+    ? plural(redundancy.node_failures, "node failure") +
+      (zones === undefined ? "" : zones ? ` or ${plural(zones, "zone failure")}` : ", but no zone failure")
+    : "no node failure";
+  return [
+    ["Replicas", policy.replicas],
+    ["Write quorum", policy.write_quorum],
+    ["Read quorum", policy.read_quorum],
+    ["Set by", policy.source === "command" ? "kv policy" : earlier],
+    ["Complete replicas", `at least ${redundancy.copies}`],
+    ["Survives now", unavailable.writes ? null : survives],
+  ];
 }
 
 let unservedSince = null;
@@ -102,53 +114,61 @@ function disconnected() {
   return { tone: "idle", label: "State unknown", title, detail: advice + age };
 }
 
-/** {tone, label, title, detail}: tone is ok, warn, bad or idle; label is the short form for the header. */
-export function sentence() {
+/** The headline for partitions in which requests fail. */
+function outage({ reads, writes }, total) {
+  const share = (count) => (count === total ? "all partitions" : `${number(count)} of ${plural(total, "partition")}`);
+  if (reads === total) return "All keys are unavailable.";
+  if (reads === writes) return `Keys in ${share(reads)} are unavailable.`;
+  return `Writes fail in ${share(writes)}. ${reads ? `Reads fail in ${number(reads)} of them.` : "Reads work."}`;
+}
+
+/** The first sentence below the headline while all requests work. */
+function replication(away) {
   const { health, partitions, nodes } = cluster;
+  const wanted = Math.max(...partitions.map((partition) => partition.members.length));
+  const short = health.partitions.under_replicated;
+  const down = `${list([...away])} ${away.size === 1 ? "is" : "are"} down`;
+  if (short) {
+    const which = `${number(short)} of ${plural(partitions.length, "partition")} ${short === 1 ? "is" : "are"}`;
+    return `${which} under-replicated${away.size ? ` because ${down}` : ""}.`;
+  }
+  if (away.size) return `${down}. Every key has ${plural(wanted, "replica")} on the remaining nodes.`;
+  return `${plural(nodes.length, "node")}, ${plural(partitions.length, "partition")}.`;
+}
+
+const verdicts = { ok: "Healthy", starting: "Starting", degraded: "Degraded", failed: "Failed" };
+
+/**
+ * {tone, label, title, detail, notes}: tone is ok, warn, bad or idle. The label is the controller's verdict, for the
+ * header. Each note is a separate item.
+ */
+export function sentence() {
+  const { health, partitions } = cluster;
   if (isDisconnected()) return disconnected();
   if (!health) return { tone: "idle", label: "", title: "Connecting to the controller…", detail: "" };
   const away = awayNames();
   const names = list([...away]);
-  const are = away.size === 1 ? "is" : "are";
   if (!partitions.length) {
     const detail = health.recovery_needed
       ? "The controller lost its state. Run kv recover to rebuild it from the nodes."
       : `It is created when the nodes have joined.${away.size ? ` Waiting for ${names}.` : ""}`;
     return { tone: "warn", label: "Not ready", title: "There is no cluster map yet.", detail };
   }
-  const unserved = lastingly(partitions.filter((partition) => partition.state === "leaderless").length);
-  const { wanted, short, least } = copies(away);
-  const rest = [...repairs(away), ...otherWork(), ...otherReasons()];
-  if (unserved) {
-    const title =
-      unserved === partitions.length
-        ? "All keys are unavailable."
-        : `Keys in ${number(unserved)} of ${plural(partitions.length, "partition")} are unavailable.`;
-    const why = away.size
-      ? `${names} ${are} down, so these partitions have no quorum. `
-      : "Too few replicas of these partitions are responding. ";
-    return { tone: "bad", label: "Outage", title, detail: why + rest.join(" ") };
+  // During a rolling upgrade, the state can come from an older controller.
+  const { leaderless } = health.partitions;
+  const unavailable = health.unavailable ?? { reads: leaderless, writes: leaderless };
+  const label = health.reason_codes?.includes("no_quorum") ? "Outage" : (verdicts[health.verdict] ?? health.verdict);
+  const [work, notes] = [[...repairs(away), ...otherWork()], otherReasons()];
+  if (lastingly(unavailable.writes)) {
+    const why = away.size ? [`${names} ${away.size === 1 ? "is" : "are"} down.`] : [];
+    return { tone: "bad", label, title: outage(unavailable, partitions.length), detail: [...why, ...work].join(" "), notes };
   }
   const corrupt = partitions.filter((p) => p.members.every((name) => p.quarantined?.includes(name))).length;
   if (corrupt) {
     const title = `Some keys in ${number(corrupt)} of ${plural(partitions.length, "partition")} may be unreadable.`;
-    return { tone: "bad", label: "Corruption", title, detail: rest.join(" ") };
+    return { tone: "bad", label, title, detail: work.join(" "), notes };
   }
-  const title = "All keys are available.";
-  const since = away.size ? ` because ${names} ${are} down` : "";
-  const have = short === 1 ? "has" : "have";
-  if (short)
-    rest.unshift(
-      `${number(short)} of ${plural(partitions.length, "partition")} ${have} ${least} of ${wanted} replicas${since}.`,
-    );
-  else if (away.size)
-    rest.unshift(`${names} ${are} down. Every key has ${plural(wanted, "replica")} on the remaining nodes.`);
-  const degraded = short || away.size || health.verdict === "failed" || health.verdict === "degraded";
-  if (!rest.length)
-    rest.push(
-      `${plural(nodes.length, "node")}, ${plural(partitions.length, "partition")}, ${plural(wanted, "replica")} each.`,
-    );
-  if (health.active) rest.push(`The controller runs on ${health.active}.`);
-  const label = { failed: "Failed", starting: "Starting" }[health.verdict] ?? (degraded ? "Degraded" : "Healthy");
-  return { tone: degraded ? "warn" : "ok", label, title, detail: rest.join(" ") };
+  const tone = { ok: "ok", starting: "idle" }[health.verdict] ?? "warn";
+  if (health.active) work.push(`The controller runs on ${health.active}.`);
+  return { tone, label, title: "All keys are available.", detail: [replication(away), ...work].join(" "), notes };
 }
