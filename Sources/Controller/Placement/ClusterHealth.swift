@@ -15,6 +15,9 @@ package struct ClusterHealth: Sendable {
         package var quarantined: Set<Int> = []
         /// The nodes to which it has had no link for a while.
         package var unreachable: Set<NodeID> = []
+        /// The partitions in which it is a synced leader. With a small read quorum, it can remain one although a node
+        /// behind a missing link has elected itself under a higher ballot.
+        package var leads: Set<Int> = []
 
         package init(zone: String = "") { self.zone = zone }
     }
@@ -101,7 +104,11 @@ package struct ClusterHealth: Sendable {
                 isLed ? membership.isWriteQuorum($0, policy: policy) : membership.canWork(with: $0, policy: policy)
             }
         result.hasQuorum = !quorums.isEmpty
-        result.reads = result.hasQuorum || isLed && leader?.isSynced == true
+        result.reads =
+            result.hasQuorum
+            || everyone.contains {
+                nodes[$0]?.leads.contains(index) == true && membership.isReadQuorum(reached(from: $0), policy: policy)
+            }
         result.writes = quorums.contains { voters in
             membership.isWriteQuorum(voters.filter { nodes[$0]?.isFull == false }, policy: policy)
         }

@@ -46,8 +46,9 @@ final class OutageFault {
         if mayRecover, ![.isolation, .hungDisk].contains(kind) { OutageRecovery(cluster, self).run(victims, kind) }
         cluster.network.heal()
         for host in victims {
-            // A hung sync has its end in the event queue already.
             host.drive.faults = Drive.Faults()
+            host.process?.isMuted = false
+            // A hung sync has its end in the event queue already.
             if kind == .hungDisk || kind == .stop { host.crash(downFor: 0) }
             host.start()
         }
@@ -60,6 +61,8 @@ final class OutageFault {
         case .wipe: host.wipe(downFor: 100_000)
         case .hungDisk: host.drive.faults.hungWrites = time.now + Self.forever
         case .isolation, .cutOff:
+            // Otherwise some heartbeats would arrive late, and the report would never settle.
+            host.process?.isMuted = kind == .cutOff
             let others = cluster.scenario.names.filter { name in !victims.contains { $0.name == name } }
             for other in others + (kind == .cutOff ? [ControllerHost.name] : []) {
                 cluster.network.cut(from: host.name, to: other, for: Self.forever)
@@ -117,7 +120,13 @@ final class OutageFault {
     }
 
     private func compare(_ state: StateDocument, tolerated: Int?) {
-        let (reads, writes) = (attempt("kept", writing: false), attempt("probe", writing: true))
+        var (reads, writes) = (attempt("kept", writing: false), attempt("probe", writing: true))
+        // Without a quorum, a leader that is not synced can serve only the keys that it happens to know.
+        for (index, partition) in cluster.scenario.partitionIDs.enumerated() where !writes[index] {
+            let machines = cluster.hosts.compactMap { $0.process?.core.replicas[partition]?.machine }
+            let isReported = state.partitions.contains { $0.partition == index && $0.reads == true }
+            if !isReported, !machines.contains(where: \.isSynced) { reads[index] = false }
+        }
         guard summary(report()) == summary(state) else { return }
         time.count(.judgedOutages)
         if reads != writes { time.count(.readOnlyPartitions) }

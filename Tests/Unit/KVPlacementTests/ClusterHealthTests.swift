@@ -70,7 +70,9 @@ import Testing
         let membership = Membership(initial: Array(ids.prefix(3)), quorum: Quorum(write: 3, read: 1))
         for isSynced in [true, false] {
             let leader = MovePlanner.Leader(epoch: 1, isSynced: isSynced, node: ids[0])
-            let partition = health(membership, down: [ids[2]], leader: leader).partition(0)
+            let partition = health(membership, down: [ids[2]], leader: leader) {
+                $0[ids[0]]?.leads = isSynced ? [0] : []
+            }.partition(0)
             #expect((partition.reads, partition.writes, partition.copies) == (isSynced, false, 2))
         }
     }

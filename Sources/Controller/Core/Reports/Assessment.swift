@@ -79,7 +79,7 @@ extension RedundancyDocument {
 }
 
 extension ClusterView {
-    /// O(nodes + missing links).
+    /// O(partitions + missing links).
     func health(leaders: [LeaderReport?]) -> ClusterHealth {
         var nodes: [NodeID: ClusterHealth.Node] = [:]
         for record in state.members {
@@ -89,6 +89,7 @@ extension ClusterView {
             (node.isStopping, node.isFull) = (report?.isStopping == true, report?.isFull == true)
             node.isStalled = conditions(of: record.id).contains { $0.code == .diskStalled }
             node.quarantined = Set((report?.corruption?.quarantined ?? []).map { Int($0.rawValue) })
+            node.leads = Set((report?.leading ?? []).filter(\.synced).map { Int($0.partition.rawValue) })
             nodes[record.id] = node
         }
         for link in lostLinks() {
