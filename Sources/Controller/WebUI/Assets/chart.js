@@ -105,8 +105,9 @@ export function chart({ title, read, more, text, lead = "", top, onPoint }) {
     "section",
     { className: "panel chart" },
     el("div", { className: "panel-head" }, el("h2", { textContent: title }), wrong, now),
-    el("div", { className: "chart-frame" }, picture, el("span", { className: "chart-top" }, upper), labels),
+    el("div", { className: "chart-frame" }, picture, el("span", { className: "chart-top" }, upper)),
     axis,
+    labels,
   );
   let shown = null;
 

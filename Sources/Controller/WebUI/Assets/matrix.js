@@ -97,7 +97,7 @@ export function matrix({ only = null, signal }) {
     );
     const lost = Array(columns).fill(undefined);
     cluster.partitions.forEach((partition, index) => {
-      if (partition.state === "leaderless") lost[Math.floor(index / size)] = "away";
+      if (partition.state === "leaderless" || partition.writes === false) lost[Math.floor(index / size)] = "away";
     });
     if (columns) drawRow(unserved.firstElementChild, lost, edges);
     renderChoice();
