@@ -181,6 +181,10 @@ package struct EmbeddedService: ControllerService {
     package func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
         // A recovery here would switch the cluster over while its separate controller is merely down.
         guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.absence) }
+        // A wiped node must be able to join the cluster that it recovers, or it could later create a second one.
+        if !request.isRehearsal, directory.status.map == nil, let name = request.included.first {
+            _ = directory.trust(name)
+        }
         return try await controller.recover(request)
     }
 

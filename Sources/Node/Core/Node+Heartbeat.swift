@@ -35,19 +35,12 @@ extension Node {
             case .answered(let next):
                 if !wasReachable { logger.notice("controller reconnected") }
                 (wasReachable, answeredAt) = (true, started)
-                interval = Self.interval(usual: settings.heartbeatMilliseconds, wanted: next)
+                interval = HeartbeatExchange.interval(usual: settings.heartbeatMilliseconds, wanted: next)
             }
             let spent = Clocks.monotonicMilliseconds() - started
             let rest = Int64(interval) - Int64(spent)
             do { try await self.rest.rest(milliseconds: max(10, rest)) } catch { return }
         }
-    }
-
-    /// The controller may ask for more frequent heartbeats, at most one every 50 ms, and never for less frequent ones:
-    /// they are how it judges which nodes are alive.
-    static func interval(usual: UInt64, wanted: Int?) -> UInt64 {
-        guard let wanted else { return usual }
-        return min(usual, UInt64(max(50, wanted)))
     }
 
     /// Reports this boot to the controller before any peer hears of it: a folder that was rolled back must not vote.

@@ -31,7 +31,8 @@ extension Leadership {
 
     private func refusal(of operation: Operation, replica: inout Replica) -> Refusal? {
         if closing != nil { return .electing }
-        if let refusal = replica.quorumRefusal(isWrite: operation.isWrite) { return refusal }
+        // Until it knows every key, a leader needs a write quorum for reads too, to prove their records committed.
+        if let refusal = replica.quorumRefusal(isWrite: operation.isWrite || !isComplete) { return refusal }
         return waiters.count + proposals.unchosen >= replica.settings.maximumWaiting ? .overloaded : nil
     }
 

@@ -18,6 +18,9 @@ extension PartitionMachine {
     /// Whether this leader knows every key, and every key is chosen in every member set in force.
     public var isSynced: Bool { leadership.map { $0.isComplete && $0.transactions.isSettled } ?? false }
 
+    /// Whether this leader can serve nothing, because it has too few members to learn the keys.
+    package var isStranded: Bool { leadership?.isComplete == false && replica.quorumRefusal(isWrite: true) != nil }
+
     /// Whether this leader is repairing a member that has answered since this time.
     public func isRepairing(since time: UInt64) -> Bool { leadership?.repair.map { $0.workedAt >= time } ?? false }
 

@@ -90,12 +90,16 @@ struct Recover: AsyncParsableCommand {
     private func sentences(_ document: RecoveryDocument) -> [String] {
         let cluster = Terminal.printable(document.cluster)
         if document.done {
+            let silent: [String] = document.nodes.filter { $0.state == .silent }.map { Terminal.printable($0.name) }
+            let rest: String =
+                "\(silent.sorted().joined(separator: ", ")) did not respond: start each one again, or remove it if "
+                + "`kv status` still lists it"
             return [
                 """
                 cluster \(cluster) was recovered: resyncing \(counted(document.partitions, "partition")); run \
                 `kv status --wait 60` to wait until it is healthy
                 """
-            ]
+            ] + (silent.isEmpty ? [] : [rest])
         }
         guard document.needed || !document.incomplete.isEmpty else { return ["no recovery is needed"] }
         var lines: [String] = []

@@ -36,7 +36,7 @@ final class Tamperer {
         if chance(in: 8) { full.fence = 1 }
         guard var extreme = counted(try? ExtremeJSON.mutate(full, using: &random)?.checked()) else { return reply }
         extreme.nextMilliseconds = Int(
-            Node.interval(usual: Scenario.heartbeatMilliseconds, wanted: extreme.nextMilliseconds))
+            HeartbeatExchange.interval(usual: Scenario.heartbeatMilliseconds, wanted: extreme.nextMilliseconds))
         return extreme
     }
 

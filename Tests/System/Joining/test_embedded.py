@@ -74,6 +74,7 @@ class Embedded(Case):
         self.kv(*recover, "--include", "second")
         self.environment["KV_URL"] = self.url(cluster.http["second"])
         self.until(lambda: cluster.ask("/kv/key", "second")["value"] == "value", "the key")
+        self.until(lambda: cluster.ask("/kv/key", "worker1")["value"] == "value", "the founder in the cluster")
 
     def test_joined_nodes_take_over_from_a_retired_controller_and_the_founder(self):
         cluster = self.start(EmbeddedCluster, nodes=1, secure=True, separate=True)

@@ -108,7 +108,7 @@ import Testing
         for stopped in [[], ["worker3"]] {
             request.stopped = stopped
             let error = await #expect(throws: ControllerError.self) { _ = try await cluster.recover(request) }
-            #expect(error?.message.hasSuffix("kv recover --yes --stopped worker2") == true)
+            #expect(error?.message.hasSuffix("with --stopped worker2") == true)
         }
         request.stopped = ["worker2"]
         let answer = try await cluster.recover(request)
@@ -116,6 +116,23 @@ import Testing
         try cluster.start("worker2")
         try await cluster.run(2000)
         #expect(cluster.nodes[1].id.rawValue > 100_000)
+    }
+
+    @Test func aConfiguredNodeThatWasLeftBehindCanBeRemoved() async throws {
+        var cluster = try await modern()
+        try await cluster.controller.setPolicy(ReplicationPolicy(replicas: 3, write: 3, read: 1))
+        try await cluster.run { try await $0.controller.policy().partitionsLeft == 0 }
+        try cluster.stop("worker2")
+        try await cluster.run(5_000)
+        #expect(try await cluster.recover(RecoveryRequest(acceptsLoss: true)).done)
+        #expect(await cluster.controller.health().nodes.down == 1)
+        try await cluster.controller.remove("worker2")
+        try await cluster.run(70_000)
+        let health = await cluster.controller.health()
+        #expect(health.verdict == .ok && health.nodes.total == 3 && health.nodes.down == 0)
+        try cluster.start("worker2")
+        try await cluster.run(1_000)
+        #expect(cluster.nodes[1].verdicts.last == .refused)
     }
 
     @Test func oldProgramsAreNamed() async throws {

@@ -5,11 +5,11 @@ import Testing
 
 @Suite struct HealthTests {
     @Test func heartbeatsMayBeWantedSoonerWithinReasonAndNeverLater() {
-        #expect(Node.interval(usual: 500, wanted: nil) == 500)
-        #expect(Node.interval(usual: 500, wanted: 100) == 100)
-        for wanted in [Int.min, -1, 0, 1] { #expect(Node.interval(usual: 500, wanted: wanted) == 50) }
-        #expect(Node.interval(usual: 500, wanted: .max) == 500)
-        #expect(Node.interval(usual: 20, wanted: 100) == 20)
+        #expect(HeartbeatExchange.interval(usual: 500, wanted: nil) == 500)
+        #expect(HeartbeatExchange.interval(usual: 500, wanted: 100) == 100)
+        for wanted in [Int.min, -1, 0, 1] { #expect(HeartbeatExchange.interval(usual: 500, wanted: wanted) == 50) }
+        #expect(HeartbeatExchange.interval(usual: 500, wanted: .max) == 500)
+        #expect(HeartbeatExchange.interval(usual: 20, wanted: 100) == 20)
     }
 
     private let failure = StorageError(.poisoned, "fsync failed before")

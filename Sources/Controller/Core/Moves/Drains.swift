@@ -45,6 +45,9 @@ struct Drains {
     /// - Parameter afterStop: whether the drained node stays a member while it runs. A later request can hasten a
     ///   removal, but not defer it.
     func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
+        if store.clusterMap != nil, store.state.node(named: name) == nil, monitor.view.settings.nodes.contains(name) {
+            return try removeConfigured(name)
+        }
         let node = try monitor.view.member(name)
         if node.isRemoving {
             if node.isRemovalDeferred == true, !afterStop { try setDraining(node, removing: true) }
@@ -58,6 +61,15 @@ struct Drains {
         store.events.log(
             .nodeDraining, .info, "Draining \(name) before removing it from the cluster", node: name,
             ClusterEvent.Figures(partitions: held))
+    }
+
+    /// Stops waiting for a configured node that has never joined, or that a recovery has continued without.
+    private func removeConfigured(_ name: String) throws(ControllerError) {
+        let id: NodeID = try NodeRegistry(store: store, monitor: monitor).reserveID()
+        var record = NodeRecord(NodeInfo(id: id, name: name, address: "", peerAddress: "", incarnation: 0, boot: 0))
+        record.isRemoved = true
+        try store.commit { [record] state, _ in state.nodes.append(record) }
+        store.events.log(.nodeRemoved, .info, "\(name) was removed from the cluster", node: name)
     }
 
     private func setDraining(_ node: NodeRecord, removing: Bool, afterStop: Bool = false) throws(ControllerError) {

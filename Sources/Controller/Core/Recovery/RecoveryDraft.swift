@@ -36,15 +36,15 @@ struct RecoveryDraft {
             throw ControllerError(
                 .conflict,
                 "The remaining replicas of \(Wording.partitions(answer.incomplete.count)) may lack the latest "
-                    + "writes or parts of transactions. Start the nodes that are down, or accept the loss with "
-                    + "kv recover --yes --accept-loss.\(off)")
+                    + "writes or parts of transactions. Start the nodes that are down, or accept the loss: "
+                    + "repeat the command with --accept-loss.\(off)")
         }
         guard request.acceptsLoss || answer.mustBeOff.allSatisfy(request.stopped.contains) else {
             let risk: String = answer.withoutQuorum == nil ? "run a controller" : "serve stale reads"
             throw ControllerError(
                 .conflict,
                 "No acknowledged write is missing, but \(answer.processesToStop) could still \(risk) if only cut off. "
-                    + "Stop or power off each one, then run kv recover --yes --stopped "
+                    + "Stop or power off each one, then repeat the command with --stopped "
                     + answer.mustBeOff.joined(separator: " "))
         }
     }
@@ -78,7 +78,7 @@ struct RecoveryDraft {
         let responders: Int = answer.nodes.count { [.answered, .putBack].contains($0.state) }
         store.events.log(
             .alarmCleared, .warning,
-            "The cluster was recovered from \(responders) nodes"
+            "The cluster was recovered from \(responders) \(responders == 1 ? "node" : "nodes")"
                 + (answer.incomplete.isEmpty
                     ? "; no acknowledged writes were lost"
                     : "; the latest writes to \(Wording.partitions(answer.incomplete.count)) may be lost, "

@@ -51,7 +51,7 @@ struct PlannedChanges {
     /// Remarks about planned changes in progress.
     func changeNotes(_ assessment: Assessment) -> [String] {
         var notes = view.settings.nodes.filter(isBeingAdded).map {
-            "\($0) is configured but has not joined yet. Start it to add it to the cluster"
+            "\($0) is configured but has not joined yet. Start it to add it to the cluster, or run kv remove \($0)"
         }
         let growing = assessment.partitions.count(where: \.isGrowing)
         if growing > 0 {

@@ -28,6 +28,8 @@ final class Applications {
     func receive(
         _ request: [UInt8], in partition: PartitionID, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void
     ) {
+        // An application would keep the request until a quorum returns, and its caller could not tell the outcome.
+        guard replicas[partition]?.machine.isStranded != true else { return reply(.refused(.electing)) }
         if let entry = running.first(where: { $0.host.partition == partition && $0.host.isCurrent }) {
             return entry.application.receive(request, isLocal: isLocal, reply: reply)
         }

@@ -29,6 +29,13 @@ struct HeartbeatExchange: Sendable {
     let logger: Logger
     let copies = CopyGuard()
 
+    /// The controller may ask for more frequent heartbeats, at most one every 50 ms, and never for less frequent ones:
+    /// they are how it judges which nodes are alive.
+    static func interval(usual: UInt64, wanted: Int?) -> UInt64 {
+        guard let wanted else { return usual }
+        return min(usual, UInt64(max(50, wanted)))
+    }
+
     /// The caller adds the state of the links, and the holdings if they are owed.
     func heartbeat(from report: CoreReport) -> Heartbeat {
         let (identity, now) = (report.identity, clock.monotonicMilliseconds())
