@@ -10,7 +10,8 @@ struct Recover: AsyncParsableCommand {
         discussion: """
             Prints a recovery plan; --yes applies it. Use this command if the controller's data directory is empty \
             or outdated, if an embedded controller has permanently lost its majority, if nodes were restored from \
-            backups, or if partitions have permanently lost their quorum. Nodes keep serving requests during recovery. If it is interrupted, run it again.
+            backups, or if partitions have permanently lost their quorum. Nodes keep serving requests during \
+            recovery. If it is interrupted, run it again.
             """)
 
     @OptionGroup var target: TargetOptions

@@ -39,9 +39,12 @@ final class OutageFault {
         // A wipe is within the fault model only while another replica has every write.
         guard kind != .wipe || partitionsAtRisk().isEmpty else { return }
         time.trace("outage: \(kind) of \(victims.map(\.name))")
+        let ballots = leadingBallots
         victims.forEach(strike)
+        // A sync that has already begun would still store the next writes.
+        if kind == .hungDisk { time.run(for: 200_000) }
         let acknowledged = attempt("probe", writing: true)
-        if kind == .hungDisk { requireIncompleteReplicas(where: acknowledged) }
+        if kind == .hungDisk { requireIncompleteReplicas(where: acknowledged, under: ballots) }
         if let report = settledReport() { compare(report, tolerated: tolerated) }
         if mayRecover, ![.isolation, .hungDisk].contains(kind) { OutageRecovery(cluster, self).run(victims, kind) }
         cluster.network.heal()
@@ -85,13 +88,22 @@ final class OutageFault {
 
     // MARK: Comparing
 
+    private var leadingBallots: [Ballot?] {
+        cluster.scenario.partitionIDs.map { partition in
+            cluster.hosts.compactMap { $0.process?.core.replicas[partition]?.machine.leadingBallot }.max()
+        }
+    }
+
     /// The nodes do not report their hung disks yet, so only the leaders know that these replicas lack a write.
-    private func requireIncompleteReplicas(where acknowledged: [Bool]) {
+    private func requireIncompleteReplicas(where acknowledged: [Bool], under ballots: [Ballot?]) {
         time.run(for: 3_000_000)
         guard let state = report(), let map = cluster.controller.map else { return }
         let ids = victims.compactMap { map.node(named: $0.name)?.id }
         for row in state.partitions where acknowledged[row.partition] && row.previous == nil {
-            guard ids.contains(where: map.partitions[row.partition].contains) else { continue }
+            // After an election, the report has not settled yet.
+            guard ids.contains(where: map.partitions[row.partition].contains),
+                ballots[row.partition] != nil, leadingBallots[row.partition] == ballots[row.partition]
+            else { continue }
             time.count(.judgedReplicas)
             if state.health.verdict == .ok || row.redundancy?.copies == row.members.count {
                 time.fail(.health, "a replica of partition \(row.partition) lacks a write, unreported: \(row)")
