@@ -5,7 +5,7 @@ enum ControllerPaths {
     private static let paths: Set<Substring> = [
         "/", "/alarm/acknowledge", "/events", "/history", "/internal/heartbeat", "/map", "/nodes", "/partitions",
         "/policy", "/recover", "/stream", "/upgrade", "/upgrade/finish", "/controller/retire", "/join", "/tokens",
-        "/tokens/backup", "/tokens/restore", "/redis/describe", "/bootstrap", "/readyz/rollout",
+        "/tokens/backup", "/tokens/restore", "/redis/describe", "/bootstrap", "/readyz/rollout", "/policy/plan",
     ]
 
     static func notFound(_ path: Substring, node: String, controllerURL: String?) -> Problem {
