@@ -8,6 +8,7 @@ from unittest import mock
 from kvstore import StoreError
 from kvstore._batch_support import _BatchSupport
 from kvstore._lane import _Lane
+from kvstore._runtime import _run
 
 PATIENCE = 60
 """Seconds after which a wait is considered hung."""
@@ -51,7 +52,9 @@ class Gate:
     def __init__(self, test, awaits_probes=True):
         test.addCleanup(await_begun_calls)
         if awaits_probes:
-            test.enterContext(mock.patch.object(_BatchSupport, "_start_probe", _BatchSupport._probe))
+            test.enterContext(
+                mock.patch.object(_BatchSupport, "_start_probe", lambda own, fields: _run(own._probe(fields)))
+            )
         self._is_closed, self._offered, self._lanes = False, queue.SimpleQueue(), set()
         delay, enqueue = _Lane._delay, _Lane.enqueue
 

@@ -18,6 +18,7 @@ from kvstore import Entry, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Re
 from kvstore._batch_support import _BatchSupport
 from kvstore._queued_call import _QueuedCall
 from kvstore._routing import _Address, _Attempts
+from kvstore._runtime import _run
 from kvstore._selector import _Health, _Search, _Selector
 from kvstore._topology import _Topology
 from scripted import HANG_UP, NO_RESULTS, Mock, answer, problem, value, written
@@ -215,9 +216,8 @@ class PolicyTests(CombiningCase):
     def test_an_impatient_call_does_not_shorten_the_timeout_of_a_batch(self):
         held = Held(self)
         server, client = self.serve(held)
-        impatient = object.__new__(type(client))
-        vars(impatient).update(vars(client), _timeout=30)
-        self.gate.together(call(client, "put"), call(impatient, "put"), call(client, "put"))
+        impatient = functools.partial(call(client, "put"), timeout=30)
+        self.gate.together(call(client, "put"), impatient, call(client, "put"))
         held.next(), held.next()
         self.assertCountEqual(kinds(server), [2, "PUT"])
         self.assertIn("timeout=60000 ", server.requests[kinds(server).index(2)][0])
@@ -227,7 +227,7 @@ class PolicyTests(CombiningCase):
         self.addCleanup(gc.enable)
         with (
             Mock(written()) as server,
-            mock.patch("kvstore._router._Router._start", lambda own, probe: own._run(probe)),
+            mock.patch("kvstore._router._Router._start", lambda own, probe: _run(own._probe(probe))),
         ):
             with server.client() as client:
                 client.put("k", b"")
@@ -292,7 +292,12 @@ class BackgroundProbeTests(CombiningCase):
     def test_calls_go_alone_until_the_probe_has_succeeded(self):
         held, finished, probe = Held(self), threading.Event(), _BatchSupport._probe
         self.enterContext(mock.patch("kvstore._batch_support._PROBE_SECONDS", 600))
-        self.enterContext(mock.patch.object(_BatchSupport, "_probe", lambda *given: (probe(*given), finished.set())))
+
+        async def report(*given):
+            await probe(*given)
+            finished.set()
+
+        self.enterContext(mock.patch.object(_BatchSupport, "_probe", report))
         server, client = self.serve(written(), written(), batch(result(0), result(1)))
         server.probe_reply = held
         self.assert_goes_alone(call(client, "put"), VERSION)
@@ -306,7 +311,7 @@ class BackgroundProbeTests(CombiningCase):
     def test_a_call_goes_alone_if_the_probe_cannot_start(self):
         _, client = self.serve(written())
         client.put("k", b"")
-        with mock.patch("kvstore._batch_support.threading") as threads:
+        with mock.patch("kvstore._blocking_runtime.threading") as threads:
             threads.Thread().start.side_effect = RuntimeError
             self.assert_goes_alone(call(client, "put"), VERSION)
 
@@ -458,7 +463,13 @@ class AbandonmentTests(CombiningCase):
         self.gate.close()
         failed = self.enterContext(mock.patch.object(_Selector, "failed"))
         futures, take = self.gate.queue(call(client, "put"), call(client, "put")), client._router.pool.take
-        with mock.patch.object(client._router.pool, "take", lambda *given: (take(*given), self.advance_clock(600))[0]):
+
+        async def take_slowly(*given):
+            connection = await take(*given)
+            self.advance_clock(600)
+            return connection
+
+        with mock.patch.object(client._router.pool, "take", take_slowly):
             self.gate.open()
             self.assertEqual([outcome(future) for future in futures], [(NotApplied, "", "not_applied")] * 2)
         self.assertEqual(kinds(server), [])

@@ -22,7 +22,7 @@ class ProcessTests(unittest.TestCase):
 
         def stall(_):
             mock.greeting = NODE
-            with client._router._changed, client._router.pool._lock:
+            with client._router._lock, client._router.pool._lock:
                 asked.set()
                 forked.wait()
 

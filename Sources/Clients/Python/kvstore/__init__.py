@@ -22,6 +22,7 @@ from ._validation import LONGEST_KEY as LONGEST_KEY
 from ._validation import LONGEST_TIMEOUT as LONGEST_TIMEOUT
 from ._validation import LONGEST_TTL as LONGEST_TTL
 from ._validation import LONGEST_VALUE as LONGEST_VALUE
+from ._validation import version_key
 from ._watch import Watch
 
 __version__ = "0.4.0"
@@ -52,6 +53,7 @@ __all__ = [
     "Transacted",
     "Unavailable",
     "Watch",
+    "version_key",
 ]
 
 # Pickles and tracebacks use the public name, so that they do not depend on the layout of the private modules.

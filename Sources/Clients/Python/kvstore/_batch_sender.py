@@ -5,14 +5,15 @@ from __future__ import annotations
 import copy
 import json
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 from ._batch_support import _batch_request, _BatchSupport
-from ._connection import _Connection, _CutOff, _Pool
+from ._connection import _Connection, _Pool
 from ._errors import NotThisStore, OutcomeUnknown, StoreError, Unavailable, _Garbled, _reason
-from ._protocol import _Answer, _is_cut, _Item
-from ._queued_call import _QueuedCall, _release, _settle
+from ._http_parser import _CutOff
+from ._protocol import _MALFORMED, _Answer, _is_cut, _Item
+from ._queued_call import _Call, _release, _settle
 from ._routing import _Address
 from ._types import Result
 from ._validation import _documents, _text
@@ -48,7 +49,7 @@ class _BatchSender:
         self._pool, self._address, self._fields, self._is_write = pool, address, fields, is_write
         self._support, self._observer = support, observer
 
-    def send(self, calls: list[_QueuedCall]) -> None:
+    async def send(self, calls: list[_Call]) -> None:
         if not self._support.is_confirmed:
             # An earlier batch was rejected while these calls were queued.
             _release(calls)
@@ -57,14 +58,17 @@ class _BatchSender:
         if not calls:
             return
         try:
-            connection = self._pool.take(self._address, min(call.share for call in calls))
+            connection = await self._pool.take(self._address, min(call.share for call in calls))
         except OSError as error:
             _fail(calls, Unavailable(f"cannot connect to {self._address}: {_reason(error)}"), error)
+            return
+        except StoreError as error:  # The client is closed.
+            _fail(calls, error, None)
             return
         try:
             # Calls are claimed only now, because they may have expired or been withdrawn while connecting.
             if calls := _claimed(calls):
-                self._exchange(connection, calls)
+                await self._exchange(connection, calls)
         except _TooLong as error:
             self._support.reads_paused_until = time.monotonic() + _LARGE_PAUSE
             self._abandon(calls, error)
@@ -79,7 +83,7 @@ class _BatchSender:
         finally:
             self._pool.give_back(connection)
 
-    def _abandon(self, calls: list[_QueuedCall], cause: Exception) -> None:
+    def _abandon(self, calls: list[_Call], cause: Exception) -> None:
         """Settles the calls after an unusable response. Reads may still succeed as plain requests."""
         if self._is_write:
             message = f"{self._address} did not return a kvstore response: {cause}"
@@ -88,19 +92,24 @@ class _BatchSender:
         else:
             _release(calls)
 
-    def _exchange(self, connection: _Connection, calls: list[_QueuedCall]) -> None:
+    async def _exchange(self, connection: _Connection, calls: list[_Call]) -> None:
         request = _batch_request([call.item.text for call in calls], self._is_write)
         share, limit = min(call.share for call in calls), max(call.limit for call in calls)
-        answer = connection.begin(request, self._fields, share, limit)
+        answer = await connection.begin(request, self._fields, share, limit)
         if answer.status >= 400:
-            answer.body = b"".join(_bounded(connection.pieces(answer)))
+            answer.body = await _BoundedBody(connection).whole()
             connection.end(answer)
             self._handle_rejection(answer, calls)
             return
-        answer.read(lambda answer: self._receive(connection, answer, calls))
+        try:
+            await self._receive(connection, answer, calls)
+        except OSError:
+            raise  # A TLS error can also be a ValueError.
+        except _MALFORMED as error:
+            raise answer.unexpected() from error
         connection.end(answer)
 
-    def _handle_rejection(self, answer: _Answer, calls: list[_QueuedCall]) -> None:
+    def _handle_rejection(self, answer: _Answer, calls: list[_Call]) -> None:
         try:
             answer.read(_Answer.document)
         except StoreError as error:
@@ -111,10 +120,10 @@ class _BatchSender:
         # Nothing was applied, and the cause may be a single operation.
         _release(calls)
 
-    def _receive(self, connection: _Connection, answer: _Answer, calls: list[_QueuedCall]) -> None:
+    async def _receive(self, connection: _Connection, answer: _Answer, calls: list[_Call]) -> None:
         answer.expect(200, "application/x-ndjson")
-        waiting, size = dict(enumerate(calls)), 0
-        for line in _lines(_bounded(connection.pieces(answer))):
+        waiting, size, body = dict(enumerate(calls)), 0, _BoundedBody(connection)
+        while (line := await body.line()) is not None:
             documents = _documents(json.loads(line), "results")
             arrived = [waiting.pop(document["index"]) for document in documents]
             results = [_result(call.item, document) for call, document in zip(arrived, documents, strict=True)]
@@ -139,7 +148,7 @@ class _BatchSender:
             observe(self._address, has_worked and node is not None, leaders)
 
 
-def _with_similar_deadlines(calls: list[_QueuedCall]) -> list[_QueuedCall]:
+def _with_similar_deadlines(calls: list[_Call]) -> list[_Call]:
     """A batch has one timeout, so a call with much less time goes alone instead of shortening that of the others."""
     now = time.monotonic()
     earliest = now + 0.9 * (max(call.share for call in calls) - now)
@@ -147,14 +156,14 @@ def _with_similar_deadlines(calls: list[_QueuedCall]) -> list[_QueuedCall]:
     return [call for call in calls if call.share >= earliest]
 
 
-def _claimed(calls: list[_QueuedCall]) -> list[_QueuedCall]:
+def _claimed(calls: list[_Call]) -> list[_Call]:
     now = time.monotonic()
     _release([call for call in calls if call.share <= now])
     return [call for call in calls if call.share > now and call.claim()]
 
 
-def _fail(calls: list[_QueuedCall], error: StoreError, cause: BaseException | None) -> None:
-    # Raising an exception changes it, so threads cannot share one.
+def _fail(calls: list[_Call], error: StoreError, cause: BaseException | None) -> None:
+    # Raising an exception changes it, so callers cannot share one.
     errors = [copy.copy(error) for _ in calls]
     for own in errors:
         own.__cause__ = cause
@@ -168,21 +177,32 @@ def _result(item: _Item, document: dict[str, Any]) -> Result:
     return result
 
 
-def _bounded(pieces: Iterator[bytes]) -> Iterator[bytes]:
-    size = 0
-    for piece in pieces:
-        size += len(piece)
-        if size > _RESPONSE_BYTES:
+class _BoundedBody:
+    """Reads a response of up to _RESPONSE_BYTES."""
+
+    def __init__(self, connection: _Connection) -> None:
+        self._connection, self._size, self._buffer = connection, 0, bytearray()
+
+    async def whole(self) -> bytes:
+        while await self._read():
+            pass
+        return bytes(self._buffer)
+
+    async def line(self) -> bytearray | None:
+        """The next complete line, or None at the end of the response."""
+        start = 0
+        while (end := self._buffer.find(b"\n", start)) < 0:
+            start = len(self._buffer)
+            if not await self._read():
+                return None
+        line = self._buffer[:end]
+        del self._buffer[: end + 1]
+        return line
+
+    async def _read(self) -> bool:
+        piece = await self._connection.piece()
+        self._size += len(piece)
+        if self._size > _RESPONSE_BYTES:
             raise _TooLong(f"the response is longer than {_RESPONSE_BYTES} bytes")
-        yield piece
-
-
-def _lines(pieces: Iterator[bytes]) -> Iterator[bytes]:
-    """Yields complete lines only."""
-    parts: list[bytes] = []
-    for piece in pieces:
-        *ends, rest = piece.split(b"\n")
-        for end in ends:
-            yield b"".join([*parts, end])
-            parts.clear()
-        parts.append(rest)
+        self._buffer += piece
+        return bool(piece)

@@ -5,6 +5,7 @@ A batch of writes that a proxy rejects has an unknown outcome, so an empty batch
 
 from __future__ import annotations
 
+import functools
 import json
 import math
 import threading
@@ -51,17 +52,17 @@ class _BatchSupport:
 
     def _start_probe(self, fields: dict[str, str]) -> None:
         try:
-            threading.Thread(target=self._probe, args=(fields,), name="kvstore-batch-probe", daemon=True).start()
+            self._pool.runtime.spawn(functools.partial(self._probe, fields), "kvstore-batch-probe")
         except RuntimeError:  # The process is at its thread limit, or the interpreter is exiting.
             self.pause()
 
-    def _probe(self, fields: dict[str, str]) -> None:
+    async def _probe(self, fields: dict[str, str]) -> None:
         deadline = time.monotonic() + _PROBE_SECONDS
         try:
             # The connection is not pooled, because the client may have been closed by now.
-            connection = self._pool.open(self._address, deadline)
+            connection = await self._pool.open(self._address, deadline)
             try:
-                answer = connection.ask(_batch_request([], is_write=False), fields, deadline, deadline)
+                answer = await connection.ask(_batch_request([], is_write=False), fields, deadline, deadline)
             finally:
                 connection.close()
             if answer.status >= 500:

@@ -1,20 +1,19 @@
-"""Combines concurrent calls to one server into batches. This is the part that runs in the calling thread."""
+"""Combines concurrent calls to one server into batches. This is the part that runs in the caller."""
 
 from __future__ import annotations
 
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any, cast
 
-from . import _fork
 from ._batch_sender import _BatchSender, _Observer
 from ._batch_support import _BatchSupport
 from ._connection import _Pool
 from ._errors import OutcomeUnknown, Unavailable
-from ._lane import _Lane
+from ._lane import _BaseLane
 from ._protocol import Parsed, _Item
-from ._queued_call import _QueuedCall
+from ._queued_call import _Call
 from ._routing import _Address
 from ._types import Get, Operation, Result
 
@@ -30,59 +29,59 @@ class _Combiner:
         """`observe` is a method of the combiner's owner."""
         # A reference cycle would keep the connections of a discarded client open until the next garbage collection.
         self._pool, self._observer = pool, weakref.WeakMethod(observe)
-        self._lanes: dict[tuple[_Address, bool, str | None], tuple[_Lane, _BatchSupport]] = {}
+        self._lanes: dict[tuple[_Address, bool, str | None], tuple[_BaseLane, _BatchSupport]] = {}
         self._support: dict[_Address, _BatchSupport] = {}
-        _fork.register(self)
+        pool.runtime.repair_after_fork(self)
 
     def _after_fork(self) -> None:
         # The queued calls belong to the parent, which sends them. So do the probes in progress.
         self._lanes, self._support = {}, {}
 
-    def run(
+    async def run(
         self,
         operation: Operation,
         address: _Address,
         fields: dict[str, str],
         share: float,
         deadline: float,
-        send_alone: Callable[[], Parsed],
+        send_alone: Callable[[], Awaitable[Parsed]],
     ) -> Parsed:
         """Runs the operation in a batch or with `send_alone`, with the same return value and errors."""
         is_write = not isinstance(operation, Get)
         lane, support = self._lane(address, fields, is_write)
         now = time.monotonic()
         if now < support.paused_until or (now < support.reads_paused_until and not is_write):
-            return send_alone()
+            return await send_alone()
         ticket = object()
         try:
             if lane.start(ticket) or not support.confirm(fields, now):
-                return send_alone()
-            call = _QueuedCall(_Item.of(operation), share, deadline if is_write else share, ticket)
-            if (result := _await_result(lane, call, address)) is not None:
+                return await send_alone()
+            call = lane.new_call(_Item.of(operation), share, deadline if is_write else share, ticket)
+            if (result := await _await_result(lane, call, address)) is not None:
                 return cast(Parsed, _returned(call.item, result))
             if time.monotonic() >= share:
                 raise _Expired
-            return send_alone()
+            return await send_alone()
         finally:
             lane.finish(ticket)
 
-    def _lane(self, address: _Address, fields: dict[str, str], is_write: bool) -> tuple[_Lane, _BatchSupport]:
+    def _lane(self, address: _Address, fields: dict[str, str], is_write: bool) -> tuple[_BaseLane, _BatchSupport]:
         # The cluster ID is the only header that can differ between the calls of a client.
         key = (address, is_write, fields.get("KV-Cluster-ID"))
         if (found := self._lanes.get(key)) is not None:
             return found
         support = self._support.setdefault(address, _BatchSupport(self._pool, address))
         sender = _BatchSender(self._pool, address, fields, is_write, support, self._observer)
-        return self._lanes.setdefault(key, (_Lane(sender.send, is_write), support))
+        return self._lanes.setdefault(key, (self._pool.runtime.lane(sender.send, is_write), support))
 
 
-def _await_result(lane: _Lane, call: _QueuedCall, address: _Address) -> Result | None:
-    """Returns None if the call has had no effect and will not be sent by another thread."""
+async def _await_result(lane: _BaseLane, call: _Call, address: _Address) -> Result | None:
+    """Returns None if the call has had no effect and will not be sent in a batch."""
     try:
-        if not lane.enqueue(call) or call.wait():
+        if not lane.enqueue(call) or await call.settled():
             return call.result
     finally:
-        # Also after KeyboardInterrupt, so that a write that is still queued is never sent.
+        # Also after KeyboardInterrupt or a cancellation, so that a write that is still queued is never sent.
         is_withdrawn = call.leave()
     if is_withdrawn:
         return None

@@ -76,5 +76,9 @@ class _Garbled(Exception):
     """A response is malformed or exceeds a size limit."""
 
 
+def _closed() -> Invalid:
+    return Invalid("the client is closed; create a new AsyncClient", code="client_closed")
+
+
 def _reason(error: BaseException) -> str:
     return getattr(error, "strerror", None) or str(error) or type(error).__name__

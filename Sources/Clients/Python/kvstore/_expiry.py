@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from datetime import timedelta
 
+from ._base_client import _BaseClient
 from ._errors import _Missing
 from ._protocol import _Answer, _Request
 from ._validation import _condition, _expiry, _path, _ttl, _version
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,30 +25,32 @@ class Expiry:
     expires_at: int | None
 
 
-def _get_ttl(client: Client, key: str) -> Expiry | None:
-    return _send(client, _Request("GET", _ttl_path(key), key=key))
+async def _get_ttl(client: _BaseClient, key: str) -> Expiry | None:
+    return await _send(client, _Request("GET", _ttl_path(key), key=key))
 
 
-def _set_ttl(client: Client, key: str, ttl: float | None, if_version: str | None) -> Expiry | None:
+async def _set_ttl(
+    client: _BaseClient, key: str, ttl: float | timedelta | None, if_version: str | None
+) -> Expiry | None:
     fields = _condition(if_version)
     if ttl is None:
-        return _send(client, _Request("DELETE", _ttl_path(key), key=key, fields=fields, is_write=True))
+        return await _send(client, _Request("DELETE", _ttl_path(key), key=key, fields=fields, is_write=True))
     fields["Content-Type"] = "application/json"
     body = json.dumps({"ttl": _ttl(ttl)}).encode()
-    return _send(client, _Request("PUT", _ttl_path(key), key=key, fields=fields, body=body, is_write=True))
+    return await _send(client, _Request("PUT", _ttl_path(key), key=key, fields=fields, body=body, is_write=True))
 
 
 def _ttl_path(key: str) -> str:
     return "/ttl" + _path(key).removeprefix("/kv")
 
 
-def _send(client: Client, request: _Request) -> Expiry | None:
+async def _send(client: _BaseClient, request: _Request) -> Expiry | None:
     def parse(answer: _Answer) -> Expiry:
         document = answer.document()
         ttl = document["ttl"]
         return Expiry(_version(document), None if ttl is None else float(ttl), _expiry(document))
 
     try:
-        return client._call(request, parse)
+        return await client._call(request, parse)
     except _Missing:
         return None

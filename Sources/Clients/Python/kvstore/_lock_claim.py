@@ -5,13 +5,12 @@ from __future__ import annotations
 import contextlib
 import secrets
 import time
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
+from ._base_client import _BaseClient
 from ._errors import StoreError
+from ._transactions import _transaction
 from ._types import Comparison, Delete, Entry, Get, Operation, Put
-
-if TYPE_CHECKING:
-    from ._client import Client
 
 _MAX_PLACE_TTL = 6.0
 """Limits how long a crashed waiter delays the queue, in seconds."""
@@ -38,8 +37,8 @@ class _Busy(NamedTuple):
 class _Claim:
     """One acquisition. Every write is conditional or affects only its own place, so a delayed one is harmless."""
 
-    def __init__(self, client: Client, name: str, ttl: float, label: str) -> None:
-        self.client, self.name, self.ttl = client, name, ttl
+    def __init__(self, client: _BaseClient, name: str, ttl: float, label: str) -> None:
+        self.client, self.runtime, self.name, self.ttl = client, client._router.runtime, name, ttl
         self.owner = f"{secrets.token_hex(16)} {label}".encode()
         self.place_ttl = min(ttl, _MAX_PLACE_TTL)
         self.is_queued = False
@@ -48,13 +47,13 @@ class _Claim:
         self._tail = f"{name}/.queue{{{name}}}"
         self._ticket: bytes | None = None
 
-    def take(self, skip_queue: bool) -> _Lease | _Busy:
+    async def take(self, skip_queue: bool) -> _Lease | _Busy:
         queue = self.ahead if self.is_queued else self._tail
         keys = [self.name] if skip_queue or queue is None else [self.name, queue]
         while True:
             sent_at = _now()
-            done = self.client.transaction(
-                [Comparison(key, exists=False) for key in keys], [self._put()], [Get(key) for key in keys]
+            done = await _transaction(
+                self.client, [Comparison(key, exists=False) for key in keys], [self._put()], [Get(key) for key in keys]
             )
             if version := done.results[0].version:
                 return _Lease(version, sent_at)
@@ -62,10 +61,10 @@ class _Claim:
             if holder is None or holder.value != self.owner:
                 return _Busy(holder, done.results[1].entry if len(keys) > 1 else None)
             # An earlier attempt took effect, but it is not known when.
-            if lease := self.renew(holder.version):
+            if lease := await self.renew(holder.version):
                 return lease
 
-    def renew(self, version: str) -> _Lease | None:
+    async def renew(self, version: str) -> _Lease | None:
         """Returns None if the key no longer has the owner's value.
 
         The value decides ownership, because a failover can change the version. The write still requires the latest
@@ -73,7 +72,9 @@ class _Claim:
         """
         while True:
             sent_at = _now()
-            done = self.client.transaction([Comparison(self.name, version=version)], [self._put()], [Get(self.name)])
+            done = await _transaction(
+                self.client, [Comparison(self.name, version=version)], [self._put()], [Get(self.name)]
+            )
             if written := done.results[0].version:
                 return _Lease(written, sent_at)
             holder = done.results[0].entry
@@ -81,32 +82,34 @@ class _Claim:
                 return None
             version = holder.version
 
-    def join(self, tail: Entry | None) -> None:
+    async def join(self, tail: Entry | None) -> None:
         # After an unknown outcome, others may be waiting for the old place. Reusing it could form a cycle.
         stale = self._leave()
         self._ticket = ticket = secrets.token_hex(16).encode()
         while True:
             unchanged = Comparison(self._tail, value=tail.value) if tail else Comparison(self._tail, exists=False)
-            done = self.client.transaction([unchanged], self._entries(ticket) + stale, [Get(self._tail)])
+            done = await _transaction(self.client, [unchanged], self._entries(ticket) + stale, [Get(self._tail)])
             if done.committed:
                 self.is_queued, self.ahead = True, self._place(tail.value) if tail else None
                 return
             tail = done.results[0].entry
 
-    def keep_place(self) -> None:
+    async def keep_place(self) -> None:
         if self._ticket is not None:
             entries = self._entries(self._ticket)
-            self.client.transaction([Comparison(self._tail, value=self._ticket)], entries, entries[:1])
+            await _transaction(self.client, [Comparison(self._tail, value=self._ticket)], entries, entries[:1])
 
-    def release(self) -> bool:
+    async def release(self) -> bool:
         """Frees the lock and the place. Returns whether the key had the owner's value."""
         rest: list[Operation] = [*self._leave(), Get(self._tail)]
-        done = self.client.transaction([Comparison(self.name, value=self.owner)], [Delete(self.name), *rest], rest)
+        done = await _transaction(
+            self.client, [Comparison(self.name, value=self.owner)], [Delete(self.name), *rest], rest
+        )
         tail = done.results[-1].entry
         if tail is not None and tail.value == self._ticket:
             # The release is complete. A leftover tail blocks nobody and expires.
             with contextlib.suppress(StoreError):
-                self.client.transaction([Comparison(self._tail, value=tail.value)], [Delete(self._tail)])
+                await _transaction(self.client, [Comparison(self._tail, value=tail.value)], [Delete(self._tail)])
         return done.committed
 
     def _put(self) -> Put:

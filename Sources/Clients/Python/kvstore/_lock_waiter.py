@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import threading
 import time
 
-from ._errors import NotApplied, OutcomeUnknown, StoreError, Unavailable
+from ._errors import NotApplied, OutcomeUnknown, StoreError, Unavailable, _closed
+from ._keys import _get
 from ._lock_claim import _Busy, _Claim, _Lease, _now
 from ._types import Reset
-from ._watch import Watch
+from ._watcher import _Watcher
 
 _TRANSIENT = (NotApplied, OutcomeUnknown, Unavailable)
 _RETRY_SECONDS = 0.1
@@ -27,13 +27,21 @@ class _Waiter:
         self._deadline = _now() + wait
         self._refresh_at = 0.0
         self.may_have_written = False
+        self._is_stopped = False
+        self._watch: _Watcher | None = None
 
-    def acquire(self) -> _Lease:
+    def stop(self) -> None:
+        """Makes `acquire` fail after its current request, because the client is closing."""
+        self._is_stopped = True
+        if self._watch is not None:
+            self._watch._stop()
+
+    async def acquire(self) -> _Lease:
         progress_at = _now()
-        while True:
+        while not self._is_stopped:
             is_last = _now() >= self._deadline
             try:
-                if lease := self._step(is_last):
+                if (lease := await self._step(is_last)) and not self._is_stopped:
                     return lease
                 progress_at = _now()
             except _TRANSIENT as error:
@@ -41,11 +49,12 @@ class _Waiter:
                 # A queued waiter outlasts outages, but a wrong address must be reported.
                 if (is_last or not self._claim.is_queued) and _now() - progress_at >= self._timeout:
                     raise
-                time.sleep(_RETRY_SECONDS)
+                await self._claim.runtime.sleep(_RETRY_SECONDS)
+        raise _closed()
 
-    def _step(self, is_last: bool) -> _Lease | None:
+    async def _step(self, is_last: bool) -> _Lease | None:
         claim = self._claim
-        found = claim.take(skip_queue=is_last)
+        found = await claim.take(skip_queue=is_last)
         if isinstance(found, _Busy) and is_last:
             holder = found.holder.value[:300].decode(errors="replace") if found.holder else ""
             raise LockTimeout(f"the lock {claim.name!r} is held by {holder!r}", code="lock_held")
@@ -55,36 +64,37 @@ class _Waiter:
                 raise Unavailable("acquiring the lock took more than half of its TTL; use a longer TTL")
             return found
         if not claim.is_queued:
-            claim.join(found.queue)
+            await claim.join(found.queue)
             self._refresh_at = _now() + claim.place_ttl / 3
         elif found.queue is None:
             claim.ahead = None
         if _now() >= self._refresh_at:
-            claim.keep_place()
+            await claim.keep_place()
             self._refresh_at = _now() + claim.place_ttl / 3
         seconds = min(self._refresh_at, self._deadline) - _now()
         if (blocker := found.queue or found.holder) and blocker.expires_at is not None:
             # Expiry events can be late after a failover. The minimum limits polling if the local clock is ahead.
             seconds = min(seconds, max(_POLL_SECONDS, blocker.expires_at / 1000 - time.time()))
-        self._await_removal(claim.ahead or claim.name, seconds)
+        await self._await_removal(claim.ahead or claim.name, seconds)
         return None
 
-    def _await_removal(self, key: str, seconds: float) -> None:
-        client = self._claim.client
+    async def _await_removal(self, key: str, seconds: float) -> None:
+        if self._is_stopped:
+            return
+        client, runtime = self._claim.client, self._claim.runtime
         # `watch_key` would wait for the connection before the timer starts.
-        with Watch(client, key, None, values=False, is_key=True) as watch:
-            timer = threading.Timer(seconds, watch.close)
-            timer.daemon = True
-            timer.start()
-            try:
-                for event in watch:
-                    if isinstance(event, Reset):
-                        if client.get(key) is None:
-                            return
-                    elif event.kind != "put":
+        self._watch = watch = client._new_lock_watch(key)
+        timer = runtime.call_later(seconds, watch._stop)
+        try:
+            while (event := await watch._read()) is not None:
+                if isinstance(event, Reset):
+                    if await _get(client, key) is None:
                         return
-            except StoreError:
-                # A proxy may not support watches, so poll. The next attempt reports any wider problem.
-                time.sleep(_POLL_SECONDS)
-            finally:
-                timer.cancel()
+                elif event.kind != "put":
+                    return
+        except StoreError:
+            # A proxy may not support watches, so poll. The next attempt reports any wider problem.
+            await runtime.sleep(_POLL_SECONDS)
+        finally:
+            timer.cancel()
+            watch._stop()

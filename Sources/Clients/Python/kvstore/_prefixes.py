@@ -2,45 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
-
+from ._base_client import _BaseClient
 from ._errors import Invalid, NotThisStore, OutcomeUnknown, StoreError
 from ._protocol import _Answer, _Request
 from ._validation import _text
 
-if TYPE_CHECKING:
-    from ._client import Client
+
+async def _count(client: _BaseClient, prefix: str) -> int:
+    counts: list[int] = []
+    await _collect(client, "GET", "/count", {"prefix": prefix}, counts)
+    return sum(counts)
 
 
-def _count(client: Client, prefix: str) -> int:
-    return sum(_counts(client, "GET", "/count", {"prefix": prefix}))
-
-
-def _delete_prefix(client: Client, prefix: str, allows_all: bool) -> int:
+async def _delete_prefix(client: _BaseClient, prefix: str, allows_all: bool) -> int:
     if not prefix and not allows_all:
         raise Invalid("the prefix is empty; to delete every key, pass all=True")
-    total = 0
+    counts: list[int] = []
     try:
-        for count in _counts(client, "DELETE", "/keys", {"prefix": prefix} if prefix else {"all": "true"}):
-            total += count
+        await _collect(client, "DELETE", "/keys", {"prefix": prefix} if prefix else {"all": "true"}, counts)
     except StoreError as error:
-        if not total:
+        if not (total := sum(counts)):
             raise
         message = f"the delete is incomplete (keys deleted: at least {total}): {error}"
         raise OutcomeUnknown(message, code=error.code) from error
-    return total
+    return sum(counts)
 
 
-def _counts(client: Client, method: str, path: str, query: dict[str, str]) -> Iterator[int]:
-    """Yields the count of each request until there is no cursor."""
+async def _collect(client: _BaseClient, method: str, path: str, query: dict[str, str], counts: list[int]) -> None:
+    """Appends the count of each request until there is no cursor, so that an error keeps the earlier counts."""
     is_write = method == "DELETE"
     cursor: str | None = ""
     while cursor is not None:
         before = cursor
         request = _Request(method, path, query=query | {"cursor": cursor}, is_write=is_write)
-        count, cursor = client._call(request, _parse)
-        yield count
+        count, cursor = await client._call(request, _parse)
+        counts.append(count)
         # Only a delete can make progress without moving the cursor.
         if cursor == before and not (is_write and count):
             raise NotThisStore("cannot continue: the server repeated its cursor", outcome=request.outcome)

@@ -28,6 +28,8 @@ from ._validation import _VERSION, _entry, _given, _key, _number, _object, _text
 Parsed = TypeVar("Parsed")
 
 _LENGTHS = {"content-length", "transfer-encoding"}
+_MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
+"""The errors that parsing raises for a response with an unexpected shape."""
 _SHORT_BODY = 1 << 20
 """The size limit of a response without values, in bytes."""
 _LONG_BODY = 100 << 20
@@ -95,12 +97,16 @@ class _Answer:
             if self.status >= 400:
                 raise self._problem()
             return parse(self)
-        except (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError) as error:
-            if isinstance(error, StoreError):
-                raise
-            kind = self.fields.get("content-type", "no content type")[:100]
-            message = f"{self.address} did not return a kvstore response: status {self.status} with {kind}"
-            raise NotThisStore(message, outcome=self.request.outcome) from error
+        except StoreError:
+            raise
+        except _MALFORMED as error:
+            raise self.unexpected() from error
+
+    def unexpected(self) -> NotThisStore:
+        """The error for a response with an unexpected shape."""
+        kind = self.fields.get("content-type", "no content type")[:100]
+        message = f"{self.address} did not return a kvstore response: status {self.status} with {kind}"
+        return NotThisStore(message, outcome=self.request.outcome)
 
     def expect(self, status: int, media_type: str | None = None) -> None:
         """Raises ValueError if the status, media type or encoding is unexpected."""

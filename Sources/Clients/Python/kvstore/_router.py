@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
+import functools
 import json
 import random
 import ssl
-import threading
 import time
 from collections.abc import Callable
 from typing import NamedTuple
 
-from . import _fork
 from ._combiner import _Combiner, _Expired
-from ._connection import _CutOff, _Pool, _speaks_tls
+from ._connection import _Connection, _Pool, _speaks_tls
 from ._errors import (
     Invalid,
     NotApplied,
@@ -24,8 +24,10 @@ from ._errors import (
     _Garbled,
     _reason,
 )
+from ._http_parser import _CutOff
 from ._protocol import Parsed, _Answer, _Request
 from ._routing import _Address, _Attempts
+from ._runtime import _run, _Runtime
 from ._selector import _Probe, _Search, _Selector
 from ._topology import _Topology
 from ._types import Operation
@@ -44,34 +46,35 @@ class _Router:
     """Thread-safe. `fields` are the headers of every request."""
 
     def __init__(self, topology: _Topology, pool: _Pool, fields: dict[str, str], timeout: float, combine: bool) -> None:
-        self.pool = pool
+        self.pool, self.runtime = pool, pool.runtime
         self._topology, self._fields = topology, fields
         self._probe_seconds = min(max(2.0, timeout / 3), 10.0)
         self._combiner = _Combiner(pool, self._observe) if combine else None
         self._after_fork()
-        _fork.register(self)
+        self.runtime.repair_after_fork(self)
 
     def _after_fork(self) -> None:
-        # `with` on a Condition runs Python code, in which KeyboardInterrupt could leave the lock held.
-        self._lock = threading.RLock()
-        self._selector, self._changed = _Selector(self._topology), threading.Condition(self._lock)
+        self._selector, self._changed = _Selector(self._topology), self.runtime.signal()
+        self._lock = self._changed.lock
 
-    def attempt(
+    async def attempt(
         self,
         request: _Request,
         parse: Callable[[_Answer], Parsed],
         attempts: _Attempts,
         operation: Operation | None = None,
+        cancelled: list[_Connection] | None = None,
     ) -> Parsed:
         """Sends the request at most once. Raises NotApplied or Unavailable if it may be sent again.
 
         `operation` is the request's equivalent in a batch, if it may be combined with other calls.
+        If the call is cancelled after sending, its connection is added to `cancelled` and stays open.
         """
-        server = self.select(request.key, request.is_write or attempts.is_retry, attempts)
+        server = await self.select(request.key, request.is_write or attempts.is_retry, attempts)
         share = attempts.share(request.is_write, server.leaves_time)
 
-        def send_alone() -> Parsed:
-            answer = self._exchange(server, request, share, attempts.deadline)
+        async def send_alone() -> Parsed:
+            answer = await self._exchange(server, request, share, attempts.deadline, cancelled)
             leader = answer.fields.get("kv-leader")
             leaders = [] if request.key is None or leader is None else [(request.key, leader)]
             self._observe(server.address, answer.status < 500 and "kv-served-by" in answer.fields, leaders)
@@ -79,8 +82,10 @@ class _Router:
 
         try:
             if operation is None or self._combiner is None or attempts.is_retry:
-                return send_alone()
-            return self._combiner.run(operation, server.address, server.fields, share, attempts.deadline, send_alone)
+                return await send_alone()
+            return await self._combiner.run(
+                operation, server.address, server.fields, share, attempts.deadline, send_alone
+            )
         except _Expired:
             raise Unavailable(f"timed out while waiting to send to {server.address}") from None
         except StoreError as error:
@@ -94,8 +99,9 @@ class _Router:
             for key, leader in leaders:
                 self._selector.heard(key, leader)
 
-    def select(self, key: str | None, is_cautious: bool, attempts: _Attempts) -> _Selection:
+    async def select(self, key: str | None, is_cautious: bool, attempts: _Attempts) -> _Selection:
         """Waits until a server is usable. Probes outlive the call, so a slow address delays only the first request."""
+        self.runtime.check()
         # This avoids the lock, because threads that contend for it form a convoy.
         if (
             key
@@ -115,7 +121,8 @@ class _Router:
                     return self._selection(address, attempts)
                 if not attempts.has_time(0):
                     raise self._selector.failure()
-                self._changed.wait(search.head_start / 4)
+                await self._changed.wait(search.head_start / 4)
+                self.runtime.check()
 
     def _selection(self, address: _Address, attempts: _Attempts) -> _Selection:
         fields = self._fields_for(self._topology.required_id(address))
@@ -131,55 +138,68 @@ class _Router:
     def _fields_for(self, cluster_id: str | None) -> dict[str, str]:
         return self._fields if cluster_id is None else self._fields | {"KV-Cluster-ID": cluster_id}
 
-    def _exchange(self, server: _Selection, request: _Request, share: float, deadline: float) -> _Answer:
+    async def _exchange(
+        self,
+        server: _Selection,
+        request: _Request,
+        share: float,
+        deadline: float,
+        cancelled: list[_Connection] | None = None,
+    ) -> _Answer:
         address = server.address
         try:
-            connection = self.pool.take(address, share)
+            connection = await self.pool.take(address, share)
         except OSError as error:
             raise Unavailable(f"cannot connect to {address}: {_reason(error)}") from error
         try:
-            return connection.ask(request, server.fields, share, deadline)
+            return await connection.ask(request, server.fields, share, deadline)
         except OSError as error:
             kind = OutcomeUnknown if request.is_write and connection.has_sent else Unavailable
             raise kind(f"no response from {address}: {_reason(error)}") from error
         except _Garbled as error:
             message = f"{address} did not return a kvstore response: {error}"
             raise NotThisStore(message, outcome=request.outcome) from error
+        except asyncio.CancelledError:
+            if cancelled is not None and request.is_write and connection.has_sent:
+                cancelled.append(connection)
+            raise
         finally:
-            self.pool.give_back(connection)
+            if not cancelled or connection not in cancelled:
+                self.pool.give_back(connection)
 
     # Probes
 
     def _start(self, probe: _Probe) -> None:
         try:
-            threading.Thread(target=self._run, args=(probe,), name="kvstore-probe", daemon=True).start()
+            self.runtime.spawn(functools.partial(self._probe, probe), "kvstore-probe")
         except RuntimeError:
             # No thread can start while the interpreter exits, but `atexit` handlers may still use the client.
-            self._run(probe)
+            # A task always starts, because `select` has checked the runtime.
+            _run(self._probe(probe))
 
-    def _run(self, probe: _Probe) -> None:
+    async def _probe(self, probe: _Probe) -> None:
         failure: StoreError | None = Unavailable(f"the probe of {probe.address} was interrupted")
         try:
-            is_controller = probe.asks_for_map and self._identify(probe)
+            is_controller = probe.asks_for_map and await self._identify(probe)
             if probe.checks_health and not is_controller:
-                self._check_health(probe)
+                await self._check_health(probe)
             failure = None
         except StoreError as error:
-            failure = _explained(error, probe.address, time.monotonic() + self._probe_seconds)
+            failure = await _explained(self.runtime, error, probe.address, time.monotonic() + self._probe_seconds)
         finally:
             with self._lock:
                 self._selector.probed(probe.address, failure, time.monotonic())
                 self._changed.notify_all()
 
-    def _get(self, probe: _Probe, path: str) -> _Answer:
+    async def _get(self, probe: _Probe, path: str) -> _Answer:
         # Without this header, a control port waits for the active controller.
         server = _Selection(probe.address, self._fields_for(probe.required_id) | {"X-KV-Probe": "true"})
         deadline = time.monotonic() + self._probe_seconds
-        return self._exchange(server, _Request("GET", path, is_timed=False), deadline, deadline)
+        return await self._exchange(server, _Request("GET", path, is_timed=False), deadline, deadline)
 
-    def _identify(self, probe: _Probe) -> bool:
+    async def _identify(self, probe: _Probe) -> bool:
         """Returns whether the server is a controller."""
-        answer = self._get(probe, "/map")
+        answer = await self._get(probe, "/map")
         with self._lock:
             try:
                 answer.read(lambda answer: self._topology.take_map(answer.document(), probe.address))
@@ -190,8 +210,8 @@ class _Router:
                 return False
         return True
 
-    def _check_health(self, probe: _Probe) -> None:
-        answer = self._get(probe, "/health")
+    async def _check_health(self, probe: _Probe) -> None:
+        answer = await self._get(probe, "/health")
         try:
             health = json.loads(answer.body)
             peers = health.get("peers", {"connected": 0, "total": 0})
@@ -209,7 +229,7 @@ class _Router:
             answer.read(_Answer.document)
 
 
-def _explained(error: StoreError, address: _Address, deadline: float) -> StoreError:
+async def _explained(runtime: _Runtime, error: StoreError, address: _Address, deadline: float) -> StoreError:
     """Distinguishes a TLS misconfiguration from an outage, because only an outage is worth retrying."""
     cause = error.__cause__
     if isinstance(cause, ssl.SSLError) and not isinstance(
@@ -218,7 +238,7 @@ def _explained(error: StoreError, address: _Address, deadline: float) -> StoreEr
         return NotThisStore(f"{address} cannot be trusted: {_reason(cause)}; set `ca` to the cluster's ca.crt")
     # Some servers that speak TLS close the connection without a word when they are asked in plain text.
     is_cut = isinstance(cause, (_CutOff, ConnectionResetError)) and not address.is_encrypted
-    if is_cut and _speaks_tls(address, deadline):
+    if is_cut and await _speaks_tls(runtime, address, deadline):
         message = f"{address} accepts only encrypted (TLS) connections: use https:// and set `ca`"
         return Refused(message, code="encryption_required")
     return error

@@ -5,11 +5,11 @@ from __future__ import annotations
 import ipaddress
 import random
 import re
-import threading
 import time
 from typing import NamedTuple
 
 from ._errors import Invalid
+from ._runtime import _Flag, _Runtime
 
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.02, 1.0
 """Seconds between attempts."""
@@ -44,22 +44,26 @@ class _Attempts:
             return min(self.deadline, time.monotonic() + self._seconds / (2 if is_write else 3))
         return self.deadline if is_write else min(self.deadline, time.monotonic() + max(1.0, self._seconds / 3))
 
-    def has_time(self, pause: float) -> bool:
-        """With too little time left, the response to a write could arrive too late to show that it was not applied."""
-        return time.monotonic() + pause + min(_LEAST_SECONDS, self._seconds / 4) < self.deadline
+    @property
+    def last_start(self) -> float:
+        """After this time, the response to a write could arrive too late to show that it was not applied."""
+        return self.deadline - min(_LEAST_SECONDS, self._seconds / 4)
 
-    def pause(self, ending: threading.Event | None = None) -> bool:
+    def has_time(self, pause: float) -> bool:
+        return time.monotonic() + pause < self.last_start
+
+    async def pause(self, runtime: _Runtime, ending: _Flag | None = None) -> bool:
         """Backs off and returns whether there is time for another attempt.
 
-        With `ending`, it waits even after the deadline, and stops waiting when the event is set.
+        With `ending`, it waits even after the deadline, and stops waiting when the flag is set.
         """
         seconds = self._next * random.uniform(0.5, 1)
         self._next = min(self._next * 2, _LONGEST_PAUSE)
         has_time = self.has_time(seconds)
         if ending is not None:
-            ending.wait(seconds)
+            await ending.wait(seconds)
         elif has_time:
-            time.sleep(seconds)
+            await runtime.sleep(seconds)
         return has_time
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from datetime import timedelta
 from typing import Any, Literal
 
 from ._errors import StoreError
@@ -52,11 +53,11 @@ class Get:
 
 @dataclass(frozen=True, slots=True)
 class Put:
-    """Writes a key, in a batch or a transaction. `ttl` is in seconds."""
+    """Writes a key, in a batch or a transaction. `ttl` is in seconds, or a timedelta."""
 
     key: str | bytes
     value: bytes
-    ttl: float | None = None
+    ttl: float | timedelta | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +73,7 @@ class Increment:
 
     key: str | bytes
     by: int = 1
-    ttl: float | None = None
+    ttl: float | timedelta | None = None
 
 
 def _unpickle(self: Any, state: list[Any]) -> None:

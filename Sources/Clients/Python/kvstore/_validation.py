@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import base64
+import math
 import re
+from datetime import timedelta
 from typing import Any
 from urllib.parse import quote
 
@@ -58,10 +60,41 @@ def _number(by: int) -> int:
     return int(by)
 
 
-def _ttl(ttl: float) -> float:
-    if not 0 < ttl <= LONGEST_TTL:
+def _seconds(duration: float | timedelta, name: str) -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    # float() alone would also accept text.
+    if not hasattr(duration, "__float__"):
+        raise Invalid(f"{name} must be a number of seconds or a timedelta, not {type(duration).__name__}")
+    try:
+        return float(duration)
+    except OverflowError:
+        return math.inf if duration > 0 else -math.inf
+
+
+def _ttl(ttl: float | timedelta) -> float:
+    if not 0 < (seconds := _seconds(ttl, "ttl")) <= LONGEST_TTL:
         raise Invalid("ttl must be greater than 0 seconds and at most 100 years")
-    return float(ttl)
+    return seconds
+
+
+def _timeout(timeout: float | timedelta) -> float:
+    if not 0 < (seconds := _seconds(timeout, "timeout")) <= LONGEST_TIMEOUT:
+        raise Invalid("timeout must be greater than 0 and at most 86400 seconds")
+    return seconds
+
+
+def version_key(version: str) -> tuple[int, int, int]:
+    """Returns a sort key that orders the versions of one key from oldest to newest: `max(versions, key=version_key)`.
+
+    Versions are strings, so `<` alone would put 2.3.13 before 2.3.9. The order of versions from different keys has no
+    meaning.
+
+    Raises:
+        Invalid: `version` is not a version.
+    """
+    ballot, node, sequence = map(int, _given(version).split("."))
+    return ballot, node, sequence
 
 
 def _condition(version: str | None) -> dict[str, str]:
@@ -71,7 +104,7 @@ def _condition(version: str | None) -> dict[str, str]:
 
 
 def _given(version: str) -> str:
-    if not _VERSION.fullmatch(version):
+    if not isinstance(version, str) or not _VERSION.fullmatch(version):
         raise Invalid("invalid version; use one returned by a read or a write, such as 2.3.18")
     return version
 

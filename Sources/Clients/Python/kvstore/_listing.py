@@ -1,0 +1,60 @@
+"""Listings of keys and entries."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Generic
+
+from ._base_client import _BaseClient
+from ._errors import NotThisStore, Unavailable
+from ._protocol import Parsed, _Answer, _Request
+from ._types import Entry
+from ._validation import _documents, _entry, _text, _texts, _utf8
+
+
+class _Listing(Generic[Parsed]):
+    """Fetches pages on demand. `parse` extracts the items of a page."""
+
+    def __init__(
+        self,
+        client: _BaseClient,
+        prefix: str | bytes,
+        query: dict[str, str],
+        parse: Callable[[dict[str, Any]], list[Parsed]],
+    ) -> None:
+        self._client, self._parse = client, parse
+        self._query = {"prefix": _utf8(prefix), "limit": "1000"} | query
+        self._cursor: str | None = ""
+        self._previous: str | None = None
+
+    async def next_page(self) -> list[Parsed] | None:
+        """Returns None after the last page."""
+        if self._cursor is None:
+            return None
+        if self._cursor == self._previous:
+            raise NotThisStore("the listing cannot continue: the server repeated its cursor")
+        query = self._query | ({"cursor": self._cursor} if self._cursor else {})
+        found, cursor = await self._client._call(_Request("GET", "/keys", query=query, is_timed=False), self._read)
+        self._previous, self._cursor = self._cursor, cursor
+        return found
+
+    def _read(self, answer: _Answer) -> tuple[list[Parsed], str | None]:
+        document = answer.document()
+        if missing := document["incomplete"]:
+            raise Unavailable(f"incomplete listing (unavailable partitions: {len(missing)})", code="no_partition")
+        return self._parse(document), None if document["next_cursor"] is None else _text(document, "next_cursor")
+
+
+def _list_keys(client: _BaseClient, prefix: str | bytes, delimiter: str) -> _Listing[str]:
+    def parse(document: dict[str, Any]) -> list[str]:
+        names = [_text(entry, "key") for entry in _documents(document, "keys")]
+        return sorted(names + _texts(document, "prefixes"), key=str.encode)
+
+    return _Listing(client, prefix, {"delimiter": delimiter} if delimiter else {}, parse)
+
+
+def _list_entries(client: _BaseClient, prefix: str | bytes) -> _Listing[Entry]:
+    def parse(document: dict[str, Any]) -> list[Entry]:
+        return [_entry(entry) for entry in _documents(document, "keys")]
+
+    return _Listing(client, prefix, {"values": "true"}, parse)

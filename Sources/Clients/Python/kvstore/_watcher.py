@@ -1,0 +1,159 @@
+"""Connects a watch, tracks its position, and resumes it after a failure."""
+
+from __future__ import annotations
+
+import math
+from abc import ABC, abstractmethod
+from collections.abc import Iterator
+from time import monotonic
+
+from ._base_client import _BaseClient
+from ._connection import _Connection
+from ._errors import Invalid, NotThisStore, StoreError, Unavailable, _Garbled, _reason
+from ._events import _KINDS, _Event, _EventParser
+from ._protocol import _Request
+from ._routing import _Attempts
+from ._types import Change, Reset
+from ._validation import _TOKEN
+
+_SILENCE_SECONDS = 10.0
+"""The read timeout of a watch. Servers send a heartbeat every second."""
+
+
+class _Watcher(ABC):
+    """A subclass ensures that there is one reader at a time, and that another thread or task can stop it."""
+
+    def __init__(self, client: _BaseClient, prefix: str, after: str | None, values: bool, is_key: bool) -> None:
+        self._client = client
+        self._query = {"key" if is_key else "prefix": prefix} | ({} if values else {"values": "false"})
+        self._position = self._reached = after
+        self._has_begun = False
+        self._first: Change | Reset | StoreError | None = None
+        self._connection: _Connection | None = None
+        self._parser: _EventParser | None = None
+        """Set once the server has accepted the watch on this connection."""
+        self._events: Iterator[_Event] = iter(())
+        self._ending = client._router.runtime.flag()
+        if after is not None and not _TOKEN.fullmatch(after):
+            raise Invalid("`after` must be the position of an earlier watch")
+
+    @property
+    def position(self) -> str | None:
+        """The position to pass to `watch(after=...)`, or None if none has been received.
+
+        The current change is considered processed only when the next one is requested.
+        """
+        return self._position
+
+    @abstractmethod
+    def _stop(self) -> None:
+        """Ends the watch and closes its connection, even during a `_read`."""
+
+    @abstractmethod
+    async def _read(self, deadline: float = math.inf) -> Change | Reset | None:
+        """Runs `_next` as the only reader."""
+
+    async def _start(self) -> None:
+        """Waits for the first Reset, so that the caller's next write is delivered. Only iteration raises errors."""
+        if self._position is None:
+            try:
+                self._first = await self._read(deadline=monotonic() + self._client._timeout)
+            except Unavailable:
+                pass  # Iteration tries again, and raises this error if the cluster is still unreachable.
+            except StoreError as error:
+                self._first = error
+
+    async def _next(self, deadline: float) -> Change | Reset | None:
+        """Returns None if the watch has ended. A cancelled call loses no change."""
+        first, self._first = self._first, None
+        if first is not None and not self._ending.is_set():
+            if isinstance(first, StoreError):
+                raise first
+            return first
+        self._position = self._reached
+        attempts = _Attempts(self._client._timeout)
+        while not self._ending.is_set():
+            if monotonic() >= deadline:
+                raise Unavailable("cannot start the watch: no partition has a leader")
+            try:
+                if (news := await self._follow(attempts, deadline)) is not None:
+                    return news
+                self._disconnect()
+            except (OSError, Unavailable) as error:
+                self._disconnect()
+                has_time = await attempts.pause(self._client._router.runtime, self._ending)
+                if not has_time and not self._has_begun and not self._ending.is_set():
+                    raise Unavailable(f"cannot start the watch: {_reason(error)}") from error
+            except _Garbled as error:
+                self._disconnect()
+                raise NotThisStore(f"cannot parse the event stream: {error}") from error
+            except StoreError:
+                self._disconnect()
+                raise
+            finally:
+                if self._parser is None:
+                    self._disconnect()  # The call was interrupted while it was connecting.
+        return None
+
+    async def _follow(self, attempts: _Attempts, deadline: float) -> Change | Reset | None:
+        """Reads from one connection. Returns None if the stream or the watch has ended, or at the deadline."""
+        if self._connection is None:
+            await self._connect(attempts)
+        while (connection := self._connection) is not None and (parser := self._parser) is not None:
+            for event in self._events:
+                if self._ending.is_set() or monotonic() >= deadline:
+                    return None
+                attempts.succeeded()
+                if (news := self._take(event)) is not None:
+                    return news
+            if not (piece := await connection.piece()):
+                break
+            self._events = parser.feed(piece)
+        return None
+
+    def _take(self, event: _Event) -> Change | Reset | None:
+        """Returns the item to deliver, or None if the event only advances the position."""
+        if event.name == "reset":
+            # Without an id it is where the last one was.
+            self._reached = event.id or self._position
+            return Reset()
+        if event.name in _KINDS:
+            return event.change()
+        if event.id is not None:
+            self._position = self._reached = event.id
+        return None
+
+    async def _connect(self, attempts: _Attempts) -> None:
+        if self._has_begun:
+            attempts = _Attempts(_SILENCE_SECONDS)
+        router = self._client._router
+        server = await router.select(None, True, attempts)
+        deadline = attempts.share(False, server.leaves_time)
+        fields = {} if self._position is None else {"Last-Event-ID": self._position}
+        request = _Request("GET", "/watch", query=self._query, fields=fields, is_timed=False)
+        try:
+            self._connection = connection = await router.pool.open(server.address, deadline)
+            answer = await connection.begin(request, server.fields, deadline, deadline)
+        except OSError as error:
+            router.report(server.address, Unavailable(f"no response from {server.address}: {_reason(error)}"))
+            raise
+        if answer.status != 200:
+            answer.body = await connection.body(request.limit)
+            try:
+                answer.read(lambda answer: answer.expect(200))
+            except StoreError as error:
+                router.report(server.address, error)
+                if error.code != "bad_event_id" or self._position is None:
+                    raise
+                # Nobody knows this position any more; without one, a Reset comes first.
+                self._position = self._reached = None
+                raise Unavailable("the watch position is no longer valid") from error
+        answer.read(lambda answer: answer.expect(200, "text/event-stream"))
+        connection.deadline, connection.patience = math.inf, _SILENCE_SECONDS
+        self._parser = _EventParser()
+        self._has_begun = True
+
+    def _disconnect(self) -> None:
+        if self._connection is not None:
+            self._connection.close()
+        self._connection, self._parser, self._events = None, None, iter(())
