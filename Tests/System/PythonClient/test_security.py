@@ -6,12 +6,13 @@ import threading
 import unittest
 from unittest import mock
 
+from async_case import AsyncCase
 from harness.waiting import eventually
-from kvstore import Client, NotThisStore, Refused
+from kvstore import Client, NotThisStore, Refused, Reset
 from store import Store
 
 
-class SecurityTests(unittest.TestCase):
+class SecurityTests(AsyncCase):
     @classmethod
     def setUpClass(cls):
         cls.store = Store(nodes=1, is_secure=True)
@@ -88,6 +89,24 @@ class SecurityTests(unittest.TestCase):
                     self.assertEqual(caught.exception.code, "encryption_required")
                 else:
                     self.assertIn("trusted", str(caught.exception))
+
+    async def test_async_calls_watches_and_locks(self):
+        for address in (self.store.front, f"https://{self.store.addresses[0]}"):
+            client, large = self.connect(address, ca=self.ca, token=self.token), os.urandom(1 << 20)
+            async with client.watch_key("async") as watch, client.lock("async-lock", ttl=600):
+                await client.put("async", large)
+                values = (change.value async for change in watch if change != Reset())
+                self.assertEqual((await anext(values), (await client.get("async")).value), (large, large))
+                await values.aclose()
+
+    async def test_async_errors(self):
+        for scheme, options, error, text in (
+            ("https", {"ca": self.ca, "token": "app.0123456789abcdef"}, Refused, "token"),
+            ("https", {}, NotThisStore, "trusted"),
+            ("http", {}, Refused, "TLS|https"),
+        ):
+            with self.subTest(scheme, text=text), self.assertRaisesRegex(error, text):
+                await self.connect(f"{scheme}://{self.store.addresses[0]}", **options).put("k", b"")
 
 
 if __name__ == "__main__":

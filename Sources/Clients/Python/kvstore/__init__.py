@@ -4,10 +4,15 @@
         store.put("greeting", b"hello")
         entry = store.get("greeting")
 
+AsyncClient has the same operations for asyncio.
+
 Reads and writes are linearizable. Requests that definitely had no effect are retried until the client's timeout. A
 write that may have been applied is never retried, and raises OutcomeUnknown. All request errors are StoreErrors.
 """
 
+from ._async_client import AsyncClient
+from ._async_lock import AsyncHeldLock
+from ._async_watch import AsyncWatch
 from ._client import Client
 from ._errors import Conflict, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Refused, StoreError, Unavailable
 from ._errors import Outcome as Outcome
@@ -28,6 +33,9 @@ from ._watch import Watch
 __version__ = "0.4.0"
 
 __all__ = [
+    "AsyncClient",
+    "AsyncHeldLock",
+    "AsyncWatch",
     "Change",
     "Client",
     "Comparison",

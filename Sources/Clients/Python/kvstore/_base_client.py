@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import os
 import ssl
 import warnings
@@ -74,14 +73,14 @@ class _BaseClient:
         tls = ssl.create_default_context(cafile=ca) if any(address.is_encrypted for address in given) else None
         self._timeout = timeout
         fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
-        pool = _Pool(self._new_runtime(), tls)
+        pool = _Pool(self._create_runtime(), tls)
         self._router = _Router(_Topology(given, token is not None, discover), pool, fields, timeout, combine)
-        urls, path = [str(address) for address in given], ca and os.path.abspath(ca)
-        self._recreate = functools.partial(
-            type(self), urls, token=token, ca=path, timeout=timeout, discover=discover, combine=combine
-        )
+        path = ca and os.path.abspath(ca)
+        options = {"token": token, "ca": path, "timeout": timeout, "discover": discover, "combine": combine}
+        self._arguments = [str(address) for address in given], options
 
-    def _new_runtime(self) -> _Runtime:
+    def _create_runtime(self) -> _Runtime:
+        """Called once, by `__init__`."""
         raise NotImplementedError
 
     def _new_lock_watch(self, key: str) -> _Watcher:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import functools
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from typing import Any
@@ -31,7 +32,9 @@ class Client(_BaseClient):
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickles the arguments, including the token, so that `multiprocessing` can pass a client to its workers."""
-        return self._recreate, ()
+        addresses, options = self._arguments
+        recreate: Callable[..., Client] = type(self)
+        return functools.partial(recreate, addresses, **options), ()
 
     def __enter__(self) -> Client:
         return self
@@ -279,7 +282,7 @@ class Client(_BaseClient):
         """
         return Watch(self._limited_to(timeout), _utf8(prefix), after, values)._started()
 
-    def _new_runtime(self) -> _BlockingRuntime:
+    def _create_runtime(self) -> _BlockingRuntime:
         return _BlockingRuntime()
 
     def _new_lock_watch(self, key: str) -> Watch:

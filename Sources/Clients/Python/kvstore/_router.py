@@ -91,6 +91,10 @@ class _Router:
         except StoreError as error:
             self.report(server.address, error)
             raise
+        except asyncio.CancelledError:
+            with self._lock:
+                self._selector.cancelled(server.address)
+            raise
 
     def _observe(self, address: _Address, has_worked: bool, leaders: list[tuple[str, str]]) -> None:
         with self._lock:

@@ -53,6 +53,8 @@ class _Health:
     failed_at: float = -math.inf
     backoff: float = 0.0
     probing_since: float | None = None
+    has_cancellation: bool = False
+    """Whether a call was cancelled since the last response. Every search then treats the server cautiously."""
 
     @property
     def is_degraded(self) -> bool:
@@ -96,6 +98,7 @@ class _Selector:
         health = None if address is None else self._health.get(address)
         if health is None or health.probing_since is not None or (responded_at := health.responded_at) is None:
             return None
+        is_cautious |= health.has_cancellation
         return address if not is_cautious or responded_at >= now - _RECENT_SECONDS else None
 
     def _decide(self, search: _Search, now: float) -> _Address | None:
@@ -146,6 +149,10 @@ class _Selector:
         # A copy has no traceback, which would keep the request's body alive.
         health.responded_at, health.error, health.failed_at = None, copy.copy(error), now
 
+    def cancelled(self, address: _Address) -> None:
+        """Callers that cancel before their timeout report no failure, so a probe must detect a hung server."""
+        self._health[address].has_cancellation = True
+
     def probed(self, address: _Address, error: StoreError | None, now: float) -> None:
         """A successful probe keeps the backoff, because a server can pass probes and still fail requests."""
         self._health[address].probing_since = None
@@ -168,7 +175,7 @@ class _Selector:
         if health.probing_since is not None and health.responded_at < health.probing_since:
             return False
         since = search.began - (0 if search.is_retry else _RECENT_SECONDS)
-        return not search.is_cautious or health.responded_at >= since
+        return not (search.is_cautious or health.has_cancellation) or health.responded_at >= since
 
     def _is_awaited(self, address: _Address, search: _Search, now: float) -> bool:
         since = self._health[address].probing_since
