@@ -169,7 +169,6 @@ class LockTests(ClusterCase):
 
     async def test_the_release_does_not_overtake_a_cancelled_acquisition(self):
         proxy, proceed, writes = self.enterContext(Interceptor(store.http["worker1"])), threading.Event(), []
-        self.addCleanup(proceed.set)
 
         def delay(body, send):
             writes.append(json.loads(body)["then"][0]["op"])
@@ -178,6 +177,7 @@ class LockTests(ClusterCase):
 
         proxy.on_write = delay
         client = self.connect(proxy.url, timeout=600)
+        self.addCleanup(proceed.set)
         waiter = asyncio.create_task(self.hold(client))
         await until(lambda: writes)
         await self.cancel(waiter)

@@ -12,7 +12,7 @@ from concurrent_calls import PATIENCE
 from kvstore import Invalid, NotApplied, NotThisStore, OutcomeUnknown, Reset, Unavailable, _admission, _watcher
 from kvstore._async_lane import _AsyncLane
 from kvstore._async_runtime import _AsyncRuntime
-from scripted import HANG_UP, Mock, close_and_wait_for_the_peer, problem, value, written
+from scripted import HANG_UP, Mock, answer, close_and_wait_for_the_peer, problem, value, written
 from test_combining import ENTRY, VERSION, batch, kinds, result
 from test_streams import HEAD, chunk, event, put, stream
 
@@ -87,6 +87,15 @@ class CallTests(ScriptedCase):
             await asyncio.wait([call])
         await client.get("k")
         self.assertEqual((call.cancelled(), kinds(server)), (True, ["GET", "GET"]))
+
+    async def test_a_listing_continues_after_a_cancellation(self):
+        page = {"keys": [{"key": "k"}], "prefixes": [], "incomplete": [], "next_cursor": None}
+        server, client = self.serve(self.hang, answer(200, json.dumps(page).encode(), "application/json"))
+        keys = client.keys()
+        call = asyncio.create_task(anext(keys))
+        await until(lambda: server.requests)
+        await self.cancel(call)
+        self.assertEqual(await collect(keys), ["k"])
 
     async def test_another_event_loop_is_rejected(self):
         _, client = self.serve(value())
@@ -257,6 +266,19 @@ class ClosingTests(ScriptedCase):
         self.assertEqual(self.open_sockets(), [])
         with self.assertRaisesRegex(Invalid, "closed"):
             await call
+
+    async def test_closing_does_not_wait_for_a_failed_connect_to_report_its_close(self):
+        async def fail_like_uvloop(protocol, *_, **__):
+            protocol().connection_made(mock.Mock())
+            raise ConnectionResetError
+
+        _, client = self.serve(value())
+        with (
+            mock.patch.object(asyncio.get_running_loop(), "create_connection", fail_like_uvloop),
+            self.assertRaises(Unavailable),
+        ):
+            await client.get("k", timeout=0.1)
+        await asyncio.wait_for(client.aclose(), PATIENCE)
 
     async def test_a_closed_client_rejects_every_kind_of_call(self):
         server, client = self.serve(value())

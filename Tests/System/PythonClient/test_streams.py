@@ -3,8 +3,10 @@
 import threading
 import time
 import unittest
+from unittest.mock import patch
 
 from kvstore import Change, NotThisStore, Refused, Reset, Unavailable
+from kvstore._events import _EventParser
 from scripted import Mock, answer, problem
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -37,6 +39,16 @@ def stream(*events, then=None):
 
 
 class WatchTests(unittest.TestCase):
+    def test_an_interrupt_while_parsing_loses_no_change(self):
+        with (
+            Mock(stream(put("a", "1.1.1"), put("b", "1.1.2"))) as mock,
+            mock.client() as client,
+            client.watch(after="A1") as watch,
+        ):
+            with patch.object(_EventParser, "feed", side_effect=KeyboardInterrupt):
+                self.assertRaises(KeyboardInterrupt, next, watch)
+            self.assertEqual(next(watch).key, "a")
+
     def test_goes_on_after_the_last_id(self):
         first = stream(
             event("reset", identity="A1"), put("a", "1.1.1"), event("heartbeat", identity="B2"), put("b", "1.1.2")

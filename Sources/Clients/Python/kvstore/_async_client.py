@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Any
 
 from ._admission import _Admission
+from ._async_listing import _AsyncListing
 from ._async_lock import AsyncHeldLock, _Locks
 from ._async_runtime import _AsyncRuntime
 from ._async_watch import AsyncWatch
@@ -17,7 +18,7 @@ from ._batches import _batch
 from ._errors import _closed
 from ._expiry import Expiry, _get_ttl, _set_ttl
 from ._keys import _delete, _get, _increment, _put
-from ._listing import _list_entries, _list_keys, _Listing
+from ._listing import _list_entries, _list_keys
 from ._prefixes import _count, _delete_prefix
 from ._protocol import Parsed, _Answer, _Request
 from ._routing import _Attempts
@@ -137,11 +138,11 @@ class AsyncClient(_BaseClient):
         self, prefix: str | bytes = "", *, delimiter: str = "", timeout: float | timedelta | None = None
     ) -> AsyncIterator[str]:
         """Iterates with `async for` over the keys that start with `prefix`, in byte order. See `Client.keys`."""
-        return _iterate(_list_keys(self._limited_to(timeout), prefix, delimiter))
+        return _AsyncListing(_list_keys(self._limited_to(timeout), prefix, delimiter))
 
     def entries(self, prefix: str | bytes = "", *, timeout: float | timedelta | None = None) -> AsyncIterator[Entry]:
         """Like `keys`, with values and versions. See `Client.entries`."""
-        return _iterate(_list_entries(self._limited_to(timeout), prefix))
+        return _AsyncListing(_list_entries(self._limited_to(timeout), prefix))
 
     async def batch(self, operations: Iterable[Operation], *, timeout: float | timedelta | None = None) -> list[Result]:
         """Runs many operations in few requests and returns their results in order. See `Client.batch`.
@@ -231,7 +232,7 @@ class AsyncClient(_BaseClient):
         attempts: _Attempts | None = None,
         operation: Operation | None = None,
     ) -> Parsed:
-        if self._cancelled is not None:
+        if self._cancelled_writes is not None:
             # A lock would be lost if its renewal waited behind other calls.
             return await super()._call(request, parse, attempts, operation)
         self._runtime.check()
@@ -241,9 +242,3 @@ class AsyncClient(_BaseClient):
             return await super()._call(request, parse, attempts, operation)
         finally:
             self._admission.leave()
-
-
-async def _iterate(listing: _Listing[Parsed]) -> AsyncIterator[Parsed]:
-    while (page := await listing.next_page()) is not None:
-        for item in page:
-            yield item

@@ -76,7 +76,7 @@ class _Locks:
         try:
             return AsyncHeldLock(claim, await waiter.acquire())
         except (Exception, asyncio.CancelledError) as error:
-            if waiter.may_have_written or claim.client._cancelled:
+            if waiter.may_have_written or claim.client._cancelled_writes:
                 seconds = min(claim.ttl, timeout) if isinstance(error, asyncio.CancelledError) else 0
                 await _await_release(self._detach(_withdraw(claim, seconds)), error)
             raise
@@ -113,6 +113,6 @@ async def _await_release(release: asyncio.Task[Any], error: BaseException | None
 async def _withdraw(claim: _Claim, seconds: float) -> None:
     """Undoes an abandoned acquisition."""
     # The release could overtake a write that is still in flight, which would then take the lock.
-    while claim.client._cancelled:
-        await claim.client._cancelled.pop().settle()
+    while claim.client._cancelled_writes:
+        await claim.client._cancelled_writes.pop().settle()
     await _release(claim, seconds)

@@ -67,7 +67,7 @@ class _AsyncRuntime:
         return await self._open(last, address, tls)
 
     async def _open(self, host: str, address: _Address, tls: ssl.SSLContext | None) -> _AsyncStream:
-        stream = _AsyncStream(self._streams)
+        stream = _AsyncStream()
         try:
             # The TLS handshake gets as long as the TCP handshake.
             async with asyncio.timeout(_CONNECT_SECONDS * (1 if tls is None else 2)):
@@ -79,6 +79,8 @@ class _AsyncRuntime:
         except BaseException:
             stream.close()
             raise
+        # Not earlier, because uvloop never reports the close of a connection whose connect was cancelled.
+        stream.register(self._streams)
         return stream
 
     async def sleep(self, seconds: float) -> None:

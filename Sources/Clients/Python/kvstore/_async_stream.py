@@ -15,19 +15,24 @@ _BUFFER_BYTES = 1 << 18
 
 
 class _AsyncStream(asyncio.Protocol):
-    """Implements `_Stream`. It is a member of `streams` while its socket is open."""
+    """Implements `_Stream`."""
 
-    def __init__(self, streams: set[_AsyncStream]) -> None:
-        self._streams = streams
+    def __init__(self) -> None:
+        self._streams: set[_AsyncStream] = set()
         self._transport: asyncio.Transport | None = None
         self._buffer, self._changed = bytearray(), _AsyncSignal()
         self._is_reading = self._is_writable = True
         self._has_ended = False
         self._error: Exception | None = None
 
+    def register(self, streams: set[_AsyncStream]) -> None:
+        """Makes the stream a member of `streams` until its socket is closed."""
+        if self._transport is not None:
+            self._streams = streams
+            streams.add(self)
+
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self._streams.add(self)
         if self._has_ended:  # The connect was cancelled just before it completed.
             self._transport.abort()
 

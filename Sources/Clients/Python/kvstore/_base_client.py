@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import ssl
 import warnings
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
 # Not an ABC, because a metaclass could conflict with that of an application's subclass.
 class _BaseClient:
-    _cancelled: list[_Connection] | None = None
+    _cancelled_writes: list[_Connection] | None = None
     """Set in the copy that a lock uses. It collects the connections of writes that were cancelled in flight."""
 
     def __init__(
@@ -75,9 +76,10 @@ class _BaseClient:
         fields = {"User-Agent": "kvstore-python"} | ({"Authorization": f"Bearer {token}"} if token else {})
         pool = _Pool(self._create_runtime(), tls)
         self._router = _Router(_Topology(given, token is not None, discover), pool, fields, timeout, combine)
-        path = ca and os.path.abspath(ca)
-        options = {"token": token, "ca": path, "timeout": timeout, "discover": discover, "combine": combine}
-        self._arguments = [str(address) for address in given], options
+        urls, path = [str(address) for address in given], ca and os.path.abspath(ca)
+        self._recreate = functools.partial(
+            type(self), urls, token=token, ca=path, timeout=timeout, discover=discover, combine=combine
+        )
 
     def _create_runtime(self) -> _Runtime:
         """Called once, by `__init__`."""
@@ -106,7 +108,7 @@ class _BaseClient:
         attempts = attempts or _Attempts(self._timeout)
         while True:
             try:
-                return await self._router.attempt(request, parse, attempts, operation, self._cancelled)
+                return await self._router.attempt(request, parse, attempts, operation, self._cancelled_writes)
             except (NotApplied, Unavailable) as error:
                 if not await attempts.pause(self._router.runtime):
                     if request.is_write and isinstance(error, Unavailable):

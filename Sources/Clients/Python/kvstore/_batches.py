@@ -57,6 +57,6 @@ async def _run_part(client: _BaseClient, items: Sequence[_Item], part: list[int]
             results[index] = result
         part = _repeatable(items, part, results)
         if any(_is_cut(result) for result in found):
-            attempts.succeeded()  # The answer was full, and the rest of it is asked for.
+            attempts.succeeded()  # The response was full, so the next request continues it.
         elif part and not await attempts.pause(client._router.runtime):
             return

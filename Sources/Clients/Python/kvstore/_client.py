@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import functools
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from typing import Any
@@ -32,9 +31,7 @@ class Client(_BaseClient):
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickles the arguments, including the token, so that `multiprocessing` can pass a client to its workers."""
-        addresses, options = self._arguments
-        recreate: Callable[..., Client] = type(self)
-        return functools.partial(recreate, addresses, **options), ()
+        return self._recreate, ()
 
     def __enter__(self) -> Client:
         return self

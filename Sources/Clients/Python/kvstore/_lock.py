@@ -95,9 +95,8 @@ class _Holder:
             return was_held
 
     async def _renew(self) -> None:
-        while not await self._wait_lost(
-            max(_RETRY_SECONDS, self._lease.sent_at + self._claim.ttl * _RENEW_AFTER - _now())
-        ):
+        interval = self._claim.ttl * _RENEW_AFTER
+        while not await self._wait_lost(max(_RETRY_SECONDS, self._lease.sent_at + interval - _now())):
             try:
                 lease = await self._claim.renew(self._lease.version)
                 cause = "it was not renewed in time"
@@ -163,7 +162,7 @@ def _prepare(
     _validate(name, ttl, wait, label)
     # A request to a hung node must leave time for other attempts.
     impatient = client._limited_to(min(client._timeout, max(1.0, ttl / 6)))
-    impatient._cancelled = []
+    impatient._cancelled_writes = []
     claim = _Claim(impatient, name, ttl, label)
     return claim, _Waiter(claim, wait, client._timeout)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
@@ -87,12 +88,11 @@ class _Watcher(ABC):
             except _Garbled as error:
                 self._disconnect()
                 raise NotThisStore(f"cannot parse the event stream: {error}") from error
-            except StoreError:
-                self._disconnect()
+            except BaseException as error:
+                # A cancellation arrives between reads, so a stream can continue. KeyboardInterrupt can arrive anywhere.
+                if self._parser is None or not isinstance(error, asyncio.CancelledError):
+                    self._disconnect()
                 raise
-            finally:
-                if self._parser is None:
-                    self._disconnect()  # The call was interrupted while it was connecting.
         return None
 
     async def _follow(self, attempts: _Attempts, deadline: float) -> Change | Reset | None:
