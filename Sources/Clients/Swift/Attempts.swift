@@ -1,12 +1,12 @@
 /// The time of one call, and pauses that grow between its attempts.
-struct Attempts: Sendable {
+package struct Attempts: Sendable {
     private static let pauses = (first: Duration.milliseconds(20), longest: Duration.seconds(1))
 
     private let limit: Duration
-    private(set) var deadline: ContinuousClock.Instant
+    package private(set) var deadline: ContinuousClock.Instant
     private var next = Attempts.pauses.first
 
-    init(within limit: Duration) {
+    package init(within limit: Duration) {
         self.limit = limit
         deadline = .now + limit
     }
@@ -23,9 +23,31 @@ struct Attempts: Sendable {
     var headStart: Duration { min(.milliseconds(100), limit / 8) }
 
     /// The time that one server gets. A node without a quorum holds a request for as long as it is allowed to.
-    func share(isWrite: Bool, leavesTime: Bool) -> Duration {
+    package func share(isWrite: Bool, leavesTime: Bool) -> Duration {
         if leavesTime { return min(left, limit / (isWrite ? 2 : 3)) }
         return isWrite ? left : min(left, max(.seconds(1), limit / 3))
+    }
+
+    /// The timeout for a server. It is a little shorter, so that the response arrives before the client gives up.
+    package static func serverMilliseconds(within limit: Duration) -> Int {
+        max(1, Int(min(limit / .milliseconds(1) * 0.9, 60_000)))
+    }
+
+    /// Repeats `attempt` until it succeeds, as long as it cannot have had an effect and there is time.
+    package mutating func run<Result>(
+        isWrite: Bool, _ attempt: (Attempts) async throws(StoreError) -> Result
+    ) async throws(StoreError) -> Result {
+        while true {
+            do throws(StoreError) {
+                return try await attempt(self)
+            } catch {
+                guard error.isPassing else { throw error }
+                if await pause() { continue }
+                throw StoreError(
+                    isWrite ? .notApplied : error.kind, error.message,
+                    code: Task.isCancelled ? StoreError.cancelled : error.code)
+            }
+        }
     }
 
     /// With too little time left, the response to a write could arrive too late to show that it was not applied.
@@ -55,7 +77,7 @@ struct Attempts: Sendable {
     }
 
     /// - Returns: whether the task is not cancelled.
-    static func wait(_ pause: Duration) async -> Bool {
+    package static func wait(_ pause: Duration) async -> Bool {
         do { try await Task.sleep(for: pause) } catch { return false }
         return true
     }

@@ -56,7 +56,7 @@ final class CombinedCall: Sendable {
         }
         if let ttl {
             json.name("ttl")
-            json.raw(Array(String(try Request.seconds(ttl)).utf8))
+            json.raw(Array(String(try Arguments.seconds(ttl)).utf8))
         }
         json.endObject()
         guard json.count <= Self.maximumLength else { return nil }
@@ -101,7 +101,6 @@ final class CombinedCall: Sendable {
     private func finish() -> State { state.locked { exchange(&$0, with: .finished) } }
 
     private func cancellation(isSent: Bool) -> Delivery {
-        let kind: StoreError.Kind = !isWrite ? .unavailable : isSent ? .outcomeUnknown : .notApplied
-        return .failure(StoreError(kind, "the call was cancelled", code: StoreError.cancelled))
+        .failure(.cancellation(isWrite: isWrite, isSent: isSent))
     }
 }

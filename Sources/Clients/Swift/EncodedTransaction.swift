@@ -9,8 +9,11 @@ extension StoreClient {
     /// to avoid the cost of `Codable` for every operation and result.
     /// - Parameter key: any key of the transaction.
     package func commit(json: [UInt8], near key: Key) async throws(StoreError) -> Bool {
+        guard let http = connection as? HTTPConnection else {
+            throw StoreError(.invalid, "an encoded transaction requires a client that uses HTTP")
+        }
         let request = Request(
             .post, "/txn", key: key, headers: [("content-type", Reply.jsonType)], body: json, isWrite: true)
-        return try await call(request) { reply throws(StoreError) in try reply.document(Decision.self).committed }
+        return try await http.call(request) { reply throws(StoreError) in try reply.document(Decision.self).committed }
     }
 }

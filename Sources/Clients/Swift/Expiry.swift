@@ -7,6 +7,10 @@ public struct Expiry: Hashable, Sendable {
     public var ttl: Duration?
     /// In milliseconds since 1970; `nil` if the key does not expire.
     public var expiresAt: UInt64?
+
+    package init(version: Version, ttl: Duration? = nil, expiresAt: UInt64? = nil) {
+        (self.version, self.ttl, self.expiresAt) = (version, ttl, expiresAt)
+    }
 }
 
 /// The response of `/ttl/{key}`.
@@ -25,38 +29,21 @@ package struct TTLDocument: Decodable, Sendable {
 extension StoreClient {
     /// The key's expiry; `nil` if the key does not exist. Cost and errors are those of `get`.
     public func ttl(_ key: String) async throws(StoreError) -> Expiry? {
-        try await expiry(Request(.get, "/ttl/\(key.percentEncoded)", key: try Request.key(key)))
+        try await connection.ttl(key)
     }
 
     /// Durably sets the key's time to live without changing its value. The key gets a new version, and watches see a
     /// put.
     ///
     /// Cost: a `get` and a `put` between the nodes. Errors are those of `put`.
-    /// - Parameter ttl: from now, above 0 and up to 100 years. `nil` removes the expiry.
+    /// - Parameters:
+    ///   - key: an existing key.
+    ///   - ttl: from now, above 0 and up to 100 years. `nil` removes the expiry.
+    ///   - version: if set, the change requires this version.
     /// - Returns: the new expiry; `nil` if the key does not exist or has already expired.
     public func setTTL(
         _ key: String, _ ttl: Duration?, ifVersion version: Version? = nil
     ) async throws(StoreError) -> Expiry? {
-        var request = Request(
-            ttl == nil ? .delete : .put, "/ttl/\(key.percentEncoded)", key: try Request.key(key),
-            headers: version.map { Condition.ifVersion($0).headers } ?? [], isWrite: true)
-        if let ttl {
-            request.headers.append(("content-type", Reply.jsonType))
-            request.body = try Request.json(["ttl": try Request.seconds(ttl)])
-        }
-        return try await expiry(request)
-    }
-
-    private func expiry(_ request: Request) async throws(StoreError) -> Expiry? {
-        try await call(request) { reply throws(StoreError) in
-            try reply.unlessAbsent { () throws(StoreError) -> Expiry in
-                let document = try reply.document(TTLDocument.self)
-                // `Duration` traps on huge numbers.
-                guard let version = Version(document.version), (0...1e12).contains(document.ttl ?? 0) else {
-                    throw reply.isForeign()
-                }
-                return Expiry(version: version, ttl: document.ttl.map { .seconds($0) }, expiresAt: document.expiresAt)
-            }
-        }
+        try await connection.setTTL(key, ttl, version.map { .ifVersion($0) } ?? .always)
     }
 }

@@ -24,7 +24,7 @@ extension StoreClient {
     /// - Throws: the errors of `get`; `unavailable` if any partition is.
     public func count(prefix: String = "") async throws(StoreError) -> Int {
         var total = 0
-        try await scan(Request(.get, "/count", [("prefix", prefix)]), total: &total)
+        try await connection.scan(prefix: prefix, deletes: false, total: &total)
         return total
     }
 
@@ -32,7 +32,9 @@ extension StoreClient {
     ///
     /// The keys are not deleted atomically, and keys that are written during the call may remain. The timeout applies
     /// to each request, not to the whole call.
-    /// - Parameter all: allows an empty prefix, which deletes every key.
+    /// - Parameters:
+    ///   - prefix: the start of the keys to delete.
+    ///   - all: allows an empty prefix, which deletes every key.
     /// - Throws: `outcomeUnknown` if some keys may have been deleted; call it again to delete the rest. Otherwise the
     ///   errors of `put`.
     @discardableResult public func delete(prefix: String, all: Bool = false) async throws(StoreError) -> Int {
@@ -41,8 +43,7 @@ extension StoreClient {
         }
         var total = 0
         do {
-            let request = Request(.delete, "/keys", [("prefix", prefix), ("all", String(all))], isWrite: true)
-            try await scan(request, total: &total)
+            try await connection.scan(prefix: prefix, deletes: true, total: &total)
         } catch {
             guard total > 0 else { throw error }
             throw StoreError(
@@ -50,21 +51,5 @@ extension StoreClient {
                 code: error.code)
         }
         return total
-    }
-
-    private func scan(_ first: Request, total: inout Int) async throws(StoreError) {
-        var cursor: String? = ""
-        while let current = cursor {
-            var request = first
-            request.query.append(("cursor", current))
-            let page = try await call(request) { reply throws(StoreError) in
-                let page = try reply.document(CountDocument.self)
-                // Only a delete can make progress without moving the cursor.
-                guard page.nextCursor != current || first.isWrite && page.count > 0 else { throw reply.isForeign() }
-                return page
-            }
-            total += Int(page.count)
-            cursor = page.nextCursor
-        }
     }
 }

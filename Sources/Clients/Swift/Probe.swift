@@ -9,7 +9,7 @@ struct Probe: Sendable {
     let checksHealth: Bool
 
     /// Records the result in the client's directory.
-    func run(for client: StoreClient) async {
+    func run(for client: HTTPConnection) async {
         defer { client.directory.waiters.wakeAll() }
         do throws(StoreError) {
             let isController = asksForMap ? try await identify(client) : false
@@ -21,7 +21,7 @@ struct Probe: Sendable {
     }
 
     /// - Returns: whether the server is a controller.
-    private func identify(_ client: StoreClient) async throws(StoreError) -> Bool {
+    private func identify(_ client: HTTPConnection) async throws(StoreError) -> Bool {
         let reply = try await get("/map", client)
         if reply.answer.status >= 400 {
             let error = reply.failure()
@@ -36,7 +36,7 @@ struct Probe: Sendable {
         return true
     }
 
-    private func checkHealth(_ client: StoreClient) async throws(StoreError) {
+    private func checkHealth(_ client: HTTPConnection) async throws(StoreError) {
         let reply = try await get("/health", client)
         let health = ServerHealth(reply.answer.body)
         // Older releases ignore the request header, so the response must confirm the ID.
@@ -53,7 +53,7 @@ struct Probe: Sendable {
         }
     }
 
-    private func get(_ path: String, _ client: StoreClient) async throws(StoreError) -> Reply {
+    private func get(_ path: String, _ client: HTTPConnection) async throws(StoreError) -> Reply {
         do throws(Silence) {
             let answer = try await client.transport.send(
                 .get, path, to: address,

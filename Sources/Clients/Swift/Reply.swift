@@ -89,17 +89,8 @@ struct Reply {
         }
         var message = String((problem.detail ?? problem.title ?? code).prefix(longestDetail))
         if let id = problem.requestID { message += " (request \(id.prefix(64)))" }
-        let isUnknown = problem.outcome == "unknown" || status >= 500 && problem.outcome != "not_applied"
-        let kind: StoreError.Kind =
-            switch (status, code) {
-            case (412, "condition_failed"): .conflict
-            case (401, _), (403, _), (429, _), (_, "encryption_required"): .refused
-            case _ where isWrite && isUnknown: .outcomeUnknown
-            case (500..., _), (_, "body_too_slow"), (_, "body_cut_off"), (_, cutOff), (_, wrongCluster):
-                isWrite ? .notApplied : .unavailable
-            default: .invalid
-            }
-        return StoreError(kind, message, code: code, version: version)
+        return StoreError(
+            status: status, code: code, outcome: problem.outcome, message, isWrite: isWrite, version: version)
     }
 
     /// The code for operations that were not done because the answer to the batch was full.

@@ -1,12 +1,12 @@
-internal import Foundation
-internal import KVDocuments
 public import KVProtocols
 
 /// A cluster's keys and their values.
 ///
 ///     let store = try StoreClient("127.0.0.1:8001", "127.0.0.1:8002")
-///     try await store.put("greeting", "hello".utf8)
-///     let entry = try await store.get("greeting")
+///     try await store.put("greeting", "hello")
+///     let greeting = try await store.get("greeting", as: String.self)
+///
+/// A program that runs its own node gets a client from `StoreNode.store` instead, which does not use HTTP.
 ///
 /// Every call is linearizable: it sees all writes acknowledged before it began. It goes to the node that leads the key,
 /// which the client learns from the controller's map and from answers. Calls that certainly had no effect are retried
@@ -23,9 +23,7 @@ public struct StoreClient: Sendable {
     /// operations.
     public let timeout: Duration
 
-    let transport: Transport
-    let directory: Directory
-    let combiner: CallCombiner
+    let connection: any StoreConnection
 
     /// Creates a client without connecting. The first call asks all addresses for the cluster map.
     /// - Parameters:
@@ -47,9 +45,7 @@ public struct StoreClient: Sendable {
     public init(
         _ addresses: [String], access: Access = Access(), timeout: Duration = .seconds(10), discoversNodes: Bool
     ) throws(StoreError) {
-        guard timeout > .zero, timeout <= .seconds(86_400) else {
-            throw StoreError(.invalid, "the timeout must be greater than 0 and at most 24 hours")
-        }
+        try Arguments.check(timeout: timeout)
         guard !addresses.isEmpty else { throw StoreError(.invalid, "at least one address is required") }
         var given: [ServerAddress] = []
         for text in addresses {
@@ -72,10 +68,16 @@ public struct StoreClient: Sendable {
     /// Creates a client that shares its connections with others.
     package init(_ addresses: [ServerAddress], _ transport: Transport, _ timeout: Duration, discoversNodes: Bool = true)
     {
-        directory = Directory(addresses, discoversNodes: discoversNodes)
-        combiner = CallCombiner(transport)
-        self.transport = transport
-        self.timeout = timeout
+        self.init(HTTPConnection(transport, Directory(addresses, discoversNodes: discoversNodes), timeout: timeout))
+    }
+
+    package init(_ connection: some StoreConnection) { (self.connection, timeout) = (connection, connection.timeout) }
+
+    /// A client with another timeout that shares this one's connections.
+    /// - Throws: `StoreError` of the kind `invalid` unless `timeout` is above 0 and at most a day.
+    public func withTimeout(_ timeout: Duration) throws(StoreError) -> StoreClient {
+        try Arguments.check(timeout: timeout)
+        return StoreClient(connection.with(timeout: timeout))
     }
 
     /// The key's value and version; `nil` when it has no value.
@@ -83,16 +85,7 @@ public struct StoreClient: Sendable {
     /// Cost: a round trip to the node that leads the key, which asks a majority whether it still does.
     /// - Throws: `StoreError` of the kinds `unavailable`, `invalid`, `refused` or `notThisStore`.
     public func get(_ key: String) async throws(StoreError) -> Entry? {
-        let place = try Request.key(key)
-        var request = Request(.get, Request.path(key), key: place, headers: [("accept", Reply.rawType)])
-        request.operation = .get(key)
-        return try await call(request, combined: { .some($0.entry) }) { reply throws(StoreError) in
-            try reply.unlessAbsent { () throws(StoreError) in
-                try reply.expect(200, type: Reply.rawType)
-                return Entry(
-                    key: key, value: reply.answer.body, version: try reply.version(), expiresAt: try reply.expiry())
-            }
-        }
+        try await connection.get(key)
     }
 
     /// The condition under which a write takes effect.
@@ -102,14 +95,6 @@ public struct StoreClient: Sendable {
         case ifAbsent
         /// Only if this is the key's version, as a read or a write returned it.
         case ifVersion(Version)
-
-        var headers: [(String, String)] {
-            switch self {
-            case .always: []
-            case .ifAbsent: [("if-none-match", "*")]
-            case .ifVersion(let version): [("if-match", "\"\(version)\"")]
-            }
-        }
     }
 
     /// Writes a value and returns its version. The value is then on the disks of a write quorum.
@@ -119,31 +104,25 @@ public struct StoreClient: Sendable {
     ///   - key: 1 to 480 bytes of UTF-8, none of them 0.
     ///   - value: up to 1 MiB unless the cluster is configured otherwise, and 64 MiB at most.
     ///   - ttl: the time to live, above 0, up to a hundred years. `nil`: the value doesn't expire.
+    ///   - condition: makes the write a compare-and-swap.
     /// - Throws: `StoreError` of the kind `conflict` when the condition does not hold, `notApplied` when the store
     ///   could not take the write in time, `outcomeUnknown` when it may have been written, `invalid`, also when the
     ///   value is too large, `refused` or `notThisStore`.
     @discardableResult public func put(
         _ key: String, _ value: some Collection<UInt8>, ttl: Duration? = nil, _ condition: Condition = .always
     ) async throws(StoreError) -> Version {
-        let place = try Request.key(key)
-        var query: [(String, String)] = []
-        if let ttl { query.append(("ttl", String(try Request.seconds(ttl)))) }
-        let bytes: [UInt8] = try Request.value(value)
-        var request = Request(
-            .put, Request.path(key), query, key: place,
-            headers: [("content-type", Reply.rawType)] + condition.headers, body: bytes, isWrite: true)
-        if condition == .always { request.operation = .put(key, bytes, ttl: ttl) }
-        return try await call(request, combined: \.version) { reply throws(StoreError) in try reply.written(key).version
-        }
+        try await connection.put(key, Array(value), ttl.map { .ttl($0) } ?? .unlimited, condition)
+    }
+
+    /// As `put`, with an expiry time instead of a TTL.
+    /// - Parameter expiresAt: in milliseconds since 1970; 0 means never.
+    package func put(_ key: Key, _ value: [UInt8], expiresAt: UInt64, _ condition: Condition) async throws(StoreError) {
+        _ = try await connection.put(key.description, value, expiresAt == 0 ? .unlimited : .until(expiresAt), condition)
     }
 
     /// Deletes a key, which need not have a value. Cost and errors are those of `put`.
     public func delete(_ key: String, ifVersion version: Version? = nil) async throws(StoreError) {
-        let place = try Request.key(key)
-        let condition: Condition = version.map { .ifVersion($0) } ?? .always
-        var request = Request(.delete, Request.path(key), key: place, headers: condition.headers, isWrite: true)
-        if version == nil { request.operation = .delete(key) }
-        try await call(request, combined: { _ in () }) { reply throws(StoreError) in try reply.expect(204) }
+        try await connection.delete(key, version.map { .ifVersion($0) } ?? .always)
     }
 
     /// Adds to an integer and returns the sum. A key without a value counts as 0; the number is stored as decimal text.
@@ -155,22 +134,15 @@ public struct StoreClient: Sendable {
 
     /// Like `increment(_:by:)`, and sets the expiry if the key is absent or has expired. An existing value keeps its
     /// expiry, or stays without one.
-    /// - Parameter ttl: the time to live, above 0, up to a hundred years. `nil`: a new value does not expire.
+    /// - Parameters:
+    ///   - key: the counter's key.
+    ///   - amount: the number to add, which may be negative.
+    ///   - ttl: the time to live, above 0, up to a hundred years. `nil`: a new value does not expire.
     /// - Throws: also `notApplied` with the code `upgrade_unfinished` while the cluster does not support `ttl` yet.
     @discardableResult public func increment(
         _ key: String, by amount: Int64 = 1, ttl: Duration?
     ) async throws(StoreError) -> Int64 {
-        var fields = "\"by\":\(amount)"
-        if let ttl { fields += ",\"ttl\":\(try Request.seconds(ttl))" }
-        let place = try Request.key(key)
-        var request = Request(
-            .post, Request.path(key) + "/increment", key: place, headers: [("content-type", Reply.jsonType)],
-            body: Array("{\(fields)}".utf8), isWrite: true)
-        request.operation = .increment(key, by: amount, ttl: ttl)
-        return try await call(request, combined: \.number) { reply throws(StoreError) in
-            guard let sum = try reply.written(key).value.flatMap({ Int64($0) }) else { throw reply.isForeign() }
-            return sum
-        }
+        try await connection.increment(key, by: amount, ttl: ttl)
     }
 }
 

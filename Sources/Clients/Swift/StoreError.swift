@@ -37,7 +37,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
 
     public var description: String { message }
 
-    init(
+    package init(
         _ kind: Kind, _ message: String, code: String = "", mayHaveHappened: Bool = false, version: Version? = nil
     ) {
         self.kind = kind
@@ -54,4 +54,28 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     public var isCancelled: Bool { code == StoreError.cancelled }
 
     static let cancelled = "cancelled"
+
+    /// The error of a call whose task was cancelled.
+    package static func cancellation(isWrite: Bool, isSent: Bool) -> StoreError {
+        let kind: Kind = !isWrite ? .unavailable : isSent ? .outcomeUnknown : .notApplied
+        return StoreError(kind, "the call was cancelled", code: cancelled)
+    }
+
+    /// The error for a failure that a node reports.
+    /// - Parameters:
+    ///   - status: the failure's HTTP status.
+    ///   - outcome: that of a write, if the node states it.
+    package init(status: Int, code: String, outcome: String?, _ message: String, isWrite: Bool, version: Version?) {
+        let isUnknown = outcome == "unknown" || status >= 500 && outcome != "not_applied"
+        let kind: Kind =
+            switch (status, code) {
+            case (412, "condition_failed"): .conflict
+            case (401, _), (403, _), (429, _), (_, "encryption_required"): .refused
+            case _ where isWrite && isUnknown: .outcomeUnknown
+            case (500..., _), (_, "body_too_slow"), (_, "body_cut_off"), (_, Reply.cutOff), (_, Reply.wrongCluster):
+                isWrite ? .notApplied : .unavailable
+            default: .invalid
+            }
+        self.init(kind, message, code: code, version: version)
+    }
 }

@@ -1,10 +1,8 @@
-internal import Foundation
-internal import KVDocuments
 public import KVProtocols
 
 /// What a transaction expects of a key.
 public struct Comparison: Hashable, Sendable {
-    enum Expectation: Hashable, Sendable {
+    package enum Expectation: Hashable, Sendable {
         case exists
         case absent
         case version(Version)
@@ -12,7 +10,7 @@ public struct Comparison: Hashable, Sendable {
     }
 
     public let key: String
-    let expectation: Expectation
+    package let expectation: Expectation
 
     /// The key has a value.
     public static func exists(_ key: String) -> Comparison { Comparison(key: key, expectation: .exists) }
@@ -37,6 +35,10 @@ public struct TransactionResult: Hashable, Sendable {
     public var isCommitted: Bool
     /// The results of the operations that ran, in the same order. None has an `error`.
     public var results: [BatchResult]
+
+    package init(isCommitted: Bool, results: [BatchResult]) {
+        (self.isCommitted, self.results) = (isCommitted, results)
+    }
 }
 
 extension StoreClient {
@@ -52,39 +54,6 @@ extension StoreClient {
     @discardableResult public func transaction(
         if comparisons: [Comparison] = [], then: [BatchOperation] = [], else otherwise: [BatchOperation] = []
     ) async throws(StoreError) -> TransactionResult {
-        var tests: [TransactionDocument.Comparison] = []
-        for comparison in comparisons { tests.append(try TransactionDocument.Comparison(comparison)) }
-        var branches: (then: [BatchItem], otherwise: [BatchItem]) = ([], [])
-        for operation in then { branches.then.append(try BatchItem(operation, inTransaction: true)) }
-        for operation in otherwise { branches.otherwise.append(try BatchItem(operation, inTransaction: true)) }
-        let document = TransactionDocument(
-            comparisons: tests, then: branches.then.map(\.document), otherwise: branches.otherwise.map(\.document))
-        let key = comparisons.first?.key ?? then.first?.key ?? otherwise.first?.key
-        let request = Request(
-            .post, "/txn", key: try key.map { key throws(StoreError) in try Request.key(key) },
-            headers: [("content-type", Reply.jsonType)], body: try Request.json(document),
-            isWrite: (branches.then + branches.otherwise).contains { $0.isWrite })
-        return try await call(request) { reply throws(StoreError) in
-            let answer = try reply.document(TransactedDocument.self)
-            let items = answer.committed ? branches.then : branches.otherwise
-            let results = zip(items, answer.results).compactMap { item, document in item.result(document) }
-            guard results.count == items.count, answer.results.count == items.count else { throw reply.isForeign() }
-            return TransactionResult(isCommitted: answer.committed, results: results)
-        }
-    }
-}
-
-extension TransactionDocument.Comparison {
-    fileprivate init(_ comparison: Comparison) throws(StoreError) {
-        _ = try Request.key(comparison.key)
-        self.init(key: comparison.key)
-        switch comparison.expectation {
-        case .exists: exists = true
-        case .absent: absent = true
-        case .version(let version): self.version = version.description
-        case .value(let bytes):
-            value = Data(bytes).base64EncodedString()
-            encoding = "base64"
-        }
+        try await connection.transaction(if: comparisons, then: then, else: otherwise)
     }
 }

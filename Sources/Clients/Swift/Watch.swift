@@ -1,5 +1,3 @@
-internal import Foundation
-internal import KVDocuments
 public import KVProtocols
 internal import KVSystem
 internal import Synchronization
@@ -31,6 +29,14 @@ public struct Change: Hashable, Sendable {
     /// Whether this is the last change of its transaction that the watch delivers, or is not part of a transaction.
     /// Older servers do not mark the end of a transaction.
     public var isLast = true
+
+    package init(
+        kind: Kind, key: String, value: [UInt8]? = nil, version: Version, expiresAt: UInt64? = nil,
+        transaction: String? = nil, isLast: Bool = true
+    ) {
+        (self.kind, self.key, self.value, self.version) = (kind, key, value, version)
+        (self.expiresAt, self.transaction, self.isLast) = (expiresAt, transaction, isLast)
+    }
 }
 
 extension StoreClient {
@@ -42,16 +48,17 @@ extension StoreClient {
     ///
     /// Cost: a connection of its own, over which something is sent every second.
     /// - Parameters:
+    ///   - prefix: empty for all keys.
     ///   - position: that of an earlier watch, of any client of the cluster. Without one, or when it is too old, a
     ///     reset comes first.
     ///   - values: whether changes carry values.
     public func watch(_ prefix: String = "", after position: String? = nil, values: Bool = true) -> Watch {
-        Watch(self, [("prefix", prefix)] + (values ? [] : [("values", "false")]), after: position)
+        Watch(connection, WatchTarget(text: prefix, isKey: false, values: values), after: position)
     }
 
     /// Like `watch(_:after:values:)`, for exactly one key. It follows only that key's partition.
     public func watch(key: String, after position: String? = nil, values: Bool = true) -> Watch {
-        Watch(self, [("key", key)] + (values ? [] : [("values", "false")]), after: position)
+        Watch(connection, WatchTarget(text: key, isKey: true, values: values), after: position)
     }
 }
 
@@ -73,13 +80,12 @@ public final class Watch: AsyncSequence, Sendable {
         var next: String?
     }
 
-    private let client: StoreClient
-    private let query: [(String, String)]
+    private let connection: any StoreConnection
+    private let target: WatchTarget
     private let place: Mutex<Place>
 
-    init(_ client: StoreClient, _ query: [(String, String)], after position: String?) {
-        self.client = client
-        self.query = query
+    init(_ connection: any StoreConnection, _ target: WatchTarget, after position: String?) {
+        (self.connection, self.target) = (connection, target)
         place = Mutex(Place(position: position, next: position))
     }
 
@@ -93,7 +99,7 @@ public final class Watch: AsyncSequence, Sendable {
 
     public struct AsyncIterator: AsyncIteratorProtocol {
         let watch: Watch
-        private var events: EventStream?
+        private var events: (any WatchSource)?
         private var hasBegun = false
 
         init(watch: Watch) { self.watch = watch }
@@ -104,15 +110,15 @@ public final class Watch: AsyncSequence, Sendable {
             return try await next(converting: watch.take)
         }
 
-        /// The next event's name, without the cost of decoding its data. The position does not advance.
-        mutating func nextName() async throws(StoreError) -> String? {
-            try await next(converting: { event throws(StoreError) -> String? in event.name })
+        /// The next item, without the cost of decoding its data. The position does not advance.
+        mutating func nextItem() async throws(StoreError) -> WatchItem? {
+            try await next(converting: { item throws(StoreError) -> WatchItem? in item })
         }
 
         private mutating func next<Event>(
-            converting convert: (EventParser.Event) throws(StoreError) -> Event?
+            converting convert: (WatchItem) throws(StoreError) -> Event?
         ) async throws(StoreError) -> Event? {
-            var attempts = Attempts(within: watch.client.timeout)
+            var attempts = Attempts(within: watch.connection.timeout)
             while !Task.isCancelled {
                 do throws(StoreError) {
                     while let event = try await read(attempts) {
@@ -133,48 +139,26 @@ public final class Watch: AsyncSequence, Sendable {
         }
 
         /// - Returns: `nil` when the server has ended the stream.
-        private mutating func read(_ attempts: Attempts) async throws(StoreError) -> EventParser.Event? {
-            var stream: EventStream
+        private mutating func read(_ attempts: Attempts) async throws(StoreError) -> WatchItem? {
+            var stream: any WatchSource
             if let events {
                 stream = events
             } else {
-                stream = try await watch.connect(hasBegun ? Attempts(within: watch.client.timeout) : attempts)
+                stream = try await watch.connect(hasBegun ? Attempts(within: watch.connection.timeout) : attempts)
                 hasBegun = true
             }
             events = nil
-            do throws(Silence) {
-                let event = try await stream.next()
-                events = stream
-                return event
-            } catch {
-                throw StoreError(
-                    error.isTransient || error.isCancelled ? .unavailable : .notThisStore,
-                    "the watch was interrupted: \(error.reason)")
-            }
+            let item = try await stream.next()
+            events = stream
+            return item
         }
     }
 
-    private func connect(_ attempts: Attempts) async throws(StoreError) -> EventStream {
-        let server = try await client.select(nil, isCautious: true, attempts)
-        let address = server.address
+    private func connect(_ attempts: Attempts) async throws(StoreError) -> any WatchSource {
         let after = position
-        let target = Request(.get, "/watch", query, isTimed: false).target(within: attempts.left)
-        let answer: Transport.EventAnswer
-        do throws(Silence) {
-            answer = try await client.transport.events(
-                target, from: address, headers: server.headers, after: after,
-                within: attempts.share(isWrite: false, leavesTime: server.leavesTime))
+        do {
+            return try await connection.watch(target, after: after, attempts)
         } catch {
-            let failure = StoreError(error, from: address, isWrite: false)
-            client.report(failure, at: address)
-            throw failure
-        }
-        switch answer {
-        case .events(let events): return events
-        case .answer(let answer):
-            let reply = Reply(answer: answer, address: address, isWrite: false)
-            let error = answer.status >= 400 ? reply.failure() : reply.isForeign()
-            client.report(error, at: address)
             guard error.code == "bad_event_id", after != nil else { throw error }
             // The store no longer knows this position; without one, a reset comes first.
             place.locked { $0 = Place() }
@@ -182,43 +166,20 @@ public final class Watch: AsyncSequence, Sendable {
         }
     }
 
-    /// The event for the reader; `nil` for one that only reports the position.
-    private func take(_ event: EventParser.Event) throws(StoreError) -> WatchEvent? {
-        switch event.name {
-        case "reset":
-            place.locked { $0.next = event.id ?? $0.position }
+    /// The event for the reader; `nil` for an item that only reports the position.
+    private func take(_ item: WatchItem) throws(StoreError) -> WatchEvent? {
+        switch item {
+        case .reset(let position):
+            place.locked { $0.next = position ?? $0.position }
             return .reset
-        case "put", "delete", "expire":
-            guard let change = Change(event) else {
+        case .change(_, let decode):
+            guard let change = decode() else {
                 throw StoreError(.notThisStore, "the server sent an invalid change event")
             }
             return .change(change)
-        default:
-            if let id = event.id { place.locked { $0 = Place(position: id, next: id) } }
+        case .heartbeat(let position):
+            if let position { place.locked { $0 = Place(position: position, next: position) } }
             return nil
         }
     }
-}
-
-extension Change {
-    /// `nil` when the event doesn't have the store's form.
-    package init?(_ event: EventParser.Event) {
-        guard let kind = Kind(rawValue: event.name) else { return nil }
-        let document: EntryDocument
-        var isLast = true
-        do {
-            document = try JSONDecoder().decode(EntryDocument.self, from: Data(event.data))
-            if document.transaction != nil {
-                isLast = try JSONDecoder().decode(Marker.self, from: Data(event.data)).last ?? false
-            }
-        } catch { return nil }
-        guard let version = Version(document.version), document.value == nil || document.bytes != nil else {
-            return nil
-        }
-        self.init(
-            kind: kind, key: document.key, value: document.bytes, version: version, expiresAt: document.expiresAt,
-            transaction: document.transaction, isLast: isLast)
-    }
-
-    private struct Marker: Decodable { var last: Bool? }
 }

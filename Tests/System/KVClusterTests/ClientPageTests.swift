@@ -11,6 +11,8 @@ import Testing
             let store = try StoreClient(ports.map { "127.0.0.1:\($0)" })
             try await Self.keys(store)
             #expect(try await store.get("greeting") == nil)
+            try await Self.values(store)
+            #expect(try await store.get("carts/7", as: String.self) == #"{"items":["tea","milk"]}"#)
             try await Self.condition(store)
             #expect(try await store.get("jobs/7")?.value == Array("taken".utf8))
             try await Self.many(store)
@@ -25,7 +27,7 @@ import Testing
         let examples = page.components(separatedBy: "```swift\n").dropFirst().map {
             $0.components(separatedBy: "```")[0]
         }
-        #expect(examples.count == 5)
+        #expect(examples.count == 6)
         for example in examples {
             // Where the servers are is different here.
             let lines = Self.withoutIndentation(example).drop { $0.contains("StoreClient(") }
@@ -38,17 +40,23 @@ import Testing
     }
 
     private static func keys(_ store: StoreClient) async throws {
-        let version = try await store.put("greeting", "hello".utf8)
-        let entry = try await store.get("greeting")
-        assert(entry?.value == Array("hello".utf8) && entry?.version == version)
+        try await store.put("greeting", "hello")
+        let greeting = try await store.get("greeting", as: String.self)
+        assert(greeting == "hello")
         try await store.delete("greeting")
     }
 
+    private static func values(_ store: StoreClient) async throws {
+        struct Cart: Codable { var items: [String] }
+        try await store.put("carts/7", value: Cart(items: ["tea"]), ttl: .seconds(3600))
+        try await store.update("carts/7", as: Cart.self) { Cart(items: ($0?.items ?? []) + ["milk"]) }
+    }
+
     private static func condition(_ store: StoreClient) async throws {
-        try await store.put("jobs/7", "ready".utf8)
+        try await store.put("jobs/7", "ready")
         while let job = try await store.get("jobs/7"), job.value == Array("ready".utf8) {
             do {
-                try await store.put("jobs/7", "taken".utf8, .ifVersion(job.version))
+                try await store.put("jobs/7", "taken", .ifVersion(job.version))
             } catch let error where error.kind == .conflict {
                 // Somebody was faster: look again.
             }
@@ -57,7 +65,7 @@ import Testing
 
     private static func many(_ store: StoreClient) async throws {
         let results = try await store.batch([
-            .put("jobs/8", "ready".utf8), .put("jobs/9", "ready".utf8), .get("jobs/7"),
+            .put("jobs/8", "ready"), .put("jobs/9", "ready"), .get("jobs/7"),
         ])
         for error in results.compactMap(\.error) { print("not done: \(error)") }
         for try await entry in store.entries("jobs/") { print(entry.key, entry.value.count) }
@@ -66,7 +74,7 @@ import Testing
 
     private static func transaction(_ store: StoreClient) async throws {
         let opened = try await store.transaction(
-            if: [.absent("{cart8}state")], then: [.put("{cart8}state", "open".utf8), .increment("{cart8}items")],
+            if: [.absent("{cart8}state")], then: [.put("{cart8}state", "open"), .increment("{cart8}items")],
             else: [.get("{cart8}state")])
         print(opened.isCommitted ? "opened" : "\(opened.results)")
     }

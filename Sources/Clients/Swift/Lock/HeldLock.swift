@@ -53,7 +53,7 @@ public final class HeldLock: Sendable {
     package var notOwnerError: StoreError { loss("its key expired, or was deleted or overwritten") }
 
     package static func validate(name: String, ttl: Duration, label: String?) throws(StoreError) {
-        let key = try Request.key(name)
+        let key = try Arguments.key(name)
         // Unmatched or empty braces would put the queue in another slot than the lock.
         let (open, close) = (UInt8(ascii: "{"), UInt8(ascii: "}"))
         let tag = key.bytes.drop { $0 != open }.dropFirst()

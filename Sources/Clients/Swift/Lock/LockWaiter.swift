@@ -96,10 +96,10 @@ struct LockWaiter {
 
     private static func watch(_ key: String, _ store: StoreClient) async throws(StoreError) {
         var events = store.watch(key: key, values: false).makeAsyncIterator()
-        while let name = try await events.nextName() {
-            switch name {
-            case "reset": if try await store.get(key) == nil { return }
-            case "delete", "expire": return
+        while let item = try await events.nextItem() {
+            switch item {
+            case .reset: if try await store.get(key) == nil { return }
+            case .change(.delete, _), .change(.expire, _): return
             default: break
             }
         }

@@ -15,6 +15,7 @@ extension StoreClient {
     ///   - ttl: the time until the lock of a crashed holder expires, from 1 second to 24 hours.
     ///   - wait: the maximum wait. Zero tries once, and `nil` waits indefinitely.
     ///   - label: identifies the holder to other clients, in up to 1024 bytes. The default is `host:pid`.
+    ///   - body: the work to do while the lock is held.
     /// - Throws: before `body` runs, the errors of `transaction`, or `StoreError` of the kind `conflict` if the lock is
     ///   still held after `wait`. Afterwards, the kind `lockLost` if the lock was lost, or else the error of `body`.
     public func withLock<Value: Sendable>(
@@ -45,9 +46,7 @@ extension StoreClient {
 
     /// A client with a shorter timeout that shares connections and routing with `other`.
     init(_ other: StoreClient, maximumTimeout: Duration) {
-        (transport, directory, timeout) = (other.transport, other.directory, min(other.timeout, maximumTimeout))
-        // Combined calls share a deadline.
-        combiner = CallCombiner(transport)
+        self.init(other.connection.with(timeout: min(other.timeout, maximumTimeout)))
     }
 
     /// The caller must `keep` and `release` the lock.

@@ -1,7 +1,21 @@
 internal import KVProtocols
 
-/// The common part of all calls: the choice of servers, retries, and the error when there is no answer.
-extension StoreClient {
+/// Reaches a cluster over HTTP. This file has the common part of all calls: the choice of servers, and the error when
+/// there is no response.
+struct HTTPConnection: StoreConnection {
+    let timeout: Duration
+    let transport: Transport
+    let directory: Directory
+    private let combiner: CallCombiner
+
+    init(_ transport: Transport, _ directory: Directory, timeout: Duration) {
+        (self.transport, self.directory, self.timeout) = (transport, directory, timeout)
+        combiner = CallCombiner(transport)
+    }
+
+    /// The result has its own combiner, because combined calls share a deadline.
+    func with(timeout: Duration) -> HTTPConnection { HTTPConnection(transport, directory, timeout: timeout) }
+
     /// Repeats the request until there is an answer, as long as it can't have had an effect.
     /// - Parameters:
     ///   - combined: converts the result of the request's `operation`.
@@ -18,25 +32,17 @@ extension StoreClient {
         _ request: Request, _ attempts: inout Attempts, combined: (BatchResult) -> Result? = { _ in nil },
         _ read: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
-        while true {
-            do throws(StoreError) {
-                let server = try await select(request.key, isCautious: request.isWrite || attempts.isRetry, attempts)
-                switch try await combine(request, server, attempts) {
-                case .alone(let slot):
-                    defer { if let slot { combiner.release(slot) } }
-                    return try await exchange(request, server, attempts, read)
-                case .result(let result, let leader):
-                    return try accept(result, to: request, from: server.address, leader: leader, combined)
-                case .failure(let error):
-                    report(error, at: server.address)
-                    throw error
-                }
-            } catch {
-                guard error.isPassing else { throw error }
-                if await attempts.pause() { continue }
-                throw StoreError(
-                    request.isWrite ? .notApplied : error.kind, error.message,
-                    code: Task.isCancelled ? StoreError.cancelled : error.code)
+        try await attempts.run(isWrite: request.isWrite) { attempts throws(StoreError) in
+            let server = try await select(request.key, isCautious: request.isWrite || attempts.isRetry, attempts)
+            switch try await combine(request, server, attempts) {
+            case .alone(let slot):
+                defer { if let slot { combiner.release(slot) } }
+                return try await exchange(request, server, attempts, read)
+            case .result(let result, let leader):
+                return try accept(result, to: request, from: server.address, leader: leader, combined)
+            case .failure(let error):
+                report(error, at: server.address)
+                throw error
             }
         }
     }

@@ -1,0 +1,38 @@
+package import KVProtocols
+
+/// The checks that no cluster's configuration can change. They throw `StoreError` of the kind `invalid`.
+package enum Arguments {
+    /// The longest value that any cluster can be configured to accept.
+    private static let longestValue = 64 << 20
+    /// A hundred years in seconds.
+    private static let longestTTL = 3_153_600_000.0
+
+    package static func key(_ text: String) throws(StoreError) -> Key {
+        do {
+            return try Key(text)
+        } catch {
+            throw StoreError(.invalid, error.description, code: "bad_key")
+        }
+    }
+
+    package static func value(_ bytes: [UInt8]) throws(StoreError) -> [UInt8] {
+        guard bytes.count <= longestValue else {
+            throw StoreError(.invalid, "the value exceeds the maximum size of 64 MiB", code: "value_too_large")
+        }
+        return bytes
+    }
+
+    package static func seconds(_ ttl: Duration) throws(StoreError) -> Double {
+        let seconds = ttl / .milliseconds(1) / 1_000
+        guard seconds > 0, seconds <= longestTTL else {
+            throw StoreError(.invalid, "the TTL must be greater than 0 and at most 100 years")
+        }
+        return seconds
+    }
+
+    static func check(timeout: Duration) throws(StoreError) {
+        guard timeout > .zero, timeout <= .seconds(86_400) else {
+            throw StoreError(.invalid, "the timeout must be greater than 0 and at most 24 hours")
+        }
+    }
+}

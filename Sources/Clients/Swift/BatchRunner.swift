@@ -1,0 +1,86 @@
+/// An operation of a batch, in the form in which a connection sends it.
+package protocol BatchPart: Sendable {
+    var key: String { get }
+    var isWrite: Bool { get }
+    /// The size in a request, in bytes.
+    var length: Int { get }
+}
+
+/// Divides a batch into requests, and retries the operations that were not applied.
+package struct BatchRunner<Item: BatchPart> {
+    /// Sends one request, and returns a result for each item.
+    package typealias Sender = ([Item], inout Attempts) async throws(StoreError) -> [BatchResult]
+
+    /// The limits of one request. Nodes accept at least 3 MiB by default.
+    private let limits = (operations: 1_000, bytes: 2 << 20)
+    private let timeout: Duration
+    private let send: Sender
+
+    /// - Parameter timeout: for each request and its retries.
+    package init(timeout: Duration, send: @escaping Sender) { (self.timeout, self.send) = (timeout, send) }
+
+    package func run(_ items: [Item]) async -> [BatchResult] {
+        var results: [BatchResult] = []
+        while results.count < items.count {
+            results += await complete(part(of: items[results.count...]))
+        }
+        return results
+    }
+
+    /// The items that fit into one request, but at least one.
+    private func part(of items: ArraySlice<Item>) -> [Item] {
+        var size = 0
+        let part = items.prefix(limits.operations).prefix { item in
+            size += item.length
+            return size <= limits.bytes
+        }
+        return Array(part.isEmpty ? items.prefix(1) : part)
+    }
+
+    /// Runs the items, and retries those that were not applied while there is time.
+    private func complete(_ items: [Item]) async -> [BatchResult] {
+        var results = [BatchResult](repeating: BatchResult(), count: items.count)
+        var left = Array(items.indices)
+        var attempts = Attempts(within: timeout)
+        while !left.isEmpty {
+            let sent = left.map { items[$0] }
+            let found: [BatchResult]
+            do { found = try await send(sent, &attempts) } catch { found = sent.map { Self.failed($0, error) } }
+            for (index, result) in zip(left, found) { results[index] = result }
+            left = Self.repeatable(left, items, results)
+            if found.contains(where: { $0.error?.code == Reply.cutOff }) {
+                // The answer was full, and the next request asks for the rest.
+                attempts.succeeded()
+            } else if !left.isEmpty, !(await attempts.pause()) {
+                break
+            }
+        }
+        return results
+    }
+
+    /// The operations that were not applied, and can be repeated without changing the order of one key's operations.
+    /// - Parameter tried: indices of `items`, in order.
+    private static func repeatable(_ tried: [Int], _ items: [Item], _ results: [BatchResult]) -> [Int] {
+        var again: [Int] = []
+        var settled: Set<[UInt8]> = []
+        for index in tried.reversed() {
+            let key = Array(items[index].key.utf8)
+            if results[index].error?.isPassing == true, !settled.contains(key) {
+                again.append(index)
+            } else {
+                settled.insert(key)
+            }
+        }
+        return again.reversed()
+    }
+
+    /// The result of an operation whose whole request failed.
+    private static func failed(_ item: Item, _ error: StoreError) -> BatchResult {
+        var error = error
+        if !item.isWrite {
+            if [.notApplied, .outcomeUnknown].contains(error.kind) { error.kind = .unavailable }
+            error.mayHaveHappened = false
+        }
+        return BatchResult(error: error)
+    }
+}

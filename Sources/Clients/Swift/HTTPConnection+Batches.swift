@@ -1,0 +1,64 @@
+internal import Foundation
+internal import KVDocuments
+internal import KVProtocols
+
+/// The requests for several operations.
+extension HTTPConnection {
+    func batch(_ operations: [BatchOperation]) async throws(StoreError) -> [BatchResult] {
+        var items: [BatchItem] = []
+        for operation in operations { items.append(try BatchItem(operation)) }
+        return await BatchRunner(timeout: timeout, send: send).run(items)
+    }
+
+    private func send(_ items: [BatchItem], _ attempts: inout Attempts) async throws(StoreError) -> [BatchResult] {
+        let request = Request(
+            .post, "/batch", headers: [("content-type", Reply.jsonType)], body: BatchItem.body(of: items),
+            isWrite: items.contains { $0.isWrite })
+        return try await call(request, &attempts) { reply throws(StoreError) in
+            let documents = try reply.document(BatchResultsDocument.self).results
+            let results = zip(items, documents).compactMap { item, document in item.result(document) }
+            guard results.count == items.count, documents.count == items.count else { throw reply.isForeign() }
+            if let error = results.compactMap(\.error).first(where: \.isPassing) { report(error, at: reply.address) }
+            return results
+        }
+    }
+
+    func transaction(
+        if comparisons: [Comparison], then: [BatchOperation], else otherwise: [BatchOperation]
+    ) async throws(StoreError) -> TransactionResult {
+        var tests: [TransactionDocument.Comparison] = []
+        for comparison in comparisons { tests.append(try TransactionDocument.Comparison(comparison)) }
+        var branches: (then: [BatchItem], otherwise: [BatchItem]) = ([], [])
+        for operation in then { branches.then.append(try BatchItem(operation, inTransaction: true)) }
+        for operation in otherwise { branches.otherwise.append(try BatchItem(operation, inTransaction: true)) }
+        let document = TransactionDocument(
+            comparisons: tests, then: branches.then.map(\.document), otherwise: branches.otherwise.map(\.document))
+        let key = comparisons.first?.key ?? then.first?.key ?? otherwise.first?.key
+        let request = Request(
+            .post, "/txn", key: try key.map { key throws(StoreError) in try Arguments.key(key) },
+            headers: [("content-type", Reply.jsonType)], body: try Request.json(document),
+            isWrite: (branches.then + branches.otherwise).contains { $0.isWrite })
+        return try await call(request) { reply throws(StoreError) in
+            let answer = try reply.document(TransactedDocument.self)
+            let items = answer.committed ? branches.then : branches.otherwise
+            let results = zip(items, answer.results).compactMap { item, document in item.result(document) }
+            guard results.count == items.count, answer.results.count == items.count else { throw reply.isForeign() }
+            return TransactionResult(isCommitted: answer.committed, results: results)
+        }
+    }
+}
+
+extension TransactionDocument.Comparison {
+    fileprivate init(_ comparison: Comparison) throws(StoreError) {
+        _ = try Arguments.key(comparison.key)
+        self.init(key: comparison.key)
+        switch comparison.expectation {
+        case .exists: exists = true
+        case .absent: absent = true
+        case .version(let version): self.version = version.description
+        case .value(let bytes):
+            value = Data(bytes).base64EncodedString()
+            encoding = "base64"
+        }
+    }
+}

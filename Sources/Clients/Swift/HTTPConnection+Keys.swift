@@ -1,0 +1,97 @@
+internal import KVProtocols
+
+/// The requests for one key.
+extension HTTPConnection {
+    func get(_ key: String) async throws(StoreError) -> Entry? {
+        let place = try Arguments.key(key)
+        var request = Request(.get, Request.path(key), key: place, headers: [("accept", Reply.rawType)])
+        request.operation = .get(key)
+        return try await call(request, combined: { .some($0.entry) }) { reply throws(StoreError) in
+            try reply.unlessAbsent { () throws(StoreError) in
+                try reply.expect(200, type: Reply.rawType)
+                return Entry(
+                    key: key, value: reply.answer.body, version: try reply.version(), expiresAt: try reply.expiry())
+            }
+        }
+    }
+
+    func put(
+        _ key: String, _ value: [UInt8], _ lifetime: Lifetime, _ condition: StoreClient.Condition
+    ) async throws(StoreError) -> Version {
+        var request = Request(
+            .put, Request.path(key), key: try Arguments.key(key),
+            headers: [("content-type", Reply.rawType)] + condition.headers, body: try Arguments.value(value),
+            isWrite: true)
+        switch lifetime {
+        case .unlimited: request.operation = .put(key, value)
+        case .ttl(let ttl):
+            request.query = [("ttl", String(try Arguments.seconds(ttl)))]
+            request.operation = .put(key, value, ttl: ttl)
+        case .until(let time): request.query = [("expires_at", String(time))]
+        }
+        if condition != .always { request.operation = nil }
+        return try await call(request, combined: \.version) { reply throws(StoreError) in try reply.written(key).version
+        }
+    }
+
+    func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {
+        let place = try Arguments.key(key)
+        var request = Request(.delete, Request.path(key), key: place, headers: condition.headers, isWrite: true)
+        if condition == .always { request.operation = .delete(key) }
+        try await call(request, combined: { _ in () }) { reply throws(StoreError) in try reply.expect(204) }
+    }
+
+    func increment(_ key: String, by amount: Int64, ttl: Duration?) async throws(StoreError) -> Int64 {
+        var fields = "\"by\":\(amount)"
+        if let ttl { fields += ",\"ttl\":\(try Arguments.seconds(ttl))" }
+        let place = try Arguments.key(key)
+        var request = Request(
+            .post, Request.path(key) + "/increment", key: place, headers: [("content-type", Reply.jsonType)],
+            body: Array("{\(fields)}".utf8), isWrite: true)
+        request.operation = .increment(key, by: amount, ttl: ttl)
+        return try await call(request, combined: \.number) { reply throws(StoreError) in
+            guard let sum = try reply.written(key).value.flatMap({ Int64($0) }) else { throw reply.isForeign() }
+            return sum
+        }
+    }
+
+    func ttl(_ key: String) async throws(StoreError) -> Expiry? {
+        try await expiry(Request(.get, "/ttl/\(key.percentEncoded)", key: try Arguments.key(key)))
+    }
+
+    func setTTL(
+        _ key: String, _ ttl: Duration?, _ condition: StoreClient.Condition
+    ) async throws(StoreError) -> Expiry? {
+        var request = Request(
+            ttl == nil ? .delete : .put, "/ttl/\(key.percentEncoded)", key: try Arguments.key(key),
+            headers: condition.headers, isWrite: true)
+        if let ttl {
+            request.headers.append(("content-type", Reply.jsonType))
+            request.body = try Request.json(["ttl": try Arguments.seconds(ttl)])
+        }
+        return try await expiry(request)
+    }
+
+    private func expiry(_ request: Request) async throws(StoreError) -> Expiry? {
+        try await call(request) { reply throws(StoreError) in
+            try reply.unlessAbsent { () throws(StoreError) -> Expiry in
+                let document = try reply.document(TTLDocument.self)
+                // `Duration` traps on huge numbers.
+                guard let version = Version(document.version), (0...1e12).contains(document.ttl ?? 0) else {
+                    throw reply.isForeign()
+                }
+                return Expiry(version: version, ttl: document.ttl.map { .seconds($0) }, expiresAt: document.expiresAt)
+            }
+        }
+    }
+}
+
+extension StoreClient.Condition {
+    fileprivate var headers: [(String, String)] {
+        switch self {
+        case .always: []
+        case .ifAbsent: [("if-none-match", "*")]
+        case .ifVersion(let version): [("if-match", "\"\(version)\"")]
+        }
+    }
+}

@@ -1,0 +1,52 @@
+internal import KVDocuments
+internal import KVProtocols
+
+/// The requests for all keys with a prefix.
+extension HTTPConnection {
+    func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
+        var query = [("prefix", listing.prefix)]
+        if let delimiter = listing.delimiter { query.append(("delimiter", delimiter)) }
+        if listing.values { query.append(("values", "true")) }
+        query.append(("limit", String(ListingRequest.pageSize)))
+        if !cursor.isEmpty { query.append(("cursor", cursor)) }
+        return try await call(Request(.get, "/keys", query, isTimed: false)) { reply throws(StoreError) in
+            let document = try reply.document(KeysDocument.self)
+            let page = try ListingPage(
+                keys: document.keys.map(\.key), entries: listing.values ? document.keys.compactMap { Entry($0) } : [],
+                prefixes: document.prefixes, cursor: document.nextCursor, missingPartitions: document.incomplete.count)
+            // A page that makes no progress would lead to an endless listing.
+            guard !listing.values || page.entries.count == page.keys.count, page.cursor != cursor else {
+                throw reply.isForeign()
+            }
+            return page
+        }
+    }
+
+    func scan(prefix: String, deletes: Bool, total: inout Int) async throws(StoreError) {
+        let first =
+            deletes
+            ? Request(.delete, "/keys", [("prefix", prefix), ("all", String(prefix.isEmpty))], isWrite: true)
+            : Request(.get, "/count", [("prefix", prefix)])
+        var cursor: String? = ""
+        while let current = cursor {
+            var request = first
+            request.query.append(("cursor", current))
+            let page = try await call(request) { reply throws(StoreError) in
+                let page = try reply.document(CountDocument.self)
+                // Only a delete can make progress without moving the cursor.
+                guard page.nextCursor != current || first.isWrite && page.count > 0 else { throw reply.isForeign() }
+                return page
+            }
+            total += Int(page.count)
+            cursor = page.nextCursor
+        }
+    }
+}
+
+extension Entry {
+    /// `nil` when the document has no value, or no version.
+    init?(_ document: EntryDocument) {
+        guard let value = document.bytes, let version = Version(document.version) else { return nil }
+        self.init(key: document.key, value: value, version: version, expiresAt: document.expiresAt)
+    }
+}

@@ -1,0 +1,71 @@
+internal import Foundation
+internal import KVDocuments
+internal import KVProtocols
+
+extension HTTPConnection {
+    func watch(
+        _ target: WatchTarget, after position: String?, _ attempts: Attempts
+    ) async throws(StoreError) -> any WatchSource {
+        let server = try await select(nil, isCautious: true, attempts)
+        let address = server.address
+        let query = [(target.isKey ? "key" : "prefix", target.text)] + (target.values ? [] : [("values", "false")])
+        let answer: Transport.EventAnswer
+        do throws(Silence) {
+            answer = try await transport.events(
+                Request(.get, "/watch", query, isTimed: false).target(within: attempts.left), from: address,
+                headers: server.headers, after: position,
+                within: attempts.share(isWrite: false, leavesTime: server.leavesTime))
+        } catch {
+            let failure = StoreError(error, from: address, isWrite: false)
+            report(failure, at: address)
+            throw failure
+        }
+        switch answer {
+        case .events(let events): return HTTPWatchSource(events: events)
+        case .answer(let answer):
+            let reply = Reply(answer: answer, address: address, isWrite: false)
+            let error = answer.status >= 400 ? reply.failure() : reply.isForeign()
+            report(error, at: address)
+            throw error
+        }
+    }
+}
+
+private struct HTTPWatchSource: WatchSource {
+    var events: EventStream
+
+    mutating func next() async throws(StoreError) -> WatchItem? {
+        do throws(Silence) {
+            guard let event = try await events.next() else { return nil }
+            if let kind = Change.Kind(rawValue: event.name) { return .change(kind) { Change(event) } }
+            return event.name == "reset" ? .reset(position: event.id) : .heartbeat(position: event.id)
+        } catch {
+            throw StoreError(
+                error.isTransient || error.isCancelled ? .unavailable : .notThisStore,
+                "the watch was interrupted: \(error.reason)")
+        }
+    }
+}
+
+extension Change {
+    /// `nil` when the event doesn't have the store's form.
+    package init?(_ event: EventParser.Event) {
+        guard let kind = Kind(rawValue: event.name) else { return nil }
+        let document: EntryDocument
+        var isLast = true
+        do {
+            document = try JSONDecoder().decode(EntryDocument.self, from: Data(event.data))
+            if document.transaction != nil {
+                isLast = try JSONDecoder().decode(Marker.self, from: Data(event.data)).last ?? false
+            }
+        } catch { return nil }
+        guard let version = Version(document.version), document.value == nil || document.bytes != nil else {
+            return nil
+        }
+        self.init(
+            kind: kind, key: document.key, value: document.bytes, version: version, expiresAt: document.expiresAt,
+            transaction: document.transaction, isLast: isLast)
+    }
+
+    private struct Marker: Decodable { var last: Bool? }
+}

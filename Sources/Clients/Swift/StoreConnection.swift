@@ -1,0 +1,44 @@
+package import KVProtocols
+
+/// How a `StoreClient` reaches its cluster: over HTTP, or through a node in the same process.
+///
+/// `StoreClient` documents the calls. Each one checks its arguments, and retries while it can have had no effect.
+package protocol StoreConnection: Sendable {
+    var timeout: Duration { get }
+
+    /// The same connection with another timeout.
+    func with(timeout: Duration) -> Self
+
+    func get(_ key: String) async throws(StoreError) -> Entry?
+    func put(
+        _ key: String, _ value: [UInt8], _ lifetime: Lifetime, _ condition: StoreClient.Condition
+    ) async throws(StoreError) -> Version
+    func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError)
+    func increment(_ key: String, by amount: Int64, ttl: Duration?) async throws(StoreError) -> Int64
+    func ttl(_ key: String) async throws(StoreError) -> Expiry?
+    func setTTL(_ key: String, _ ttl: Duration?, _ condition: StoreClient.Condition) async throws(StoreError) -> Expiry?
+
+    func batch(_ operations: [BatchOperation]) async throws(StoreError) -> [BatchResult]
+    func transaction(
+        if comparisons: [Comparison], then: [BatchOperation], else otherwise: [BatchOperation]
+    ) async throws(StoreError) -> TransactionResult
+
+    /// - Parameter cursor: that of the previous page; empty for the first.
+    func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage
+    /// Counts or deletes keys. `total` shows the progress even after an error.
+    func scan(prefix: String, deletes: Bool, total: inout Int) async throws(StoreError)
+
+    /// Makes one attempt to start a watch.
+    /// - Throws: the code `bad_event_id` if the store does not know `position`.
+    func watch(
+        _ target: WatchTarget, after position: String?, _ attempts: Attempts
+    ) async throws(StoreError) -> any WatchSource
+}
+
+/// When a written value expires.
+package enum Lifetime: Hashable, Sendable {
+    case unlimited
+    case ttl(Duration)
+    /// In milliseconds since 1970. Servers before release 0.3.0 reject it.
+    case until(UInt64)
+}

@@ -1,0 +1,52 @@
+internal import KVProtocols
+
+extension StoreClient {
+    /// Atomically replaces a key's value with the result of `change`, and returns that result.
+    ///
+    ///     try await store.update("cart/7", as: Cart.self) { $0?.adding(item) ?? Cart(item) }
+    ///
+    /// It reads the key and writes it with compare-and-swap. If another client wrote first, it starts again, so
+    /// `change` may run several times and should have no side effects. At most one of its results is written.
+    ///
+    /// Cost: a `get` and a `put` for each attempt. No attempt starts after the client's timeout.
+    /// - Parameters:
+    ///   - key: the key to change.
+    ///   - type: the value's type, stored as by `put(_:value:ttl:_:)`.
+    ///   - ttl: the new time to live. With `nil`, an existing key keeps its expiry, and a new key has none.
+    ///   - change: receives the current value, or `nil` if there is none. Returning `nil` deletes the key.
+    /// - Throws: the errors of `change`, `get` and `put`. After `outcomeUnknown` the write may have happened, so it is
+    ///   never repeated. `conflict` means that every attempt lost to another client, and nothing was written.
+    @discardableResult public nonisolated(nonsending) func update<Value: Codable>(
+        _ key: String, as type: Value.Type = Value.self, ttl: Duration? = nil, _ change: (Value?) throws -> Value?
+    ) async throws -> Value? {
+        let deadline = ContinuousClock.now + timeout
+        var pause = Duration.milliseconds(2)
+        while true {
+            let entry = try await get(key)
+            let value = try change(try entry?.decoded(as: type))
+            do throws(StoreError) {
+                try await replace(key, entry, with: value, ttl: ttl)
+                return value
+            } catch {
+                guard error.kind == .conflict, ContinuousClock.now + pause < deadline else { throw error }
+            }
+            // A random pause keeps clients that collided from colliding again.
+            guard await Attempts.wait(pause * Double.random(in: 0...1)) else {
+                throw StoreError.cancellation(isWrite: true, isSent: false)
+            }
+            pause = min(pause * 2, .milliseconds(250))
+        }
+    }
+
+    private nonisolated(nonsending) func replace(
+        _ key: String, _ entry: Entry?, with value: (some Encodable)?, ttl: Duration?
+    ) async throws(StoreError) {
+        guard let value else {
+            if let entry { try await delete(key, ifVersion: entry.version) }
+            return
+        }
+        let lifetime: Lifetime = ttl.map { .ttl($0) } ?? entry?.expiresAt.map { .until($0) } ?? .unlimited
+        _ = try await connection.put(
+            key, ValueCoding.encode(value, key: key), lifetime, entry.map { .ifVersion($0.version) } ?? .ifAbsent)
+    }
+}

@@ -1,0 +1,21 @@
+/// The keys that a watch follows.
+package struct WatchTarget: Sendable {
+    /// A key or a prefix.
+    package let text: String
+    package let isKey: Bool
+    package let values: Bool
+}
+
+/// One message of a watch's stream.
+package enum WatchItem: Sendable {
+    case reset(position: String?)
+    /// `decode` returns `nil` for an invalid message.
+    case change(Change.Kind, decode: @Sendable () -> Change?)
+    case heartbeat(position: String?)
+}
+
+/// One stream of a watch, for one reader. It closes when it is released.
+package protocol WatchSource {
+    /// - Returns: `nil` when the node has ended the stream.
+    mutating func next() async throws(StoreError) -> WatchItem?
+}
