@@ -28,6 +28,9 @@ public struct ControllerSettings: Hashable, Sendable {
     package var joinTemplate = ""
     /// Whether a controller without a map may create one.
     package var allowsBootstrap: Bool = true
+    /// Whether no other cluster can have had these nodes, as in a test on ports that were just reserved. The founder
+    /// then need not wait for the heartbeats of one.
+    package var hasNoPredecessor = false
     /// See `ClusterView.isolatesZones`.
     package var isolatesZones: Bool = false
     var mode = ControllerMode.separate

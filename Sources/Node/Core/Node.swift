@@ -113,4 +113,10 @@ public final class Node: Sendable {
         if let error = await core.stop() { throw error }
         logger.notice("node stopped: all writes are flushed to the backend")
     }
+
+    /// Stops a node whose `run` was not called. Does nothing after `run` has returned.
+    package func discard() async {
+        guard let error = await core.stop() else { return }
+        logger.warning("failed to stop the node's storage", metadata: ["error": "\(error)"])
+    }
 }

@@ -10,10 +10,6 @@ internal import NIOCore
 struct BatchResponse: Sendable {
     /// How long a streamed batch waits for all results, in order to send them together.
     private static let patience: TimeAmount = .milliseconds(20)
-    private static let answerFull = Problem(
-        .contentTooLarge, "batch_answer_full",
-        "the response has reached its limit of \(ServiceLimits.responseValueBytes) bytes of values; request this key again"
-    )
 
     let items: [NamedOperation]
     /// The name of this node.
@@ -71,7 +67,7 @@ struct BatchResponse: Sendable {
             let length: Int = json.count
             let leader: String? = isStreamed && answer?.leader != server ? answer?.leader : nil
             json.result(of: items[index], index: isStreamed ? index : nil, leader: leader) { () throws(Problem) in
-                guard let answer else { throw Self.answerFull }
+                guard let answer else { throw StatusMapping.answerFull }
                 // Escapes may have made the earlier values longer than their reservation.
                 if case .value = answer.outcome { try lease.require(length + answer.outcome.valueBytes) }
                 return answer

@@ -107,7 +107,7 @@ struct KeyRequest {
         case .put:
             let condition = try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)
             let body = try ValueBody(body, type: mediaType, queryTTL: ttl)
-            let expiry: UInt64 = expiresAt ?? ValueBody.expiry(body.ttl)
+            let expiry: UInt64 = expiresAt ?? TimeToLive.expiry(body.ttl)
             return (.put(key, value: body.value, expiresAt: expiry, condition), body.keepsExpiry)
         case .increment: return (try parseIncrement(body), false)
         }
@@ -126,7 +126,7 @@ struct KeyRequest {
                     default: throw json.error("unknown field \"\(name)\"; expected by or ttl")
                     }
                 }
-                return Operation.increment(key, by: by, expiresAt: ValueBody.expiry(members.ttl))
+                return Operation.increment(key, by: by, expiresAt: TimeToLive.expiry(members.ttl))
             }
         } catch {
             throw .malformedJSON(error)

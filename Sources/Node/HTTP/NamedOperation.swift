@@ -3,6 +3,7 @@ internal import KVHTTP
 internal import KVNode
 internal import KVOperations
 internal import KVProtocols
+internal import KVService
 
 /// An operation as clients write it in the lists of `/batch` and `/txn`.
 struct NamedOperation: Sendable {
@@ -49,7 +50,7 @@ struct NamedOperation: Sendable {
         }
         (self.name, self.key) = (name, key)
         switch (name, value) {
-        case ("increment", nil): operation = .increment(key, by: step ?? 1, expiresAt: ValueBody.expiry(members.ttl))
+        case ("increment", nil): operation = .increment(key, by: step ?? 1, expiresAt: TimeToLive.expiry(members.ttl))
         case ("get", nil): operation = .get(key)
         case ("delete", nil): operation = .delete(key, .none)
         case ("put", let value?):
@@ -57,7 +58,7 @@ struct NamedOperation: Sendable {
                 throw json.error(
                     "the value is too large: it has \(value.count) bytes, and the limit is \(bounds.value)", at: start)
             }
-            operation = .put(key, value: value, expiresAt: ValueBody.expiry(members.ttl), .none)
+            operation = .put(key, value: value, expiresAt: TimeToLive.expiry(members.ttl), .none)
         case ("put", nil): throw json.error("a put needs a value", at: start)
         case ("get", _), ("delete", _), ("increment", _):
             throw json.error("\"\(name)\" does not accept a value", at: start)

@@ -44,13 +44,7 @@ struct PrefixEndpoint {
         let (progress, failure) = try await service.scan(
             query.bytes("prefix") ?? [], after: after, pass: pass, action, timeout: try query.timeout(),
             as: request.grant)
-        if case .refused(let refusal)? = failure { throw StatusMapping.refused(refusal, isWrite: true) }
-        guard failure == nil else {
-            throw Problem(
-                .gatewayTimeout, "outcome_unknown",
-                "some deletes were not acknowledged in time and may take effect now, later or never; repeat the "
-                    + "request to delete the remaining keys", outcome: .unknown)
-        }
+        if let failure { throw StatusMapping.problem(ofScan: failure) }
         var json = JSONWriter(capacity: 128)
         json.beginObject()
         json.name("count")

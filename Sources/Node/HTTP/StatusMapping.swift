@@ -1,12 +1,12 @@
-internal import HTTPTypes
+package import HTTPTypes
 internal import HummingbirdCore
-internal import KVHTTP
-internal import KVNode
-internal import KVOperations
-internal import KVProtocols
-internal import KVService
+package import KVHTTP
+package import KVNode
+package import KVOperations
+package import KVProtocols
+package import KVService
 
-/// The only code that maps outcomes to HTTP statuses.
+/// The only code that maps outcomes to HTTP statuses. The in-process client derives its errors from them too.
 ///
 /// | outcome | status |
 /// |---|---|
@@ -18,9 +18,9 @@ internal import KVService
 /// | notANumber | 409 |
 /// | refused | 503, 507 or 413: nothing was or will be written |
 /// | unknown | 504, the write may take effect now, later or never |
-enum StatusMapping {
+package enum StatusMapping {
     /// The outcomes that are not problems.
-    enum Success {
+    package enum Success {
         case written(HTTPResponse.Status, Version, acks: Int, required: Int, value: Int64?)
         case value(Record)
         /// A delete found nothing to delete.
@@ -28,7 +28,7 @@ enum StatusMapping {
     }
 
     /// - Throws: the problem for a failed outcome.
-    static func success(of answer: Answer, to operation: Operation) throws(Problem) -> Success {
+    package static func success(of answer: Answer, to operation: Operation) throws(Problem) -> Success {
         switch answer.outcome {
         case .value(let record):
             guard record.value != nil else { throw absent }
@@ -55,10 +55,42 @@ enum StatusMapping {
         }
     }
 
-    static let unexpected = Problem(
+    /// - Throws: the problem when nothing was done, or the outcome is unknown.
+    package static func results(
+        of outcome: Outcome, to transaction: Transaction
+    ) throws(Problem) -> (isCommitted: Bool, outcomes: [Outcome]) {
+        if case .transacted(let isCommitted, let outcomes) = outcome { return (isCommitted, outcomes) }
+        do throws(Problem) {
+            _ = try success(of: Answer(outcome: outcome, leader: nil), to: .transaction(transaction))
+        } catch {
+            guard case .notANumber = outcome else { throw error }
+            var keys: Set<String> = []
+            for case .increment(let key, _, _) in transaction.then + transaction.otherwise { keys.insert("\"\(key)\"") }
+            var problem = error
+            problem.detail += "; the transaction increments \(keys.sorted().joined(separator: ", "))"
+            throw problem
+        }
+        throw unexpected
+    }
+
+    /// The problem for the failure of `KeyService.scan`.
+    package static func problem(ofScan failure: Outcome) -> Problem {
+        if case .refused(let refusal) = failure { return refused(refusal, isWrite: true) }
+        return Problem(
+            .gatewayTimeout, "outcome_unknown",
+            "some deletes were not acknowledged in time and may take effect now, later or never; repeat the "
+                + "request to delete the remaining keys", outcome: .unknown)
+    }
+
+    package static let answerFull = Problem(
+        .contentTooLarge, "batch_answer_full",
+        "the response has reached its limit of \(ServiceLimits.responseValueBytes) bytes of values; request this key again"
+    )
+
+    package static let unexpected = Problem(
         .internalServerError, "internal", "internal error: the result does not match the type of operation")
 
-    static let absent = Problem(.notFound, "not_found", "the key does not exist")
+    package static let absent = Problem(.notFound, "not_found", "the key does not exist")
 
     static func conditionFailed(_ current: Version?) -> Problem {
         Problem(
@@ -122,7 +154,7 @@ enum StatusMapping {
 }
 
 extension Problem {
-    init(_ error: ServiceError) {
+    package init(_ error: ServiceError) {
         let (code, detail) = (error.code.rawValue, error.message)
         switch error.code {
         case .badParameter, .duplicateKey, .differentSlots: self = .badRequest(code, detail)

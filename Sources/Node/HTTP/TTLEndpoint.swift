@@ -30,7 +30,8 @@ struct TTLEndpoint {
         let condition = try Condition(ifMatch: request.headers[.ifMatch], ifNoneMatch: nil)
         var expiresAt: UInt64 = 0
         if request.method == .put {
-            expiresAt = ValueBody.expiry(try Self.ttl(in: try await request.body.collect(upTo: Self.maximumBodyLength)))
+            expiresAt = TimeToLive.expiry(
+                try Self.ttl(in: try await request.body.collect(upTo: Self.maximumBodyLength)))
         }
         let answer = try await service.setExpiry(
             of: key, to: expiresAt, condition, timeout: timeout, as: request.grant, lease: request.lease)
@@ -66,7 +67,7 @@ struct TTLEndpoint {
         if expiresAt == 0 {
             json.null()
         } else {
-            json.raw(Array(String(Double(expiresAt - min(expiresAt, wallMilliseconds())) / 1_000).utf8))
+            json.raw(Array(String(TimeToLive.remaining(until: expiresAt)).utf8))
             json.name("expires_at")
             json.integer(expiresAt)
         }

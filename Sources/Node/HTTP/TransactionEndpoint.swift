@@ -80,9 +80,7 @@ struct TransactionEndpoint: FastPath {
 extension TransactionBody {
     /// - Throws: the problem when nothing was done, or nobody knows.
     fileprivate func document(of outcome: Outcome, _ transaction: Transaction) throws(Problem) -> Document {
-        guard case .transacted(let isCommitted, let outcomes) = outcome else {
-            throw problem(of: outcome, transaction)
-        }
+        let (isCommitted, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
         var json = JSONWriter(capacity: 64 + outcomes.count * 128)
         json.beginObject()
         json.name("committed")
@@ -95,19 +93,6 @@ extension TransactionBody {
         json.endArray()
         json.endObject()
         return Document(.ok, contentType: .json, body: json.finishBytes())
-    }
-
-    private func problem(of outcome: Outcome, _ transaction: Transaction) -> Problem {
-        do throws(Problem) {
-            _ = try StatusMapping.success(of: Answer(outcome: outcome, leader: nil), to: .transaction(transaction))
-            return StatusMapping.unexpected
-        } catch {
-            guard case .notANumber = outcome else { return error }
-            let keys = (then + otherwise).filter { $0.name == "increment" }.map { "\"\($0.key)\"" }
-            var problem = error
-            problem.detail += "; the transaction increments \(Set(keys).sorted().joined(separator: ", "))"
-            return problem
-        }
     }
 }
 

@@ -55,11 +55,6 @@ struct ValueBody {
         (self.value, self.ttl, self.keepsExpiry) = (value, ttl, keepsExpiry)
     }
 
-    /// The expiry of a value with this time to live, in milliseconds since 1970; 0 means never.
-    static func expiry(_ ttl: Double?) -> UInt64 {
-        ttl.map { wallMilliseconds() + max(1, UInt64($0 * 1_000)) } ?? 0
-    }
-
     private static func parse(_ buffer: ByteBuffer) throws(Problem) -> ValueBody {
         do {
             return try buffer.withJSON { (json: inout JSONScanner) throws(JSONError) in

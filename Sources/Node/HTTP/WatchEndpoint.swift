@@ -58,7 +58,8 @@ struct WatchEndpoint {
 
     private static func parse(_ request: RequestContext) throws(Problem) -> WatchRequest {
         let query = try QueryParameters(request.query, known: ["prefix", "key", "values"])
-        let (values, after) = (try query.boolean("values") ?? true, try cursor(request.headers[.lastEventID]))
+        let values = try query.boolean("values") ?? true
+        let after = try WatchPositions.cursor(request.headers[.lastEventID])
         guard let key = query.bytes("key") else {
             return WatchRequest(prefix: query.bytes("prefix") ?? [], values: values, after: after)
         }
@@ -67,33 +68,14 @@ struct WatchEndpoint {
         }
         return WatchRequest(key: try KeyPath.key(key), values: values, after: after)
     }
-
-    /// The position that the client sends back, as `WatchScript` wrote it.
-    private static func cursor(_ text: String?) throws(Problem) -> WatchCursor? {
-        guard let text, !text.isEmpty else { return nil }
-        guard let cursor = Base64.decodeURLSafe(Array(text.utf8)).flatMap({ WatchCursor(bytes: $0) }) else {
-            throw .badRequest(
-                "bad_event_id", "Last-Event-ID is invalid; use the last id from a watch, or omit the header")
-        }
-        return cursor
-    }
 }
 
 /// Writes one stream: the changes, and now and then the position.
 private struct WatchScript {
-    private static let heartbeat = Duration.seconds(1)
-
     let values: Bool
-    private var beatAt = ContinuousClock.now
-    /// When the next id is due. After a broken connection the events behind the last id are repeated, so a short id is
-    /// sent often.
-    private var idAt = ContinuousClock.now
-    private var lastCursor: WatchCursor?
-    /// The position after the events written so far.
-    private var reached: WatchCursor?
-    private var ids: WatchIDs
+    private var positions: WatchPositions
 
-    init(values: Bool, ids: WatchIDs) { (self.values, self.ids) = (values, ids) }
+    init(values: Bool, ids: WatchIDs) { (self.values, positions) = (values, WatchPositions(ids)) }
 
     /// The events to write; `nil` when there are none yet.
     mutating func text(of news: WatchNews) -> ByteBuffer? {
@@ -102,30 +84,20 @@ private struct WatchScript {
             text.writeEvent(
                 WatchScript.name(of: change.record), data: data(of: change, isLast: news.endsTransaction(at: index)))
         }
-        reached = news.cursor
-        let now = ContinuousClock.now
-        if news.isReset || now >= beatAt || now >= idAt && news.cursor != lastCursor {
-            write(news.isReset ? "reset" : "heartbeat", at: news.cursor, to: &text)
-        }
+        if let mark = positions.mark(after: news) { Self.write(mark, to: &text) }
         return text.readableBytes > 0 ? text : nil
     }
 
     /// The final position, so that the client resumes without repeated events.
     mutating func ending() -> ByteBuffer? {
-        guard let reached, reached != lastCursor else { return nil }
+        guard let mark = positions.lastMark() else { return nil }
         var text = ByteBuffer()
-        write("heartbeat", at: reached, to: &text)
+        Self.write(mark, to: &text)
         return text
     }
 
-    private mutating func write(_ event: String, at cursor: WatchCursor, to text: inout ByteBuffer) {
-        let (bytes, cost) = ids.encode(cursor)
-        let id = cursor == lastCursor ? nil : String(decoding: Base64.encodeURLSafe(bytes), as: UTF8.self)
-        text.writeEvent(event, id: id, data: Array("{}".utf8))
-        lastCursor = cursor
-        beatAt = .now + WatchScript.heartbeat
-        let pause: Int = id == nil ? 100 : 100 + cost / 3
-        idAt = ContinuousClock.now + min(WatchScript.heartbeat, .milliseconds(pause))
+    private static func write(_ mark: WatchPositions.Mark, to text: inout ByteBuffer) {
+        text.writeEvent(mark.isReset ? "reset" : "heartbeat", id: mark.id, data: Array("{}".utf8))
     }
 
     private static func name(of record: Record) -> String {

@@ -18,10 +18,14 @@ final class ControlPlane: Sendable {
     private let node: NodeConfiguration
     private let directory: ControllerDirectory
     private let mayFound: Bool
-    private let rollout: RolloutGate
+    private let settings: ControllerSettings
+    let rollout: RolloutGate
     private let hosted = Mutex<EmbeddedController?>(nil)
 
-    init(cluster: ClusterConfiguration, node: NodeConfiguration) throws {
+    init(cluster: ClusterConfiguration, node: NodeConfiguration, hasNoPredecessor: Bool) throws {
+        var settings = ControllerSettings(cluster)
+        settings.hasNoPredecessor = hasNoPredecessor
+        self.settings = settings
         let peers = KnownPeers(dataDirectory: node.backend.path)
         let known = try peers.controlAddresses()
         // A founder that has moved its data aside still belongs to the cluster of the nodes that joined it.
@@ -45,19 +49,16 @@ final class ControlPlane: Sendable {
             if address == directory.own { link.local = hosted.locked { $0 } }
             return link
         }
-        let beacon: FounderBeacon = FounderBeacon(failover) { [self] in
-            await hosted.locked { $0 }?.hearsCluster ?? false
-        }
-        return node.control == nil ? beacon : rollout.observing(beacon)
+        return FounderBeacon(failover) { [self] in await hosted.locked { $0 }?.hearsCluster ?? false }
     }
 
     /// Call once, before the node runs.
     /// - Returns: the control port, if there is one. It must keep running until the node has transferred leadership.
-    func attach(_ host: Node, security: ServerSecurity, memory: MemoryPlan, logger: Logger) -> [any Service] {
+    func attach(_ host: Node, security: ServerSecurity, budget: ResourceBudget, logger: Logger) -> [any Service] {
         directory.attach(host.system)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
-            name: node.name, settings: ControllerSettings(cluster), mayFound: mayFound, system: host.system,
+            name: node.name, settings: settings, mayFound: mayFound, system: host.system,
             logger: logger, transfer: host.controllerTransfer)
         hosted.locked { $0 = controller }
         let service = EmbeddedService(
@@ -70,7 +71,7 @@ final class ControlPlane: Sendable {
             }, rolloutObstacle: { [rollout] in rollout.obstacle }, logger: logger)
         return [
             ControlPort(controller: controller) { [cluster] loops in
-                cluster.controlServer(service, on: port.listen, security, memory, loops, logger) {
+                cluster.controlServer(service, on: port.listen, security, budget, loops, logger) {
                     logger.notice(
                         "control port opened", metadata: ["address": "\(port.listen)", "url": "\(port.publicURL)"])
                 }

@@ -26,11 +26,11 @@ extension ControllerSettings {
 extension ClusterConfiguration {
     func controlServer(
         _ service: any ControllerService, on address: NetworkAddress, _ security: ServerSecurity,
-        _ memory: MemoryPlan, _ loops: any EventLoopGroup, _ logger: Logger, onBound: @escaping @Sendable () -> Void
+        _ budget: ResourceBudget, _ loops: any EventLoopGroup, _ logger: Logger, onBound: @escaping @Sendable () -> Void
     ) -> ControllerHTTPServer {
         ControllerHTTPServer(
             service: service, host: address.host, port: address.port,
-            limits: memory.httpLimits(keepAlive: nodes.map(\.limits.keepAlive).max() ?? .seconds(120), logger: logger),
+            limits: budget.httpLimits(keepAlive: nodes.map(\.limits.keepAlive).max() ?? .seconds(120), logger: logger),
             hosts: AcceptedHosts(acceptedHosts), security: security,
             maximumBodyLength: nodes.map(\.limits.maxBodyBytes).max() ?? 0,
             maximumRedisValueLength: nodes.map(\.limits.maxRedisValueBytes).max() ?? 0,

@@ -78,7 +78,7 @@ package struct ControllerProcess {
                     _ = await (watching, sharing)
                 }, listeners: [makeServer(controller, security, loops)], security: security,
                 logger: logger,
-                stopOnEndOfInput: stopOnEndOfInput, leave: { await controller.stopJudging() })
+                owner: .process(stopsOnEndOfInput: stopOnEndOfInput), leave: { await controller.stopJudging() })
         }
         try backend.close()
         folder.release()
@@ -97,8 +97,8 @@ package struct ControllerProcess {
     private func makeServer(
         _ controller: Controller, _ security: ServerSecurity, _ loops: any EventLoopGroup
     ) -> ControllerHTTPServer {
-        let memory = MemoryPlan(.controller, configured: nil, logger: logger)
-        return cluster.controlServer(controller, on: configuration.listen, security, memory, loops, logger) {
+        let budget = ResourceBudget(.controller, memoryBytes: nil, isGuest: false, logger: logger)
+        return cluster.controlServer(controller, on: configuration.listen, security, budget, loops, logger) {
             [logger, configuration] in
             logger.notice(
                 "controller started",

@@ -26,7 +26,6 @@ struct HTTPControllerLink: ControllerLink {
     var address: String
     let client: HTTPClient
     let certificates: ClusterCertificates?
-    let access: AccessControl?
     /// The controller at `address`, if it is in this process. A node cannot always reach its own advertised address.
     var local: EmbeddedController?
 
@@ -52,12 +51,6 @@ struct HTTPControllerLink: ControllerLink {
     }
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        var heartbeat = heartbeat
-        heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.end.timeIntervalSince1970)) }
-        heartbeat.authorityEnd = certificates.map { UInt64(max(0, $0.authorityEnd.timeIntervalSince1970)) }
-        if let error = access?.reloadError {
-            heartbeat.health.reasons.append("cannot reload its tokens, so revoked tokens stay valid: \(error)")
-        }
         guard let local else { return try await post(heartbeat) }
         do {
             return try await local.heartbeat(heartbeat)

@@ -36,12 +36,13 @@ struct RedisAssembly {
     }
 
     init(
-        _ configuration: NodeConfiguration, valueBytes: Int, memory: MemoryPlan, node: Node, security: ServerSecurity,
+        _ configuration: NodeConfiguration, valueBytes: Int, budget: ResourceBudget, node: Node,
+        security: ServerSecurity,
         loops: any EventLoopGroup,
         logger: Logger
     ) throws {
         guard !configuration.redis.isEmpty else { return }
-        let shared = ListenerMetrics(maximumConnections: ProcessLimits.redisConnections)
+        let shared = ListenerMetrics(maximumConnections: budget.redisConnections)
         metrics = { (shared.counters, shared.gauges) }
         // Until the upgrade is finished, a restore may meet nodes that accept only `max_value_bytes`.
         let olderBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
@@ -50,8 +51,8 @@ struct RedisAssembly {
             let settings = ListenerSettings(
                 host: redis.listen.host, port: redis.listen.port, address: redis.advertise.description,
                 database: redis.database, timeoutMilliseconds: UInt64(redis.timeout.milliseconds),
-                valueBytes: limit(), maximumConnections: ProcessLimits.redisConnections,
-                bufferBytes: memory.redisBufferBytes)
+                valueBytes: limit(), maximumConnections: budget.redisConnections,
+                bufferBytes: budget.memory.redisBufferBytes)
             return RedisServer(
                 settings, node: node, certificates: security.certificates, access: security.access, metrics: shared,
                 audit: security.audit, loop: loops.next(), logger: logger
@@ -62,7 +63,8 @@ struct RedisAssembly {
     static func applicationFactory(_ limits: LimitsConfiguration) -> ApplicationFactory? { nil }
 
     init(
-        _ configuration: NodeConfiguration, valueBytes: Int, memory: MemoryPlan, node: Node, security: ServerSecurity,
+        _ configuration: NodeConfiguration, valueBytes: Int, budget: ResourceBudget, node: Node,
+        security: ServerSecurity,
         loops: any EventLoopGroup,
         logger: Logger
     ) throws {

@@ -1,4 +1,3 @@
-import KVNode
 import KVProtocols
 import KVSystem
 import Synchronization
@@ -7,24 +6,11 @@ import Synchronization
 ///
 /// Once open, it stays open until the node loses its ID or is being removed. Otherwise stopping one pod would make all
 /// others unready, and take them out of their Service.
-final class RolloutGate: Sendable {
+final class RolloutGate: HeartbeatContributor {
     private struct State {
         var obstacle: String = "no controller has responded yet"
         var clearSince: ContinuousClock.Instant?
         var openFor: NodeID?
-    }
-
-    private struct Link: ControllerLink {
-        let base: any ControllerLink
-        let gate: RolloutGate
-
-        func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-            var heartbeat: Heartbeat = heartbeat
-            if gate.obstacle != nil { heartbeat.rollout = gate.rollout }
-            let reply: HeartbeatReply = try await base.heartbeat(heartbeat)
-            gate.note(reply, at: .now)
-            return reply
-        }
     }
 
     private let rollout: Rollout
@@ -37,7 +23,13 @@ final class RolloutGate: Sendable {
     /// `nil` once the gate is open.
     var obstacle: String? { state.locked { $0.openFor == nil ? $0.obstacle : nil } }
 
-    func observing(_ link: any ControllerLink) -> any ControllerLink { Link(base: link, gate: self) }
+    func fill(_ heartbeat: inout Heartbeat) {
+        if obstacle != nil { heartbeat.rollout = rollout }
+    }
+
+    func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
+        if let reply { note(reply, at: .now) }
+    }
 
     func note(_ reply: HeartbeatReply, at now: ContinuousClock.Instant) {
         guard reply.isRelay != true else { return }

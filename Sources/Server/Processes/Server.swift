@@ -10,7 +10,7 @@ public import KVProtocols
 /// ```
 ///
 /// The processes behave like `kv node` and `kv controller`: they log to standard error, and stop cleanly after SIGTERM
-/// or SIGINT.
+/// or SIGINT. To run a node inside a service of your own, use `StoreNode` of the product `KVStore`.
 public struct Server: Sendable {
     private let cluster: ClusterConfiguration
     private let engines: [BackendFactory]
@@ -25,19 +25,25 @@ public struct Server: Sendable {
     ///   - engines: their types must differ from each other and from those of this package.
     /// - Throws: `Failure` with all problems of the file.
     public init(configuration path: String, engines: [BackendFactory] = []) throws(Failure) {
-        // Programs could register their own `rocksdb` before this package had that type, and theirs takes precedence.
-        let hasOwnRocksDB = engines.contains { $0.type == "rocksdb" }
-        let standard = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
-        self.engines = standard + engines.map { FolderMarker.guarding($0) }
-        let types = self.engines.map(\.type)
-        if let twice = types.first(where: { type in types.count { $0 == type } > 1 }) {
-            throw Failure(description: "two backends are registered with the type \"\(twice)\"")
-        }
+        self.engines = try Server.backends(adding: engines)
         do throws(ConfigurationProblems) {
             cluster = try ClusterConfiguration.load(path: path, knownBackends: self.engines)
         } catch {
             throw Failure(description: error.description)
         }
+    }
+
+    /// The built-in backends and a program's own.
+    package static func backends(adding engines: [BackendFactory]) throws(Failure) -> [BackendFactory] {
+        // Programs could register their own `rocksdb` before this package had that type, and theirs takes precedence.
+        let hasOwnRocksDB = engines.contains { $0.type == "rocksdb" }
+        let standard = BackendRegistry.standard.filter { !hasOwnRocksDB || $0.type != "rocksdb" }
+        let all = standard + engines.map { FolderMarker.guarding($0) }
+        let types = all.map(\.type)
+        if let twice = types.first(where: { type in types.count { $0 == type } > 1 }) {
+            throw Failure(description: "two backends are registered with the type \"\(twice)\"")
+        }
+        return all
     }
 
     /// Runs one node until the process is told to stop.
@@ -49,9 +55,10 @@ public struct Server: Sendable {
             throw Failure(description: "the configuration has no node '\(name)'; configured nodes: \(names)")
         }
         ProcessLimits.prepare()
-        try await NodeProcess(
-            cluster: cluster, configuration: node, logger: ProcessLog.logger(node.log), engines: engines
-        ).run(stopOnEndOfInput: false)
+        try await NodeAssembly(
+            cluster: cluster, configuration: node, owner: .process(stopsOnEndOfInput: false),
+            logger: ProcessLog.logger(node.log), engines: engines
+        ).run()
     }
 
     /// Runs the controller until the process is told to stop.

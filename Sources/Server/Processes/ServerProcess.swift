@@ -16,14 +16,15 @@ enum ServerProcess {
     /// The number of event loops for HTTP. More don't help, as most of the work is elsewhere.
     static let httpThreads = 2
 
-    /// Runs `core` and `listeners` until SIGTERM, SIGINT or, if `stopOnEndOfInput` is set, the end of standard input.
-    /// Then it waits for `leave`, while all keep running, stops `listeners` first, so that requests in progress are
-    /// answered, and `core` after it. A second signal ends the process.
+    /// Runs `core` and `listeners` until the owner stops them. Then it waits for `leave`, while all keep running, stops
+    /// `listeners` first, so that requests in progress are answered, and `core` after it. In a process of its own, a
+    /// second signal ends the process.
     static func run(
         core: @escaping @Sendable () async throws -> Void, listeners: [any Service], security: ServerSecurity,
-        logger: Logger, stopOnEndOfInput: Bool, leave: @escaping @Sendable () async -> Void = {}
+        logger: Logger, owner: ServerOwner, leave: @escaping @Sendable () async -> Void = {}
     ) async throws {
-        let secondSignal = Task { await SecondSignal.watch(logger) }
+        let ownsSignals = owner.host == nil
+        let secondSignal = Task { if ownsSignals { await SecondSignal.watch(logger) } }
         defer { secondSignal.cancel() }
         var quiet = logger
         quiet.logLevel = max(logger.logLevel, .error)
@@ -40,8 +41,8 @@ enum ServerProcess {
         let group = ServiceGroup(
             configuration: ServiceGroupConfiguration(
                 services: services.map { .init(service: $0) },
-                gracefulShutdownSignals: [.sigterm, .sigint], logger: quiet))
-        if stopOnEndOfInput {
+                gracefulShutdownSignals: ownsSignals ? [.sigterm, .sigint] : [], logger: quiet))
+        if case .process(stopsOnEndOfInput: true) = owner {
             try watchStandardInput { Task { await group.triggerGracefulShutdown() } }
         }
         do {

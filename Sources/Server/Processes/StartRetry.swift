@@ -6,7 +6,9 @@ import Logging
 enum StartRetry {
     /// Retries `step` every second while it throws that the disk is full.
     /// - Throws: any other error of `step`; `CancellationError`.
-    static func whileFull<Result>(_ logger: Logger, _ step: () async throws -> Result) async throws -> Result {
+    static func whileFull<Result>(
+        _ logger: Logger, onWait: (StorageError) -> Void = { _ in }, _ step: () async throws -> Result
+    ) async throws -> Result {
         var isWaiting = false
         while true {
             do {
@@ -16,6 +18,7 @@ enum StartRetry {
             } catch let error as StorageError where error.code == .full {
                 if !isWaiting {
                     logger.warning("disk full: startup paused until space is freed", metadata: ["error": "\(error)"])
+                    onWait(error)
                 }
                 isWaiting = true
             }

@@ -105,7 +105,9 @@ struct RunNode: AsyncParsableCommand {
             throw CommandFailure(.error, "the configuration has no node '\(name)'; choose from: \(names)")
         }
         ProcessLimits.prepare()
-        try await NodeProcess(cluster: cluster, configuration: node, logger: ProcessLog.logger(node.log))
-            .run(stopOnEndOfInput: server.stopOnEndOfInput)
+        try await NodeAssembly(
+            cluster: cluster, configuration: node, owner: .process(stopsOnEndOfInput: server.stopOnEndOfInput),
+            logger: ProcessLog.logger(node.log)
+        ).run()
     }
 }

@@ -26,7 +26,7 @@ struct Founding {
     init(_ settings: ControllerSettings, isFounder: Bool) {
         (missing, isAllowed) = (settings.nodes, settings.allowsBootstrap)
         isCandidate = isFounder && !settings.nodes.isEmpty
-        wait = 2 * settings.heartbeatMilliseconds + 1_500
+        wait = settings.hasNoPredecessor ? 0 : 2 * settings.heartbeatMilliseconds + 1_500
     }
 
     var isPossible: Bool { isCandidate && isAllowed }

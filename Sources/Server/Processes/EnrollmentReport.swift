@@ -1,27 +1,36 @@
-import KVNode
+import KVConfiguration
+import KVController
 import KVProtocols
 import KVSecurity
 import Logging
 
 /// Adds a joined node's ticket to its heartbeats, and exchanges the cluster's tokens and audit records through them.
-struct EnrolledLink: ControllerLink {
-    let link: any ControllerLink
-    let ticket: JoinTicket?
-    let access: AccessControl?
-    let peers: KnownPeers
-    let clusterID: SavedClusterID
-    /// The node names and the controller's settings in the configuration file.
-    let configured: (nodes: Set<String>, settings: String)
-    let logger: Logger
-    var audit = AuditTrail()
+struct EnrollmentReport: HeartbeatContributor {
+    private let ticket: JoinTicket?
+    private let access: AccessControl?
+    private let audit: AuditTrail
+    private let peers: KnownPeers
+    private let clusterID: SavedClusterID
+    /// The node names and the controller's settings in the configuration.
+    private let configured: (nodes: Set<String>, settings: String)
+    private let logger: Logger
 
-    func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+    init(
+        _ cluster: ClusterConfiguration, dataDirectory: String, access: AccessControl?, audit: AuditTrail,
+        logger: Logger
+    ) throws(StorageError) {
+        (self.access, self.audit, self.logger) = (access, audit, logger)
+        ticket = try Enrollment.read(in: dataDirectory)?.ticket
+        (peers, clusterID) = (KnownPeers(dataDirectory: dataDirectory), SavedClusterID(dataDirectory: dataDirectory))
+        configured = (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedText())
+    }
+
+    func fill(_ heartbeat: inout Heartbeat) {
         do {
             if heartbeat.mapEpoch > 0 { try clusterID.note(heartbeat.cluster) }
         } catch {
             logger.warning("failed to save the cluster ID", metadata: ["error": "\(error)"])
         }
-        var heartbeat = heartbeat
         (heartbeat.ticket, heartbeat.tokens, heartbeat.audit) = (ticket, access?.report, audit.batch)
         // A joined node's cluster settings are a copy, not an operator's choice to compare with the controller's.
         if ticket != nil {
@@ -29,10 +38,12 @@ struct EnrolledLink: ControllerLink {
         } else if heartbeat.traffic != nil, heartbeat.controlAddress != nil {
             heartbeat.settings = configured.settings
         }
-        let reply: HeartbeatReply
-        do { reply = try await link.heartbeat(heartbeat) } catch {
+    }
+
+    func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
+        guard let reply else {
             access?.noteFailedReport()
-            throw error
+            return
         }
         access?.receive(reply.tokens)
         // During a recovery, the controller may not have the other nodes' revocations yet.
@@ -43,6 +54,5 @@ struct EnrolledLink: ControllerLink {
         } catch {
             logger.warning("failed to save the peers' addresses", metadata: ["error": "\(error)"])
         }
-        return reply
     }
 }

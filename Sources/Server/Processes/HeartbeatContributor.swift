@@ -1,0 +1,74 @@
+import Foundation
+import KVNode
+import KVProtocols
+import KVSecurity
+import KVStorage
+
+/// A part of a node, outside its core, that reports to the controller. `NodeAssembly` lists them all.
+protocol HeartbeatContributor: Sendable {
+    /// Adds this part's fields.
+    func fill(_ heartbeat: inout Heartbeat)
+    /// - Parameter reply: `nil` if the heartbeat failed.
+    func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat)
+}
+
+extension HeartbeatContributor {
+    func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {}
+}
+
+/// Sends the core's heartbeats with the contributors' fields.
+struct ContributingLink: ControllerLink {
+    let link: any ControllerLink
+    let contributors: [any HeartbeatContributor]
+
+    func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+        var heartbeat = heartbeat
+        for contributor in contributors { contributor.fill(&heartbeat) }
+        var reply: HeartbeatReply?
+        defer { for contributor in contributors { contributor.observe(reply, to: heartbeat) } }
+        let received = try await link.heartbeat(heartbeat)
+        reply = received
+        return received
+    }
+}
+
+/// Reports a corrupt backend. The controller then shows it, and does not count this node as a complete replica when
+/// another node asks whether it may give up its own data.
+extension MonitoredBackend: HeartbeatContributor {
+    func fill(_ heartbeat: inout Heartbeat) {
+        if let report = heartbeat.corruption { note(report) }
+        guard let finding else { return }
+        let reported = heartbeat.health.reasons.first { $0.hasSuffix(finding) }
+        let message = reported ?? "the backend is corrupt: \(finding)"
+        if reported == nil { heartbeat.health.reasons.append(message) }
+        heartbeat.conditions = (heartbeat.conditions ?? []) + [NodeCondition(.backendCorrupt, message)]
+    }
+}
+
+/// Reports conversions and compactions, and passes on the controller's requests for compaction.
+struct BackendChangeReport: HeartbeatContributor {
+    let changer: BackendChanger
+
+    func fill(_ heartbeat: inout Heartbeat) {
+        heartbeat.backendChange = changer.change
+        if changer.backend.gainsFromMigration { heartbeat.gainsFromMigration = true }
+    }
+
+    func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {
+        if let id = reply?.compaction { changer.compact(id: id) }
+    }
+}
+
+/// Reports when the certificates expire, and whether the tokens are outdated.
+struct CredentialReport: HeartbeatContributor {
+    let certificates: ClusterCertificates?
+    let access: AccessControl?
+
+    func fill(_ heartbeat: inout Heartbeat) {
+        heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.end.timeIntervalSince1970)) }
+        heartbeat.authorityEnd = certificates.map { UInt64(max(0, $0.authorityEnd.timeIntervalSince1970)) }
+        if let error = access?.reloadError {
+            heartbeat.health.reasons.append("cannot reload its tokens, so revoked tokens stay valid: \(error)")
+        }
+    }
+}

@@ -1,0 +1,311 @@
+import AsyncHTTPClient
+import KVBackends
+package import KVConfiguration
+import KVController
+import KVHTTP
+import KVNode
+import KVNodeHTTP
+package import KVProtocols
+import KVSecurity
+import KVService
+import KVStorage
+import KVTransport
+package import Logging
+import NIOCore
+import NIOPosix
+import ServiceLifecycle
+
+/// Composes a node from its configuration: a backend, the replication core with its policy, the heartbeats and the
+/// listeners. `kv node`, `Server` and `StoreNode` all run this. Read it from top to bottom.
+package struct NodeAssembly: Service {
+    private struct OpenData {
+        let folder: DataFolder
+        let backend: MonitoredBackend
+        let changer: BackendChanger
+    }
+
+    private struct Loops {
+        let core: any EventLoop
+        let http: any EventLoopGroup
+        let redis: any EventLoopGroup
+    }
+
+    private let cluster: ClusterConfiguration
+    private let configuration: NodeConfiguration
+    private let owner: ServerOwner
+    private let logger: Logger
+    private let engines: [BackendFactory]
+    private let budget: ResourceBudget
+
+    /// - Parameter engines: the backends that the configuration may name.
+    package init(
+        cluster: ClusterConfiguration, configuration: NodeConfiguration, owner: ServerOwner, logger: Logger,
+        engines: [BackendFactory] = BackendRegistry.standard
+    ) {
+        (self.cluster, self.configuration, self.owner) = (cluster, configuration, owner)
+        (self.logger, self.engines) = (logger, engines)
+        budget = ResourceBudget(
+            MemoryPlan.Demand(configuration), memoryBytes: configuration.limits.memoryBytes,
+            isGuest: owner.host != nil, logger: logger)
+    }
+
+    // MARK: Lifecycle
+
+    /// Serves until the owner stops it. If the controller has given the node's place to a new member, or the node's
+    /// data is corrupt and its peers are complete, it moves the data aside and continues as a new member.
+    /// - Throws: why it cannot start or continue: `StorageError`, `HTTPServerError`, `PeerNetworkError`.
+    package func run() async throws {
+        while true {
+            let security = try ServerSecurity(folder: cluster.securityFolder, name: configuration.name)
+            let replacement = BackendReplacement(
+                cluster: cluster, configuration: configuration, engines: engines, security: security, logger: logger)
+            let recovery = CorruptionRecovery(replacement)
+            do {
+                return try await withData(replacement, recovery) { data in
+                    try await withLoops { try await serve(data, on: $0, security, recovery) }
+                }
+            } catch let end as NodeSucceeded {
+                let aside = try await blocking { try replacement.setup.setAside() }
+                logger.warning(
+                    """
+                    rejoining as a new node and resyncing from the other replicas; delete the old data when the \
+                    cluster is healthy
+                    """,
+                    metadata: ["kv.node": "\(configuration.name)", "reason": "\(end.reason)", "folder": "\(aside)"])
+            } catch let damage as DamagedData {
+                owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, damage.error.description))
+                try await blocking { try await recovery.giveUp(damage) }
+            } catch let rebuild as CorruptionRecovery.Rebuild {
+                owner.host?.startIsDelayed(by: NodeCondition(.backendCorrupt, rebuild.reason))
+                try await blocking { try recovery.quarantine.moveData(reason: rebuild.reason) }
+            }
+        }
+    }
+
+    // MARK: The backend
+
+    /// Locks the data directory and opens its backend for `body`. Both are released on every path, because the process
+    /// may continue and open them again.
+    private func withData(
+        _ replacement: BackendReplacement, _ recovery: CorruptionRecovery, _ body: (OpenData) async throws -> Void
+    ) async throws {
+        let setup = replacement.setup
+        let previous = try await blocking { try setup.previousBackend() }
+        if previous == nil { try await blocking { try await replacement.prepare() } }
+        let folder = try await opening {
+            try DataFolder(path: configuration.backend.path, backendType: previous?.type ?? configuration.backend.type)
+        }
+        FolderReport(folder).log(to: logger)
+        defer { folder.release() }
+        try replacement.security.access?.keepClusterTokens(inDataDirectory: folder.path)
+        try await recovery.resume()
+        let changer = try await opening {
+            try await setup.open(in: folder, previous: previous, reserveBytes: configuration.limits.diskReserveBytes) {
+                [cluster] backend throws(StorageError) in
+                try Node.metadataNames(in: backend, partitions: cluster.partitions)
+            }
+        }
+        defer { close(changer) }
+        let backend = try await opening { try recovery.monitor(changer.backend) }
+        try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
+        try await body(OpenData(folder: folder, backend: backend, changer: changer))
+    }
+
+    /// A node that has run has closed its backend already, and has reported any failure.
+    private func close(_ changer: BackendChanger) {
+        changer.stop()
+        do { try changer.backend.close() } catch {
+            logger.warning("failed to close the backend", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Runs a step that opens the node's data.
+    private func opening<Result>(_ step: () async throws -> Result) async throws -> Result {
+        try await DamagedData.naming {
+            try await StartRetry.whileFull(logger) { error in
+                owner.host?.startIsDelayed(by: NodeCondition(.init(rawValue: "disk_full"), error.description))
+            } _: {
+                try await blocking(step)
+            }
+        }
+    }
+
+    private func blocking<Result>(_ step: () async throws -> Result) async throws -> Result {
+        try await withTaskExecutorPreference(BlockingExecutor(), operation: step)
+    }
+
+    // MARK: Threads
+
+    private func withLoops(_ body: (Loops) async throws -> Void) async throws {
+        try await ServerProcess.withLoops(1) { core in
+            try await ServerProcess.withLoops(httpThreads, or: core) { http in
+                // One Redis client can keep its listener busy for longer than heartbeats or other databases can wait.
+                try await ServerProcess.withLoops(configuration.redis.count, or: core) { redis in
+                    try await body(Loops(core: core.next(), http: http, redis: redis))
+                }
+            }
+        }
+    }
+
+    /// The number of event loops for HTTP alone. On few processors HTTP shares the loop of the node's core and the peer
+    /// links: a request then needs no change of thread, and simultaneous messages are processed together. On many
+    /// processors HTTP has loops of its own, so that the core's loop is free for the core.
+    private var httpThreads: Int {
+        if let configured = configuration.httpThreads { return configured }
+        let processors = System.coreCount
+        return processors < 8 ? 0 : min(processors / 4, 8)
+    }
+
+    // MARK: The replication core
+
+    private func serve(
+        _ data: OpenData, on loops: Loops, _ security: ServerSecurity, _ recovery: CorruptionRecovery
+    ) async throws {
+        try await HTTPControllerLink.withClient(security.certificates?.client) { client in
+            let control = try ControlPlane(
+                cluster: cluster, node: configuration, hasNoPredecessor: owner.host?.hasNoPredecessor ?? false)
+            let node = try await opening {
+                try makeNode(data, controller: controllerLink(data, security, control, client), security, loops.core)
+            }
+            do {
+                try data.changer.start()
+                try await run(node, data, control, on: loops, security, recovery)
+            } catch {
+                // The node's threads would otherwise outlive a start that has failed.
+                await node.discard()
+                throw error
+            }
+        }
+    }
+
+    private func makeNode(
+        _ data: OpenData, controller: any ControllerLink, _ security: ServerSecurity, _ loop: any EventLoop
+    ) throws -> Node {
+        var settings = settings
+        settings.currentBackend = { [changer = data.changer] in
+            let current = changer.current
+            return BackendLabel(type: current.type, name: current.name)
+        }
+        return try Node(
+            settings: settings, folder: data.folder, backend: data.backend, storageSettings: storageSettings,
+            controller: controller, loop: loop, logger: logger
+        ) { identity, onEvent in
+            PeerNetwork(
+                identity: identity, listen: (configuration.peerListen.host, configuration.peerListen.port),
+                group: loop, settings: PeerNetworkSettings(), certificates: security.certificates, logger: logger,
+                onEvent: onEvent)
+        }
+    }
+
+    private var settings: NodeSettings {
+        var settings = NodeSettings(
+            name: configuration.name, clusterName: cluster.name, policy: cluster.policy,
+            partitions: cluster.partitions, address: configuration.advertise.description,
+            peerAddress: configuration.peerAdvertise.description, zone: configuration.zone,
+            weight: configuration.weight,
+            backend: configuration.backend.type, heartbeatMilliseconds: UInt64(cluster.heartbeat.milliseconds),
+            maximumValueLength: configuration.limits.maxValueBytes,
+            maximumOperations: configuration.limits.maxInflight, version: KVVersion.current)
+        settings.verifiesReads = cluster.verifyReads
+        settings.isolatesZones = cluster.isolateZones
+        settings.controlAddress = configuration.control?.advertise.description
+        settings.settingsChecksum = ControllerSettings(cluster).checksum
+        settings.backupBytes = budget.memory.backupBytes
+        settings.makeApplication = RedisAssembly.applicationFactory(configuration.limits)
+        return settings
+    }
+
+    private var storageSettings: NodeStorage.Settings {
+        NodeStorage.Settings(
+            seed: settings.digestSeed, segmentBytes: configuration.limits.journalSegmentBytes,
+            overlayLimitBytes: configuration.limits.overlayBytes,
+            scrubBytesPerSecond: configuration.limits.scrubBytesPerSecond,
+            scrubPassMilliseconds: UInt64(configuration.limits.scrubInterval.milliseconds),
+            reserveBytes: configuration.limits.diskReserveBytes)
+    }
+
+    // MARK: Heartbeats
+
+    /// The core fills in its own state, each contributor adds its fields, and `control` finds the active controller.
+    private func controllerLink(
+        _ data: OpenData, _ security: ServerSecurity, _ control: ControlPlane, _ client: HTTPClient
+    ) throws -> any ControllerLink {
+        var contributors: [any HeartbeatContributor] = [
+            data.backend,
+            BackendChangeReport(changer: data.changer),
+            try EnrollmentReport(
+                cluster, dataDirectory: configuration.backend.path, access: security.access, audit: security.audit,
+                logger: logger),
+            CredentialReport(certificates: security.certificates, access: security.access),
+        ]
+        if configuration.control != nil { contributors.append(control.rollout) }
+        let http = HTTPControllerLink(
+            scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
+            certificates: security.certificates)
+        return ContributingLink(link: control.link(http), contributors: contributors)
+    }
+
+    // MARK: Listeners
+
+    private func run(
+        _ node: Node, _ data: OpenData, _ control: ControlPlane, on loops: Loops, _ security: ServerSecurity,
+        _ recovery: CorruptionRecovery
+    ) async throws {
+        if data.folder.ballast.isShort {
+            logger.warning(
+                "disk full: starting with reserved space; writes other than deletes are rejected until space is freed",
+                metadata: ["folder": "\(data.folder.path)"])
+        }
+        let (backend, redisValueBytes) = (data.backend, configuration.limits.maxRedisValueBytes)
+        let redis = try RedisAssembly(
+            configuration, valueBytes: redisValueBytes, budget: budget, node: node, security: security,
+            loops: loops.redis, logger: logger)
+        let service = KeyService(
+            node: node, maximumWatches: configuration.limits.maxStreams,
+            maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
+            frontEndMetrics: metrics(adding: redis.metrics), now: wallMilliseconds)
+        let http = makeServer(service, security, loops.http)
+        // Listeners stop from the last to the first. The control port forwards key operations to the HTTP port.
+        var listeners: [any Service] = [http] + redis.listeners
+        listeners += control.attach(node, security: security, budget: budget, logger: logger)
+        if let host = owner.host { listeners.append(host.listener(for: service) { backend.finding }) }
+        let leave: @Sendable () async -> Void = {
+            http.windDown()
+            await control.flush()
+            await node.leave()
+        }
+        try await ServerProcess.run(
+            core: { try await recovery.supervise(backend, node: { try await node.run() }, leave: leave) },
+            listeners: listeners, security: security, logger: logger, owner: owner, leave: leave)
+    }
+
+    private func makeServer(
+        _ service: KeyService, _ security: ServerSecurity, _ loops: any EventLoopGroup
+    ) -> NodeHTTPServer {
+        NodeHTTPServer(
+            sharing: service, host: configuration.listen.host, port: configuration.listen.port,
+            limits: budget.httpLimits(keepAlive: configuration.limits.keepAlive, logger: logger),
+            hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
+            maximumBodyLength: configuration.limits.maxBodyBytes,
+            controllerURL: configuration.control?.publicURL ?? cluster.consoleURLs[0],
+            eventLoopGroup: loops, logger: logger,
+            onBound: { [logger, configuration] _ in
+                logger.notice(
+                    "node started; it listens for clients and peers",
+                    metadata: [
+                        "kv.node": "\(configuration.name)", "address": "\(configuration.listen)",
+                        "peers": "\(configuration.peerListen)", "backend": "\(configuration.backend.type)",
+                    ])
+            })
+    }
+
+    private func metrics(adding others: @escaping KeyService.FrontEndMetrics) -> KeyService.FrontEndMetrics {
+        let budget = NodeStatus.Counter(
+            name: "memory_budget_bytes", help: "The memory budget: limits.memory_bytes or its default.",
+            value: UInt64(budget.memory.totalBytes))
+        return {
+            let (counters, gauges) = others()
+            return (counters, gauges + [budget])
+        }
+    }
+}
