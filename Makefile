@@ -11,7 +11,7 @@ SOURCES := Sources Tests Package.swift $(wildcard Examples/*/Package.swift Examp
 BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
 # Debug information and the index only serve debuggers and editors, and slow the build down. The argument is the build directory.
-build_tests = TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
+build_tests = WITH_EXAMPLES=1 TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
     $(BUILD) --build-tests -debug-info-format none --disable-index-store --scratch-path $1
 
 # Compiling each module in one process speeds up a full build. `make unit` compiles by file, which is faster after an edit.
@@ -171,6 +171,12 @@ lint: python-dependencies ## Check formatting, Python types and module rules
 bench: dependencies ## Benchmark a local cluster against etcd and Redis
 	Tests/Bench/run
 
+.PHONY: bench-library
+bench-library: dependencies ## Measure restarts and calls of nodes inside a program
+	$(BUILD) $(RELEASE) --product kv-library-bench
+	.build/release/kv-library-bench restarts
+	.build/release/kv-library-bench calls
+
 .PHONY: bench-smoke
 bench-smoke: dependencies ## Check for regressions in the CPU cost of puts and gets
 	Tests/Bench/smoke
@@ -261,6 +267,10 @@ upgrade-test: fault-dependencies $(RELEASED_KV) ## Test rolling upgrades from th
 .PHONY: api-check
 api-check: debug-build ## Compare the CLI, HTTP API, settings and libraries with the earlier releases
 	Tests/System/Compatibility/run
+
+.PHONY: api-docs
+api-docs: debug-build ## Build the libraries' API documentation into .build/api-docs, and fail on warnings
+	Tests/System/Docs/api
 
 .PHONY: format
 format: python-dependencies ## Format all Swift and Python files

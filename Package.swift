@@ -67,6 +67,8 @@ let package = Package(
     products: [
         .executable(name: "kv", targets: ["kv"]),
         .executable(name: "kv-sim", targets: ["kv-sim"]),
+        .library(name: "KVStore", targets: ["KVStore"]),
+        .library(name: "KVStoreTesting", targets: ["KVStoreTesting"]),
         .library(name: "KVProtocols", targets: ["KVProtocols"]),
         .library(name: "KVClient", targets: ["KVClient"]),
         .library(name: "KVServer", targets: ["KVServer"]),
@@ -91,6 +93,7 @@ let package = Package(
         .package(url: "https://github.com/hummingbird-project/hummingbird", .upToNextMinor(from: "2.28.1")),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-async-algorithms", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
@@ -241,6 +244,16 @@ let package = Package(
                 "KVOperations",
             ] + ["KVRedisCommands", "KVRedisExecutor", "KVRedisLua", "KVRedisServer"].map(withRedis)),
 
+        // A node inside another program
+        room(
+            "KVStore", "Library/Store",
+            [
+                "KVProtocols", "KVSystem", "KVConfiguration", "KVClient", "KVServer", "KVNode", "KVOperations",
+                "KVService", "KVNodeHTTP", "KVHTTP", "KVLimits", "KVSecurity", httpTypes, lifecycle, logging,
+                .product(name: "AsyncAlgorithms", package: "swift-async-algorithms"),
+            ]),
+        room("KVStoreTesting", "Library/Testing", ["KVStore", "KVClient", "KVProtocols", logging]),
+
         // The command
         room("KVSnapshot", "kv/Snapshot", ["KVProtocols"]),
         .target(name: "CArguments", path: "Sources/kv/CArguments"),
@@ -299,6 +312,10 @@ let package = Package(
                 "KVConformance", "KVBackends", "KVBrokenEngine", "KVProtocols", "KVLaxBackend", "KVSQLiteBackend",
             ],
             path: "Tests/Support/ConformanceWorker", swiftSettings: strict),
+        .executableTarget(
+            name: "kv-library-bench", dependencies: ["KVStoreTesting", "KVClient", "KVProtocols"],
+            path: "Tests/Bench/Library",
+            swiftSettings: strict),
         .executableTarget(
             name: "kv-client-driver", dependencies: ["KVClient"], path: "Tests/Support/ClientDriver",
             swiftSettings: strict),
@@ -372,8 +389,14 @@ let package = Package(
         tests(
             "KVServerTests",
             [
-                "KVServer", "KVBackends", "KVClient", "KVController", "KVProtocols", "KVStorage", logging, nioCore,
-                nioHTTP1, nioPosix,
+                "KVServer", "KVBackends", "KVClient", "KVConfiguration", "KVController", "KVProtocols", "KVStorage",
+                logging, nioCore, nioHTTP1, nioPosix,
+            ]),
+        tests(
+            "KVStoreTests",
+            [
+                "KVStore", "KVStoreTesting", "KVClient", "KVProtocols", "KVMemoryBackend", lifecycle, unixSignals,
+                logging,
             ]),
         tests(
             "KVClientTests",
@@ -387,7 +410,9 @@ let package = Package(
                 "KVSimulator", "KVSimulatedStorage", "KVOperations", "KVRedisCommands", "KVRedisExecutor", logging,
                 "KVSplittingBackend", "KVLaxBackend", nioCore,
             ], kind: "Simulation"),
-        tests("KVClusterTests", ["kv", "KVServer", "KVClient", "KVDocuments", "KVProtocols"], kind: "System"),
+        tests(
+            "KVClusterTests", ["kv", "KVServer", "KVStore", "KVClient", "KVDocuments", "KVProtocols", logging],
+            kind: "System"),
     ],
     swiftLanguageModes: [.v6]
 )
@@ -401,6 +426,20 @@ if isFuzzing {
         .executableTarget(
             name: "kv-fuzz", dependencies: ["KVFuzzTargets"], path: "Tests/Fuzz/Driver",
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer,address"])]),
+    ]
+}
+
+// Examples/Embedding is a package of its own. The Makefile adds its programs to the tests' build, which saves a second
+// one.
+if Context.environment["WITH_EXAMPLES"] != nil {
+    package.targets += [
+        .executableTarget(
+            name: "kv-example-hello", dependencies: ["KVStore"], path: "Examples/Embedding/Sources/hello",
+            packageAccess: false),
+        .executableTarget(
+            name: "kv-example-sessions",
+            dependencies: ["KVStore", .product(name: "Hummingbird", package: "hummingbird")],
+            path: "Examples/Embedding/Sources/sessions", packageAccess: false),
     ]
 }
 

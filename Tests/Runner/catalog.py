@@ -38,6 +38,7 @@ SERVER_TARGETS = {
     "KVNodeHTTPTests",
     "KVNodeTests",
     "KVServerTests",
+    "KVStoreTests",
     "KVTransportTests",
 }
 """Unit tests that run servers on real sockets and clocks."""
@@ -101,7 +102,7 @@ EXTENDED = [
     Swift(name="cluster-simulation", groups="extended", target=SIMULATION),
     Swift(name="controller-simulation", groups="extended", target="KVControllerTests", only="SimulationTests/"),
 ]
-SLOW_TARGETS = ["KVNodeTests", "KVNodeHTTPTests", "KVBackendBenchTests", *DIVIDED]
+SLOW_TARGETS = ["KVNodeTests", "KVStoreTests", "KVNodeHTTPTests", "KVBackendBenchTests", *DIVIDED]
 OTHER_TARGETS = {path.name for path in (ROOT / "Tests/Unit").glob("*Tests")} - {*SLOW_TARGETS, "KVBackendsTests"}
 UNIT = [
     conformance("file", "unit short", "^file$", SHORT),
@@ -116,6 +117,7 @@ SYSTEM = [
     system("redis", "Redis", python="redis-clients"),
     system("backend-example", "Backends", only="test_example.py"),
     system("backend-contract", "Backends", omit="test_example.py"),
+    system("library-examples", "Library"),
     system("failover", "Failover"),
     system("python-client", "PythonClient"),
     system("migration", "Migration"),
@@ -173,6 +175,8 @@ LONG = [
     long("mutants", "make mutants"),
     long("upgrade", "make upgrade-test"),
     *(long(target, f"make {target} SEED=$seed") for target in ("nemesis", "ha-faults", "app-faults", "redis-long")),
+    long("outside-package", "Tests/System/Library/outside"),
+    long("api-docs", "make api-docs"),
     long("fuzz", "Tests/Fuzz/run"),
     long("limits", "make limits"),
     long("kubernetes", "make kubernetes-test"),

@@ -29,7 +29,9 @@ public protocol ByteStore: Sendable {
     /// The directory exists and belongs to the store alone. It may be moved or deleted while the store is closed. Its
     /// files have been synced, and so are the names that this call creates. A crash during creation needs no handling,
     /// because the directory gets its final name only afterwards.
-    /// - Parameter options: a valid value for every declared option, with the defaults filled in.
+    /// - Parameters:
+    ///   - directory: an existing directory for the store's files.
+    ///   - options: a valid value for every declared option, with the defaults filled in.
     init(directory: String, options: [String: OptionValue]) throws
 
     /// Calls `found` once with the key's value, or not at all if the key is absent.

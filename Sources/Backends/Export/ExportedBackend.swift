@@ -27,8 +27,11 @@ public enum ExportedBackend {
     /// The backend sees what the node stores as plain bytes, each item as a record with a version of zero. Records of
     /// the node's partition `p` are in the backend's partition `p`, metadata of `p` in `P + p`, the node's own in
     /// `2 P`. So the backend is opened with `2 P + 1` partitions, and counts metadata among its keys.
-    /// - Parameter capabilities: the backend's own, which don't depend on how it is opened. `maximumValueLength` must
-    ///   leave room for the 64 bytes with which a node describes a value of 1 MiB.
+    /// - Parameters:
+    ///   - factory: opens the backend.
+    ///   - capabilities: the backend's own, which don't depend on how it is opened. `maximumValueLength` must leave
+    ///     room for the 64 bytes with which a node describes a value of 1 MiB.
+    ///   - hostABI: the version of the plugin interface that the node has requested.
     public static func table(
         of factory: BackendFactory, capabilities: BackendCapabilities, for hostABI: UInt32
     ) -> UnsafePointer<kv_backend_table>? {

@@ -70,7 +70,9 @@ public enum BackendRegistry {
     private static let traits = ["sqlite": "SQLite", "lmdb": "LMDB"]
 
     /// The factory whose `type` is exactly `type`. O(number of backends).
-    /// - Parameter list: where to look; `standard` unless an embedding program has its own list.
+    /// - Parameters:
+    ///   - type: the backend's type in a configuration.
+    ///   - list: where to look; `standard` unless an embedding program has its own list.
     /// - Throws: `.unsupported` when the backend exists but was not compiled in, `.invalid` when there is none of that
     ///   name; both messages list the types that may be used.
     public static func factory(

@@ -22,8 +22,9 @@ public enum FolderMarker {
     /// A marker in an otherwise empty folder (entries that start with `.kv` aside) is out of date and is replaced.
     /// Additional errors of `open`: `.foreign` for a folder of another backend, number of partitions or newer program;
     /// `.readOnly`, `.full` and `.io` when the marker can't be read or written.
-    /// - Parameter type: the name in the marker where it depends on what is opened; one word. By default the factory's
-    ///   type.
+    /// - Parameters:
+    ///   - factory: the factory to wrap.
+    ///   - type: the name in the marker where it depends on what is opened; one word. By default the factory's type.
     public static func guarding(
         _ factory: BackendFactory, type: (@Sendable (BackendContext) throws(StorageError) -> String)? = nil
     ) -> BackendFactory {

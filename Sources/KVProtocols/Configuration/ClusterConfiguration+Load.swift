@@ -31,6 +31,17 @@ extension ClusterConfiguration {
             throw ConfigurationProblems(source: source, problems: problems.problems)
         }
         overrides.apply(to: &root, &problems)
+        return try check(
+            root, source: source, knownBackends: knownBackends, problems: problems, furtherProblems: furtherProblems)
+    }
+
+    /// Validates a tree from any source.
+    /// - Parameter problems: those found so far.
+    static func check(
+        _ root: JSONNode, source: String, knownBackends: [BackendFactory], problems: ProblemLog = ProblemLog(),
+        furtherProblems: (ClusterDraft) -> [ConfigurationProblem] = { _ in [] }
+    ) throws(ConfigurationProblems) -> ClusterConfiguration {
+        var problems = problems
         let draft = ClusterDraft(root, factories: knownBackends, &problems)
         draft.checkRelations(&problems)
         problems.add(furtherProblems(draft))

@@ -59,7 +59,9 @@ public struct ConformanceVerification: Sendable {
         }
     }
 
-    /// - Parameter only: runs the cases whose names contain this, without regard to case; all when it is empty.
+    /// - Parameters:
+    ///   - suite: the backend to test, and how to run it.
+    ///   - only: runs the cases whose names contain this, without regard to case; all when it is empty.
     public init(_ suite: ConformanceSuite, only: String = "") {
         self.suite = suite
         cases = ConformanceSuite.cases.filter { ConformanceVerification.selects($0.name, only: only) }

@@ -68,7 +68,9 @@ public struct BackendFactory: Sendable {
     }
 
     /// The options that the declarations reject, sorted by name. Each message names its option.
-    /// - Parameter description: the result of `describe`, which adds the declarations of a library.
+    /// - Parameters:
+    ///   - given: the configured options.
+    ///   - description: the result of `describe`, which adds the declarations of a library.
     public func rejectedOptions(
         _ given: [String: OptionValue], _ description: BackendDescription = BackendDescription()
     ) -> [(name: String, message: String)] {
@@ -150,4 +152,13 @@ public enum OptionValue: Hashable, Sendable {
         case .boolean(let value): value ? "true" : "false"
         }
     }
+}
+
+extension OptionValue: ExpressibleByStringInterpolation, ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral,
+    ExpressibleByBooleanLiteral
+{
+    public init(stringLiteral value: String) { self = .string(value) }
+    public init(integerLiteral value: Int64) { self = .integer(value) }
+    public init(floatLiteral value: Double) { self = .number(value) }
+    public init(booleanLiteral value: Bool) { self = .boolean(value) }
 }

@@ -87,7 +87,9 @@ public struct Membership: Hashable, Sendable, Codable {
     }
 
     /// Whether `have` is enough to elect a leader and to choose its writes, in every member set in force.
-    /// - Parameter policy: applies where the membership has no sizes of its own.
+    /// - Parameters:
+    ///   - have: the available nodes.
+    ///   - policy: applies where the membership has no sizes of its own.
     public func canWork(with have: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
         reaches(have, policy: policy) { $0.both(of: $1) }
     }
@@ -124,7 +126,9 @@ extension Membership {
     ///
     /// Returning to the members before a move also restores their quorum sizes: they alone were in force throughout. A
     /// recovery can't be reversed: a chosen record may exist in only one copy until the move has ended.
-    /// - Parameter wanted: the target's quorum sizes; `nil`: those of the new set.
+    /// - Parameters:
+    ///   - target: the nodes that are to hold the partition.
+    ///   - wanted: the target's quorum sizes; `nil`: those of the new set.
     public func moving(to target: [NodeID], quorum wanted: Quorum? = nil) -> Membership? {
         let next = epoch + 1
         func joinedEpochs(_ nodes: [NodeID]) -> [Joined] {

@@ -12,24 +12,46 @@ import tempfile
 
 
 def libraries(tree):
-    build = tree / ".build/debug"
-    commands = json.loads((build / "description.json").read_text())["swiftCommands"].values()
-    commands = {command["moduleName"]: command for command in commands}
+    reexports = f"-experimental-allowed-reexported-modules={','.join(compiler_commands(tree))}"
+    for module, options in products(tree):
+        yield from module_facts(module, [*options, reexports])
+
+
+def compiler_commands(tree):
+    commands = json.loads((tree / ".build/debug/description.json").read_text())["swiftCommands"].values()
+    return {command["moduleName"]: command for command in commands}
+
+
+def products(tree):
+    """The module of each library product, with the compiler options that load it."""
+    commands = compiler_commands(tree)
     # Dynamic products are plugins, which have no Swift interface.
     for module in re.findall(r'\.library\(name: "\w+", targets: \["(\w+)"\]', (tree / "Package.swift").read_text()):
-        options = ["-I", build / "Modules", f"-experimental-allowed-reexported-modules={','.join(commands)}"]
+        options = ["-I", tree / ".build/debug/Modules"]
         for option, value in itertools.pairwise(commands[module]["otherArguments"]):
             if option in ("-Xcc", "-target", "-module-cache-path"):
                 options += [option, value]
-        yield from module_facts(module, options)
+        yield module, options
+
+
+def target_information():
+    return json.loads(subprocess.check_output(["swiftc", "-print-target-info"]))
+
+
+def tool(name):
+    return pathlib.Path(target_information()["paths"]["runtimeResourcePath"]).parents[1] / "bin" / name
+
+
+def extract(module, options, directory):
+    """Writes the module's symbol graphs."""
+    command = [tool("swift-symbolgraph-extract"), "-module-name", module, "-output-dir", directory]
+    command += ["-target", target_information()["target"]["triple"], "-skip-synthesized-members"]
+    subprocess.run([*command, *options], check=True)
 
 
 def module_facts(module, options):
-    information = json.loads(subprocess.check_output(["swiftc", "-print-target-info"]))
-    tool = pathlib.Path(information["paths"]["runtimeResourcePath"]).parents[1] / "bin/swift-symbolgraph-extract"
     with tempfile.TemporaryDirectory() as directory:
-        command = [tool, "-module-name", module, "-target", information["target"]["triple"], "-output-dir", directory]
-        subprocess.run([*command, "-skip-synthesized-members", *options], check=True)
+        extract(module, options, directory)
         graphs = [json.loads(path.read_text()) for path in pathlib.Path(directory).iterdir()]
     symbols = {symbol["identifier"]["precise"]: symbol for graph in graphs for symbol in graph["symbols"]}
     relationships = [relationship for graph in graphs for relationship in graph["relationships"]]

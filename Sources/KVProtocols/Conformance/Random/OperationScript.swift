@@ -19,7 +19,10 @@ public struct OperationScript: Hashable, Sendable {
     public init(_ steps: [ScriptStep]) { self.steps = steps }
 
     /// Generates a script that is the same for the same seed on every machine.
-    /// - Parameter keyCount: few keys make many overwrites.
+    /// - Parameters:
+    ///   - seed: selects the script.
+    ///   - count: the number of steps.
+    ///   - keyCount: few keys make many overwrites.
     public static func random(seed: UInt64, steps count: Int, keyCount: Int = 12) -> OperationScript {
         var maker = ScriptMaker(seed: seed, keyCount: keyCount)
         return OperationScript((0..<count).map { _ in maker.nextStep() })

@@ -1,0 +1,58 @@
+package import KVProtocols
+
+/// A configuration with an embedded controller that a program builds from values. It becomes the same tree as a file
+/// does, so the same validation applies.
+///
+/// Each value has a `source`, which is the name of the argument that a problem's message points to.
+package struct ComposedConfiguration {
+    private var root: JSONNode
+    private var nodes: [JSONNode] = []
+
+    package init() {
+        root = JSONNode(value: .object([]), origin: .override("members"))
+        root.set(["controller", "embedded"], to: JSONNode(value: .boolean(true), origin: root.origin))
+    }
+
+    /// - Parameter path: the names below `cluster`.
+    package mutating func setCluster(_ path: [String], to value: OptionValue, source: String) {
+        root.set(["cluster"] + path[...], to: JSONNode(value, source: source))
+    }
+
+    /// Nodes are numbered from 0, without gaps.
+    /// - Parameter path: the names below the node. `redis` stands for its only Redis listener.
+    package mutating func setNode(_ index: Int, _ path: [String], to value: OptionValue, source: String) {
+        if index == nodes.count { nodes.append(JSONNode(value: .object([]), origin: .override(source))) }
+        nodes[index].set(path[...], to: JSONNode(value, source: source))
+    }
+
+    /// The same configuration as a file.
+    package var text: String { tree.value.printed() + "\n" }
+
+    /// - Throws: every problem, as `ClusterConfiguration.load` does.
+    package func load(knownBackends: [BackendFactory]) throws(ConfigurationProblems) -> ClusterConfiguration {
+        try ClusterConfiguration.check(tree, source: "the configuration", knownBackends: knownBackends)
+    }
+
+    private var tree: JSONNode {
+        var (root, nodes) = (root, nodes)
+        for index in nodes.indices {
+            guard let redis = nodes[index].member("redis") else { continue }
+            nodes[index].set(["redis"], to: JSONNode(value: .array([redis]), origin: redis.origin))
+        }
+        root.set(["nodes"], to: JSONNode(value: .array(nodes), origin: root.origin))
+        return root
+    }
+}
+
+extension JSONNode {
+    fileprivate init(_ option: OptionValue, source: String) {
+        let value: Value =
+            switch option {
+            case .string(let text): .string(text)
+            case .integer(let number): .integer(number)
+            case .number(let number): .number(number)
+            case .boolean(let flag): .boolean(flag)
+            }
+        self.init(value: value, origin: .override(source))
+    }
+}

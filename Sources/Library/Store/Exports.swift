@@ -1,0 +1,8 @@
+// One import is enough for a program: it gets the client, and the few contracts that the API mentions.
+@_exported public import KVClient
+
+@_exported public import struct KVProtocols.BackendFactory
+@_exported public import enum KVProtocols.OptionValue
+@_exported public import struct KVProtocols.ReplicationPolicy
+@_exported public import struct KVProtocols.StorageError
+@_exported public import struct KVProtocols.Version

@@ -1,0 +1,49 @@
+import KVSystem
+import Synchronization
+
+/// Hands the first of several competing results to one waiting task.
+final class FirstResult<Value: Sendable, Failure: Error>: Sendable {
+    private enum State {
+        case empty
+        case waiting(CheckedContinuation<Result<Value, Failure>, Never>)
+        case ready(Result<Value, Failure>)
+        case taken
+    }
+
+    private let state = Mutex(State.empty)
+
+    /// Safe from any thread. Later results are ignored.
+    func offer(_ result: Result<Value, Failure>) {
+        let waiter: CheckedContinuation<Result<Value, Failure>, Never>? = state.locked { state in
+            switch state {
+            case .empty: state = .ready(result)
+            case .waiting(let continuation):
+                state = .taken
+                return continuation
+            case .ready, .taken: break
+            }
+            return nil
+        }
+        waiter?.resume(returning: result)
+    }
+
+    /// Call it once.
+    /// - Parameter cancellation: the result if the task is cancelled first.
+    func wait(cancellation: @Sendable () -> Failure) async -> Result<Value, Failure> {
+        await withTaskCancellationHandler {
+            await withCheckedContinuation { continuation in
+                let ready: Result<Value, Failure>? = state.locked { state in
+                    guard case .ready(let result) = state else {
+                        state = .waiting(continuation)
+                        return nil
+                    }
+                    state = .taken
+                    return result
+                }
+                if let ready { continuation.resume(returning: ready) }
+            }
+        } onCancel: {
+            offer(.failure(cancellation()))
+        }
+    }
+}

@@ -1,0 +1,111 @@
+import KVClient
+import KVHTTP
+import KVLimits
+import KVNode
+import KVNodeHTTP
+import KVOperations
+import KVProtocols
+import KVService
+
+/// The calls with several operations.
+extension LocalConnection {
+    /// A checked operation of a batch or a transaction.
+    private struct Item: BatchPart {
+        let key: String
+        private let place: Key
+        private let action: BatchOperation.Action
+        private var seconds: Double?
+
+        init(_ operation: BatchOperation) throws(StoreError) {
+            (key, place, action) = (operation.key, try Arguments.key(operation.key), operation.action)
+            switch action {
+            case .put(let value, let ttl):
+                _ = try Arguments.value(value)
+                seconds = try ttl.map(Arguments.seconds)
+            case .increment(_, let ttl): seconds = try ttl.map(Arguments.seconds)
+            case .get, .delete: break
+            }
+        }
+
+        var isWrite: Bool { action != .get }
+
+        var length: Int {
+            if case .put(let value, _) = action { place.bytes.count + value.count } else { place.bytes.count }
+        }
+
+        /// Its TTL counts from now.
+        var operation: Operation {
+            switch action {
+            case .get: .get(place)
+            case .delete: .delete(place, .none)
+            case .put(let value, _): .put(place, value: value, expiresAt: TimeToLive.expiry(seconds), .none)
+            case .increment(let amount, _): .increment(place, by: amount, expiresAt: TimeToLive.expiry(seconds))
+            }
+        }
+    }
+
+    func batch(_ operations: [BatchOperation]) async throws(StoreError) -> [BatchResult] {
+        await BatchRunner(timeout: timeout, send: send).run(try operations.map(Item.init))
+    }
+
+    private func send(_ items: [Item], _ attempts: inout Attempts) async throws(StoreError) -> [BatchResult] {
+        let isWrite = items.contains { $0.isWrite }
+        return try await retrying(isWrite: isWrite, &attempts) { attempt throws(StoreError) in
+            let operations = items.map(\.operation)
+            let results: [BatchRun.Result] = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
+                completion throws(ServiceError) in
+                try attempt.service.startBatch(
+                    operations, isOrdered: true, timeout: attempt.nodeMilliseconds, as: Self.grant,
+                    lease: MemoryLease(attempt.service.responses)
+                ) { started in
+                    switch started {
+                    case .success(let run): run.takeResults { results, _ in completion(.success(results)) }
+                    case .failure(let error): completion(.failure(error))
+                    }
+                }
+            }
+            return results.sorted { $0.index < $1.index }.map { index, answer in
+                answer.map { BatchResult($0.outcome, of: operations[index]) }
+                    ?? BatchResult(error: StoreError(StatusMapping.answerFull, isWrite: false))
+            }
+        }
+    }
+
+    func transaction(
+        if comparisons: [Comparison], then: [BatchOperation], else otherwise: [BatchOperation]
+    ) async throws(StoreError) -> TransactionResult {
+        let tests = try comparisons.map(Transaction.Test.init)
+        let (then, otherwise) = (try then.map(Item.init), try otherwise.map(Item.init))
+        let isWrite = (then + otherwise).contains { $0.isWrite }
+        return try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
+            let transaction = Transaction(
+                tests: tests, then: then.map(\.operation), otherwise: otherwise.map(\.operation))
+            let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
+                completion throws(ServiceError) in
+                try attempt.service.transact(
+                    transaction, timeout: attempt.nodeMilliseconds, as: Self.grant,
+                    lease: MemoryLease(attempt.service.responses), expansion: 1
+                ) { completion(.success($0)) }
+            }
+            do throws(Problem) {
+                let (isCommitted, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
+                let results = zip(outcomes, isCommitted ? transaction.then : transaction.otherwise)
+                return TransactionResult(isCommitted: isCommitted, results: results.map { BatchResult($0, of: $1) })
+            } catch {
+                throw StoreError(error, isWrite: isWrite, version: outcome.currentVersion)
+            }
+        }
+    }
+}
+
+extension Transaction.Test {
+    fileprivate init(_ comparison: Comparison) throws(StoreError) {
+        let key = try Arguments.key(comparison.key)
+        switch comparison.expectation {
+        case .exists: self.init(key, .present)
+        case .absent: self.init(key, .absent)
+        case .version(let version): self.init(key, .version(version))
+        case .value(let bytes): self.init(key, .value(bytes))
+        }
+    }
+}

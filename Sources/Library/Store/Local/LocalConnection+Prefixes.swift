@@ -1,0 +1,52 @@
+import KVClient
+import KVLimits
+import KVNode
+import KVNodeHTTP
+import KVProtocols
+import KVService
+
+/// The calls for all keys with a prefix.
+extension LocalConnection {
+    /// The cursor is the key after which the page starts.
+    func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
+        let query = ListingQuery(
+            prefix: Array(listing.prefix.utf8), delimiter: listing.delimiter.map { Array($0.utf8) },
+            limit: ListingRequest.pageSize, after: cursor.isEmpty ? nil : try Arguments.key(cursor),
+            values: listing.values)
+        return try await retrying(isWrite: false) { attempt throws(StoreError) in
+            let page = try await attempt.listener.perform(isWrite: false, within: attempt.limit) {
+                service throws(ServiceError) in
+                try await service.list(query, as: Self.grant, lease: MemoryLease(service.responses))
+            }
+            return try ListingPage(
+                keys: page.entries.map(\.key.description),
+                entries: listing.values ? page.entries.map { Entry($0.key, $0.record) } : [],
+                prefixes: page.prefixes.map { String(decoding: $0, as: UTF8.self) }, cursor: page.next?.description,
+                missingPartitions: page.incomplete.count)
+        }
+    }
+
+    func scan(prefix: String, deletes: Bool, total: inout Int) async throws(StoreError) {
+        var reached: PrefixProgress?
+        while reached?.isComplete != true {
+            let progress = try await step(Array(prefix.utf8), deletes: deletes, after: reached)
+            total += progress.count
+            reached = progress
+        }
+    }
+
+    private func step(
+        _ prefix: [UInt8], deletes: Bool, after last: PrefixProgress?
+    ) async throws(StoreError) -> PrefixProgress {
+        try await retrying(isWrite: deletes) { attempt throws(StoreError) in
+            let (progress, failure) = try await attempt.listener.perform(isWrite: deletes, within: attempt.limit) {
+                service throws(ServiceError) in
+                try await service.scan(
+                    prefix, after: last?.after, pass: last?.pass ?? .only, deletes ? .delete : .count,
+                    timeout: attempt.nodeMilliseconds, as: Self.grant)
+            }
+            if let failure { throw StoreError(StatusMapping.problem(ofScan: failure), isWrite: deletes) }
+            return progress
+        }
+    }
+}

@@ -1,0 +1,130 @@
+import KVClient
+import KVLimits
+import KVNode
+import KVNodeHTTP
+import KVOperations
+import KVProtocols
+import KVSecurity
+import KVService
+
+/// Reaches a cluster through the `KeyService` of a node in this process. This file has the calls for one key.
+struct LocalConnection: StoreConnection {
+    /// One try of a call.
+    struct Attempt: Sendable {
+        let listener: LocalListener
+        let limit: Duration
+
+        var service: KeyService { listener.service }
+        var nodeMilliseconds: Int { Attempts.serverMilliseconds(within: limit) }
+    }
+
+    private struct Receiver: AnswerReceiver {
+        let completion: @Sendable (Result<Outcome, ServiceError>) -> Void
+
+        /// The value belongs to the host from here on, so its lease can end.
+        func receive(_ answer: Answer, lease: MemoryLease?) { completion(.success(answer.outcome)) }
+    }
+
+    /// The host can read the node's files and keys anyway.
+    static let grant = Grant(name: "host", rights: .admin)
+
+    let frontEnd: LocalFrontEnd
+    let timeout: Duration
+
+    func with(timeout: Duration) -> LocalConnection { LocalConnection(frontEnd: frontEnd, timeout: timeout) }
+
+    /// Repeats `body` by the same rules as a remote call.
+    func retrying<Value>(
+        isWrite: Bool, _ body: (Attempt) async throws(StoreError) -> Value
+    ) async throws(StoreError) -> Value {
+        var attempts = Attempts(within: timeout)
+        return try await retrying(isWrite: isWrite, &attempts, body)
+    }
+
+    func retrying<Value>(
+        isWrite: Bool, _ attempts: inout Attempts, _ body: (Attempt) async throws(StoreError) -> Value
+    ) async throws(StoreError) -> Value {
+        try await attempts.run(isWrite: isWrite) { attempts throws(StoreError) in
+            let listener = try frontEnd.openListener(isWrite: isWrite)
+            return try await body(
+                Attempt(listener: listener, limit: attempts.share(isWrite: isWrite, leavesTime: false)))
+        }
+    }
+
+    /// - Parameter operation: called for each attempt, because a TTL counts from then.
+    private func execute(isWrite: Bool, _ operation: () -> Operation) async throws(StoreError) -> BatchResult {
+        try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
+            let operation = operation()
+            let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.limit) {
+                completion throws(ServiceError) in
+                try attempt.service.submit(
+                    operation, timeout: attempt.nodeMilliseconds, as: Self.grant, to: Receiver(completion: completion))
+            }
+            let result = BatchResult(outcome, of: operation, isAlone: true)
+            if let error = result.error { throw error }
+            return result
+        }
+    }
+
+    private func required<Value>(_ value: Value?) throws(StoreError) -> Value {
+        guard let value else { throw StoreError(StatusMapping.unexpected, isWrite: true) }
+        return value
+    }
+
+    func get(_ key: String) async throws(StoreError) -> Entry? {
+        let key = try Arguments.key(key)
+        return try await execute(isWrite: false) { .get(key) }.entry
+    }
+
+    func put(
+        _ key: String, _ value: [UInt8], _ lifetime: Lifetime, _ condition: StoreClient.Condition
+    ) async throws(StoreError) -> Version {
+        let (key, value) = (try Arguments.key(key), try Arguments.value(value))
+        var (seconds, expiresAt): (Double?, UInt64?) = (nil, nil)
+        switch lifetime {
+        case .unlimited: break
+        case .ttl(let ttl): seconds = try Arguments.seconds(ttl)
+        case .until(let time): expiresAt = time
+        }
+        let result = try await execute(isWrite: true) {
+            .put(key, value: value, expiresAt: expiresAt ?? TimeToLive.expiry(seconds), Condition(condition))
+        }
+        return try required(result.version)
+    }
+
+    func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {
+        let key = try Arguments.key(key)
+        _ = try await execute(isWrite: true) { .delete(key, Condition(condition)) }
+    }
+
+    func increment(_ key: String, by amount: Int64, ttl: Duration?) async throws(StoreError) -> Int64 {
+        let (seconds, key) = (try ttl.map(Arguments.seconds), try Arguments.key(key))
+        let result = try await execute(isWrite: true) {
+            .increment(key, by: amount, expiresAt: TimeToLive.expiry(seconds))
+        }
+        return try required(result.number)
+    }
+
+    func ttl(_ key: String) async throws(StoreError) -> Expiry? {
+        try await get(key).map { Expiry(version: $0.version, until: $0.expiresAt) }
+    }
+
+    func setTTL(
+        _ key: String, _ ttl: Duration?, _ condition: StoreClient.Condition
+    ) async throws(StoreError) -> Expiry? {
+        let (key, seconds) = (try Arguments.key(key), try ttl.map(Arguments.seconds))
+        return try await retrying(isWrite: true) { attempt throws(StoreError) in
+            let expiresAt = TimeToLive.expiry(seconds)
+            let answer = try await attempt.listener.perform(isWrite: true, within: attempt.limit) {
+                service throws(ServiceError) in
+                try await service.setExpiry(
+                    of: key, to: expiresAt, Condition(condition), timeout: attempt.nodeMilliseconds, as: Self.grant,
+                    lease: MemoryLease(service.responses))
+            }
+            let result = BatchResult(
+                answer.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isAlone: true)
+            if let error = result.error { throw error }
+            return result.version.map { Expiry(version: $0, until: expiresAt) }
+        }
+    }
+}

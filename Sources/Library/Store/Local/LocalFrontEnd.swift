@@ -1,0 +1,75 @@
+import KVClient
+import KVNode
+import KVProtocols
+import KVServer
+import KVService
+import KVSystem
+import ServiceLifecycle
+import Synchronization
+
+/// The host program's way into its node. It outlives the node's restarts, each of which has its own listener.
+final class LocalFrontEnd: NodeHost {
+    private struct State {
+        var listener: LocalListener?
+        var delay: NodeCondition?
+    }
+
+    let hasNoPredecessor: Bool
+    private let node: String
+    private let state = Mutex(State())
+
+    init(node: String, hasNoPredecessor: Bool) { (self.node, self.hasNoPredecessor) = (node, hasNoPredecessor) }
+
+    /// `nil` unless the node serves.
+    var listener: LocalListener? { state.locked { $0.listener } }
+
+    func listener(for service: KeyService, corruption: @escaping @Sendable () -> String?) -> any Service {
+        LocalListener(service, corruption: corruption) { listener in
+            self.state.locked { $0 = State(listener: listener) }
+        }
+    }
+
+    func startIsDelayed(by condition: NodeCondition) { state.locked { $0.delay = condition } }
+
+    /// Forgets the last run.
+    func reset() { state.locked { $0 = State() } }
+
+    /// - Throws: an error that permits a retry, unless the node serves.
+    func openListener(isWrite: Bool) throws(StoreError) -> LocalListener {
+        if let listener { return listener }
+        let cause = state.locked { $0.delay }.map { ": \($0.message)" }
+        throw .notRunning(node, cause ?? "; call its run(), or add it to a ServiceGroup", isWrite: isWrite)
+    }
+
+    func health() async -> StoreNode.Health {
+        typealias Problem = StoreNode.Health.Problem
+        let (listener, delay) = state.locked { ($0.listener, $0.delay) }
+        let stopped = Problem(code: "not_running", description: "the node is starting, or has stopped")
+        guard let listener else {
+            let cause = delay.map { [Problem(code: $0.code.rawValue, description: $0.message)] } ?? []
+            return StoreNode.Health(isReady: false, problems: cause + [stopped])
+        }
+        let status: NodeStatus
+        do {
+            // In its own task, because a cancelled caller must not look like a blocked node.
+            status = try await Task {
+                try await listener.perform(isWrite: false, within: .milliseconds(1_800)) { await $0.status() }
+            }.value
+        } catch {
+            let blocked = Problem(code: NodeCondition.Code.eventLoopBlocked.rawValue, description: "\(error)")
+            return StoreNode.Health(isReady: false, problems: [self.listener === listener ? blocked : stopped])
+        }
+        var problems = zip(status.reasonCodes, status.reasons).map { Problem(code: $0, description: $1) }
+        if let finding = listener.corruption() {
+            let code = NodeCondition.Code.backendCorrupt.rawValue
+            problems.insert(Problem(code: code, description: "the backend is corrupt: \(finding)"), at: 0)
+        }
+        return StoreNode.Health(isReady: status.isReady, problems: problems, hasJoined: status.mapEpoch > 0)
+    }
+}
+
+extension StoreError {
+    static func notRunning(_ node: String, _ detail: String = "", isWrite: Bool) -> StoreError {
+        StoreError(isWrite ? .notApplied : .unavailable, "the node \(node) is not running\(detail)", code: "not_ready")
+    }
+}

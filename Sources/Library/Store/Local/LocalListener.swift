@@ -1,0 +1,109 @@
+import KVClient
+import KVService
+import KVSystem
+import ServiceLifecycle
+import Synchronization
+
+/// Admits the host's calls to one run of a node, as a socket would for a remote client: it ends a call at its deadline
+/// even if the node is blocked, and keeps the node from stopping under calls in progress.
+final class LocalListener: Service {
+    /// One timer for all calls is cheaper than one for each. A call can overrun its deadline by this much.
+    private static let sweepInterval = Duration.milliseconds(100)
+
+    private struct Work {
+        /// `nil` for a watch, which is interrupted when the listener closes.
+        let deadline: ContinuousClock.Instant?
+        let interrupt: @Sendable () -> Void
+    }
+
+    private struct State {
+        var isOpen = false
+        var lastID: UInt64 = 0
+        var work: [UInt64: Work] = [:]
+    }
+
+    let service: KeyService
+    let corruption: @Sendable () -> String?
+    private let publish: @Sendable (LocalListener?) -> Void
+    private let state = Mutex(State())
+
+    /// - Parameter publish: called with the listener when it opens, and with `nil` when it closes.
+    init(
+        _ service: KeyService, corruption: @escaping @Sendable () -> String?,
+        publish: @escaping @Sendable (LocalListener?) -> Void
+    ) {
+        (self.service, self.corruption, self.publish) = (service, corruption, publish)
+    }
+
+    func run() async {
+        state.locked { $0.isOpen = true }
+        publish(self)
+        await cancelWhenGracefulShutdown {
+            while await Attempts.wait(Self.sweepInterval) { self.interrupt { $0.map { $0 <= .now } ?? false } }
+        }
+        publish(nil)
+        state.locked { $0.isOpen = false }
+        // Not cancellable: the node's event loops must outlive the work, and a stopped core ends all of it.
+        await Task {
+            while state.locked({ !$0.work.isEmpty }) {
+                interrupt { $0.map { $0 <= .now } ?? true }
+                _ = await Attempts.wait(.milliseconds(5))
+            }
+        }.value
+    }
+
+    private func interrupt(where isDue: (_ deadline: ContinuousClock.Instant?) -> Bool) {
+        for work in state.locked({ $0.work.values.filter { isDue($0.deadline) } }) { work.interrupt() }
+    }
+
+    /// Registers work, for which `end` must be called.
+    /// - Parameter interrupt: may be called repeatedly.
+    func begin(
+        isWrite: Bool, deadline: ContinuousClock.Instant?, interrupt: @escaping @Sendable () -> Void
+    ) throws(StoreError) -> UInt64 {
+        let id: UInt64? = state.locked { state in
+            guard state.isOpen else { return nil }
+            state.lastID += 1
+            state.work[state.lastID] = Work(deadline: deadline, interrupt: interrupt)
+            return state.lastID
+        }
+        guard let id else { throw .notRunning(service.name, isWrite: isWrite) }
+        return id
+    }
+
+    func end(_ id: UInt64) { state.locked { $0.work[id] = nil } }
+
+    /// Waits for the result of `start`, the end of `limit`, or the task's cancellation, whichever comes first.
+    /// - Parameter start: unless it throws, it calls its completion once, on any thread.
+    func call<Value: Sendable>(
+        isWrite: Bool, within limit: Duration,
+        _ start: (_ completion: @escaping @Sendable (Result<Value, ServiceError>) -> Void) throws(ServiceError) -> Void
+    ) async throws(StoreError) -> Value {
+        guard !Task.isCancelled else { throw .cancellation(isWrite: isWrite, isSent: false) }
+        let outcome = FirstResult<Value, StoreError>()
+        let id = try begin(isWrite: isWrite, deadline: .now + limit) { [node = service.name] in
+            let message = "no response from the node \(node): the call timed out"
+            outcome.offer(.failure(StoreError(isWrite ? .outcomeUnknown : .unavailable, message)))
+        }
+        let completion: @Sendable (Result<Value, ServiceError>) -> Void = { result in
+            self.end(id)
+            outcome.offer(result.mapError { StoreError(rejection: $0, isWrite: isWrite) })
+        }
+        do { try start(completion) } catch { completion(.failure(error)) }
+        return try await outcome.wait { .cancellation(isWrite: isWrite, isSent: true) }.get()
+    }
+
+    /// Like `call`, for the service's asynchronous methods. `body` runs to its end even if the caller stops waiting.
+    func perform<Value: Sendable>(
+        isWrite: Bool, within limit: Duration,
+        _ body: @escaping @Sendable (KeyService) async throws(ServiceError) -> Value
+    ) async throws(StoreError) -> Value {
+        try await call(isWrite: isWrite, within: limit) { [service] completion in
+            Task {
+                do throws(ServiceError) { completion(.success(try await body(service))) } catch {
+                    completion(.failure(error))
+                }
+            }
+        }
+    }
+}

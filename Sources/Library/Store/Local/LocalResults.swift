@@ -1,0 +1,86 @@
+import HTTPTypes
+import KVClient
+import KVHTTP
+import KVNode
+import KVNodeHTTP
+import KVOperations
+import KVProtocols
+import KVService
+
+// Outcomes pass through the HTTP API's `StatusMapping`, so that both clients report the same kind, code and message.
+
+extension StoreError {
+    init(_ problem: Problem, isWrite: Bool, version: Version? = nil) {
+        self.init(
+            status: problem.status.code, code: problem.code, outcome: problem.outcome?.rawValue, problem.detail,
+            isWrite: isWrite, version: version)
+    }
+
+    /// The service has applied nothing when it throws.
+    init(rejection: ServiceError, isWrite: Bool) {
+        var problem = Problem(rejection)
+        problem.outcome = .notApplied
+        self.init(problem, isWrite: isWrite)
+    }
+}
+
+extension BatchResult {
+    /// What became of one operation. An absent key is not an error.
+    /// - Parameter isAlone: whether it was a call of its own, whose error also has the key's version.
+    init(_ outcome: Outcome, of operation: Operation, isAlone: Bool = false) {
+        do throws(Problem) {
+            switch (try StatusMapping.success(of: Answer(outcome: outcome, leader: nil), to: operation), operation) {
+            case (.value(let record), .get(let key)): self.init(entry: Entry(key, record))
+            case (.written(_, let version, _, _, let number), .put),
+                (.written(_, let version, _, _, let number), .increment):
+                self.init(version: version, number: number)
+            case (.written, .delete), (.nothingToDelete, _): self.init()
+            default: throw StatusMapping.unexpected
+            }
+        } catch {
+            guard error.code != StatusMapping.absent.code else {
+                self.init()
+                return
+            }
+            self.init(
+                error: StoreError(error, isWrite: operation.isWrite, version: isAlone ? outcome.currentVersion : nil))
+        }
+    }
+}
+
+extension Outcome {
+    /// The key's version, if the outcome is a failure that reports it.
+    var currentVersion: Version? {
+        switch self {
+        case .conditionFailed(let current): current
+        case .notANumber(let current): current
+        default: nil
+        }
+    }
+}
+
+extension Entry {
+    init(_ key: Key, _ record: Record) {
+        self.init(
+            key: key.description, value: record.value ?? [], version: record.version,
+            expiresAt: record.expiresAt == 0 ? nil : record.expiresAt)
+    }
+}
+
+extension Expiry {
+    /// - Parameter expiresAt: `nil` or 0 means never.
+    init(version: Version, until expiresAt: UInt64?) {
+        let time = expiresAt == 0 ? nil : expiresAt
+        self.init(version: version, ttl: time.map { .seconds(TimeToLive.remaining(until: $0)) }, expiresAt: time)
+    }
+}
+
+extension Condition {
+    init(_ condition: StoreClient.Condition) {
+        switch condition {
+        case .always: self = .none
+        case .ifAbsent: self = .absent
+        case .ifVersion(let version): self = .version([version])
+        }
+    }
+}

@@ -1,0 +1,94 @@
+import Foundation
+import KVConfiguration
+package import KVProtocols
+
+/// Translates the arguments of `StoreNode.init` into the settings of a configuration file.
+package struct NodeDescription {
+    let name: String
+    let backend: StoreNode.Backend
+    let policy: ReplicationPolicy
+    let members: [StoreNode.Member]
+    let listenHost: String?
+    let securityDirectory: String?
+    let settings: [String: OptionValue]
+
+    package init(
+        name: String, backend: StoreNode.Backend, policy: ReplicationPolicy, members: [StoreNode.Member],
+        listenHost: String? = nil, securityDirectory: String? = nil, settings: [String: OptionValue]
+    ) {
+        (self.name, self.backend, self.policy, self.members) = (name, backend, policy, members)
+        (self.listenHost, self.securityDirectory, self.settings) = (listenHost, securityDirectory, settings)
+    }
+
+    func configuration() throws(StoreNode.Failure) -> ComposedConfiguration {
+        guard let own = members.firstIndex(where: { $0.name == name }) else {
+            throw .unknownNode(name, among: members.map(\.name))
+        }
+        var (configuration, path) = (ComposedConfiguration(), absolute(backend.path))
+        while path.utf8.count > 1, path.hasSuffix("/") { path.removeLast() }
+        addCluster(to: &configuration)
+        for index in members.indices {
+            addMember(index, listenHost: index == own ? listenHost : nil, to: &configuration)
+            // The format requires a separate directory for every node, but a node opens only its own.
+            addBackend(of: index, path: index == own ? path : "\(path).member\(index)", to: &configuration)
+        }
+        for (key, value) in settings.sorted(by: { $0.key < $1.key }) {
+            let names = key.split(separator: ".", maxSplits: 3, omittingEmptySubsequences: false).map(String.init)
+            let source = "settings[\(key.debugDescription)]"
+            switch names.first {
+            case "cluster": configuration.setCluster(Array(names.dropFirst()), to: value, source: source)
+            case "log": throw StoreNode.Failure("\(source): has no effect in a library; configure the logger instead")
+            default: configuration.setNode(own, names, to: value, source: source)
+            }
+        }
+        return configuration
+    }
+
+    private func addCluster(to configuration: inout ComposedConfiguration) {
+        configuration.setCluster(["name"], to: "kvstore", source: "settings")
+        let numbers = [("replicas", policy.replicas), ("write_quorum", policy.write), ("read_quorum", policy.read)]
+        for (key, number) in numbers {
+            configuration.setCluster(["replication", key], to: .integer(Int64(number)), source: "policy")
+        }
+        guard let securityDirectory else { return }
+        configuration.setCluster(
+            ["security_folder"], to: .string(absolute(securityDirectory)), source: "securityDirectory")
+    }
+
+    private func addMember(_ index: Int, listenHost: String?, to configuration: inout ComposedConfiguration) {
+        let (member, source) = (members[index], "members[\(index)]")
+        configuration.setNode(index, ["name"], to: .string(member.name), source: source)
+        if let zone = member.zone { configuration.setNode(index, ["zone"], to: .string(zone), source: source) }
+        let ports: [(listen: [String], advertise: [String], port: Int?)] = [
+            (["listen"], ["advertise"], member.port),
+            (["peer_listen"], ["peer_advertise"], member.peerPort),
+            (["control_listen"], ["control_advertise"], member.controlPort),
+            (["redis", "listen"], ["redis", "advertise"], member.redisPort),
+        ]
+        for case (let listen, let advertise, let port?) in ports {
+            configuration.setNode(index, advertise, to: address(member.host, port), source: source)
+            configuration.setNode(
+                index, listen, to: address(listenHost ?? member.host, port),
+                source: listenHost == nil ? source : "listenHost")
+        }
+    }
+
+    private func addBackend(of index: Int, path: String, to configuration: inout ComposedConfiguration) {
+        func set(_ names: String..., to value: OptionValue) {
+            configuration.setNode(index, ["backend"] + names, to: value, source: "backend")
+        }
+        set("type", to: .string(backend.type))
+        set("path", to: .string(path))
+        if let library = backend.library { set("library", to: .string(library)) }
+        for (name, value) in backend.options.sorted(by: { $0.key < $1.key }) { set("options", name, to: value) }
+    }
+
+    private func address(_ host: String, _ port: Int) -> OptionValue {
+        host.contains(":") && !host.hasPrefix("[") ? "[\(host)]:\(port)" : "\(host):\(port)"
+    }
+
+    /// The program may change its working directory while the node runs.
+    private func absolute(_ path: String) -> String {
+        path.isEmpty || path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
+    }
+}

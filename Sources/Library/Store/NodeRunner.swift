@@ -1,0 +1,60 @@
+import KVServer
+import Logging
+import ServiceLifecycle
+import Synchronization
+
+/// Runs a node's assembly, and turns both a graceful shutdown and a cancellation into an orderly stop.
+final class NodeRunner: Sendable {
+    /// After this time, a stopping node no longer waits for its clients.
+    private static let gracePeriod = Duration.seconds(10)
+
+    /// Returns, and so shuts its group down, when the stream is finished.
+    private struct Trigger: Service {
+        let signal: AsyncStream<Never>
+
+        func run() async { for await _ in signal {} }
+    }
+
+    private let assembly: NodeAssembly
+    private let name: String
+    private let frontEnd: LocalFrontEnd
+    private let logger: Logger
+    private let isRunning = Atomic(false)
+
+    init(_ assembly: NodeAssembly, name: String, frontEnd: LocalFrontEnd, logger: Logger) {
+        (self.assembly, self.name, self.frontEnd, self.logger) = (assembly, name, frontEnd, logger)
+    }
+
+    func run() async throws(StoreNode.Failure) {
+        guard !isRunning.exchange(true, ordering: .acquiringAndReleasing) else {
+            throw StoreNode.Failure("the node \(name) is already running; wait until its run() has returned")
+        }
+        defer {
+            frontEnd.reset()
+            isRunning.store(false, ordering: .releasing)
+        }
+        ProcessLimits.ignoreWriteSignals()
+        let (signal, trigger) = AsyncStream<Never>.makeStream()
+        let group = makeGroup(Trigger(signal: signal))
+        // Detached, so that the caller's cancellation does not stop the listeners before leadership has moved.
+        let work = Task.detached { try await group.run() }
+        let result = await withTaskCancellationOrGracefulShutdownHandler {
+            await work.result
+        } onCancelOrGracefulShutdown: { [frontEnd] in
+            // A node that is still waiting for its disk or its peers has nothing to hand over.
+            if frontEnd.listener == nil { work.cancel() } else { trigger.finish() }
+        }
+        if case .failure(let error) = result, !(error is CancellationError) { throw StoreNode.Failure(error) }
+    }
+
+    private func makeGroup(_ trigger: Trigger) -> ServiceGroup {
+        var quiet = logger
+        quiet.logLevel = max(logger.logLevel, .error)
+        var configuration = ServiceGroupConfiguration(
+            services: [
+                .init(service: assembly), .init(service: trigger, successTerminationBehavior: .gracefullyShutdownGroup),
+            ], logger: quiet)
+        configuration.maximumGracefulShutdownDuration = Self.gracePeriod
+        return ServiceGroup(configuration: configuration)
+    }
+}

@@ -1,0 +1,170 @@
+public import KVClient
+import KVConfiguration
+public import KVProtocols
+import KVServer
+public import Logging
+public import ServiceLifecycle
+
+/// A node of the store that runs inside your program.
+///
+/// ```swift
+/// let node = try StoreNode(backend: .lmdb("data"))
+/// try await node.withStore { store in
+///     try await store.put("greeting", "hello")
+/// }
+/// ```
+///
+/// It is the node that `kv node` runs, with its HTTP API, peer port and web console. Unlike `kv node`, it leaves
+/// SIGTERM, SIGINT, resource limits and the process's exit to your program. Several nodes can run in one process.
+public final class StoreNode: Service {
+    /// Why a node cannot be created, start or continue.
+    public struct Failure: Error, CustomStringConvertible {
+        /// What went wrong, and what to do about it. An invalid configuration has one line for each problem.
+        public let description: String
+        /// The cause, if it is the data directory or the backend.
+        public let storageError: StorageError?
+
+        package init(_ description: String) { (self.description, storageError) = (description, nil) }
+
+        init(_ error: any Error) { (description, storageError) = ("\(error)", error as? StorageError) }
+    }
+
+    /// The node's name in its cluster.
+    public let name: String
+
+    /// The cluster's keys, reached through this node without HTTP.
+    ///
+    /// It has the API, limits and outcomes of any `StoreClient`, and a timeout of 10 seconds. It needs no token, and
+    /// may use every key. It never fails over: while this node is not running or has no quorum, calls wait until their
+    /// timeout. It remains valid when the node runs again.
+    public let store: StoreClient
+
+    /// The cluster's configuration as a file, for commands that need one, such as `kv security init --config`. For a
+    /// node that was created from values, the other members' backends and settings are placeholders.
+    public let configurationJSON: String
+
+    private let frontEnd: LocalFrontEnd
+    private let runner: NodeRunner
+
+    /// Creates a node from values, and validates them as a configuration file. It opens nothing yet.
+    /// - Parameters:
+    ///   - name: this node's name in `members`.
+    ///   - backend: where this node stores its data. Each node may use another type.
+    ///   - policy: the number of replicas and the quorums. A smaller cluster has one replica per node.
+    ///   - members: all nodes, including this one, in the same order everywhere: the first creates the cluster. The
+    ///     default is this node alone, on loopback with the default ports.
+    ///   - listenHost: the local address to listen on, such as `0.0.0.0`. The default is the member's host.
+    ///   - securityDirectory: the certificates and tokens from `kv security init`. It turns on TLS and authentication,
+    ///     and is required for addresses other than loopback, unless you set `cluster.allow_insecure_network`.
+    ///   - settings: further settings of the configuration file, by path. `cluster.name` is one of the cluster, and
+    ///     `limits.memory_bytes` one of this node. The cluster's must be equal on all members.
+    ///   - logger: receives all of the node's log.
+    /// - Throws: ``Failure`` with every problem of the arguments.
+    public convenience init(
+        _ name: String = "node1", backend: Backend, policy: ReplicationPolicy = .standard, members: [Member]? = nil,
+        listenHost: String? = nil, securityDirectory: String? = nil, settings: [String: OptionValue] = [:],
+        logger: Logger = Logger(label: "kvstore")
+    ) throws(Failure) {
+        let description = NodeDescription(
+            name: name, backend: backend, policy: policy, members: members ?? [Member(name)], listenHost: listenHost,
+            securityDirectory: securityDirectory, settings: settings)
+        try self.init(description, logger: logger)
+    }
+
+    /// - Parameter hasNoPredecessor: see `ControllerSettings.hasNoPredecessor`.
+    package convenience init(
+        _ description: NodeDescription, hasNoPredecessor: Bool = false, logger: Logger
+    ) throws(Failure) {
+        let backends = try Self.backends(adding: description.backend.factory.map { [$0] } ?? [])
+        let composed = try description.configuration()
+        let cluster: ClusterConfiguration
+        do { cluster = try composed.load(knownBackends: backends) } catch { throw Failure(error) }
+        try self.init(
+            description.name, in: cluster, text: composed.text, backends: backends,
+            hasNoPredecessor: hasNoPredecessor, logger: logger)
+    }
+
+    /// Creates one node of a configuration file. It reads the file, and opens nothing else yet.
+    /// - Parameters:
+    ///   - name: this node's name in the file.
+    ///   - path: the file, as for `kv node --config`. Its `log` settings have no effect.
+    ///   - backends: your own backends, which the file may name in addition to the built-in ones.
+    ///   - logger: receives all of the node's log.
+    /// - Throws: ``Failure`` with every problem of the file.
+    public convenience init(
+        _ name: String, configurationFile path: String, backends: [BackendFactory] = [],
+        logger: Logger = Logger(label: "kvstore")
+    ) throws(Failure) {
+        let backends = try Self.backends(adding: backends)
+        let (text, cluster): (String, ClusterConfiguration)
+        do {
+            text = try ClusterConfiguration.text(ofFile: path)
+            cluster = try ClusterConfiguration.load(text: text, source: path, knownBackends: backends)
+        } catch {
+            throw Failure(error)
+        }
+        try self.init(name, in: cluster, text: text, backends: backends, logger: logger)
+    }
+
+    private init(
+        _ name: String, in cluster: ClusterConfiguration, text: String, backends: [BackendFactory],
+        hasNoPredecessor: Bool = false, logger: Logger
+    ) throws(Failure) {
+        guard let node = cluster.node(named: name) else { throw .unknownNode(name, among: cluster.nodes.map(\.name)) }
+        var logger = logger
+        logger[metadataKey: "kv.node"] = "\(name)"
+        (self.name, configurationJSON) = (name, text)
+        frontEnd = LocalFrontEnd(node: name, hasNoPredecessor: hasNoPredecessor)
+        store = StoreClient(LocalConnection(frontEnd: frontEnd, timeout: .seconds(10)))
+        let assembly = NodeAssembly(
+            cluster: cluster, configuration: node, owner: .host(frontEnd), logger: logger, engines: backends)
+        runner = NodeRunner(assembly, name: name, frontEnd: frontEnd, logger: logger)
+    }
+
+    private static func backends(adding own: [BackendFactory]) throws(Failure) -> [BackendFactory] {
+        do { return try Server.backends(adding: own) } catch { throw Failure(error) }
+    }
+
+    /// Opens the data directory and serves, until a graceful shutdown or until the task is cancelled.
+    ///
+    /// Either way the node transfers its leadership, gives the requests in progress up to 10 seconds, flushes its
+    /// writes to the backend, releases its ports and directory, and returns. You can then run it again.
+    /// - Throws: ``Failure`` where `kv node` exits with an error: for example, a port or the directory is in use, or
+    ///   the data is corrupt and no other node has it. The node outlasts other failures, which ``health()`` reports.
+    public func run() async throws(Failure) { try await runner.run() }
+
+    /// Runs the node for the duration of `body`, in a program that has no `ServiceGroup`.
+    ///
+    /// `body` starts when the node belongs to a cluster, which for a new cluster requires the other members.
+    /// - Throws: the error of `body`, or that of ``run()``, which cancels `body`.
+    public func withStore<Value: Sendable>(
+        _ body: @escaping @Sendable (StoreClient) async throws -> Value
+    ) async throws -> Value {
+        try await withThrowingTaskGroup(of: Value.self) { group in
+            // The node must outlast a cancelled body, which may still release its locks.
+            let running = Task.detached { try await self.run() }
+            group.addTask {
+                defer { running.cancel() }
+                while await !self.hasJoined { try await Task.sleep(for: .milliseconds(10)) }
+                return try await body(self.store)
+            }
+            try await running.value
+            guard let value = try await group.next() else { throw CancellationError() }
+            return value
+        }
+    }
+
+    /// The node's own view of its health, which is also that of its `/health` endpoint. It returns within two seconds.
+    public func health() async -> Health { await frontEnd.health() }
+
+    /// Whether the node runs, and has a cluster map.
+    package var hasJoined: Bool {
+        get async { await frontEnd.health().hasJoined }
+    }
+}
+
+extension StoreNode.Failure {
+    static func unknownNode(_ name: String, among names: [String]) -> Self {
+        Self("the cluster has no node \"\(name)\"; use one of its names: \(names.joined(separator: ", "))")
+    }
+}

@@ -1,0 +1,29 @@
+import KVStore
+import Synchronization
+
+/// One run of a node, in a task that only `cancel` and `stop` end.
+final class NodeRun: Sendable {
+    private final class Flag: Sendable {
+        let isSet = Atomic(false)
+    }
+
+    private let ended = Flag()
+    private let task: Task<Void, any Error>
+
+    init(_ node: StoreNode) {
+        task = Task.detached { [ended] in
+            defer { ended.isSet.store(true, ordering: .relaxed) }
+            try await node.run()
+        }
+    }
+
+    var hasEnded: Bool { ended.isSet.load(ordering: .relaxed) }
+
+    func cancel() { task.cancel() }
+
+    /// - Throws: the error of the run.
+    func stop() async throws {
+        task.cancel()
+        try await task.value
+    }
+}

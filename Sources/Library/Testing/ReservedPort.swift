@@ -1,0 +1,33 @@
+import Glibc
+import KVStore
+
+/// A free TCP port on loopback that stays reserved while this value lives, even when its node is stopped.
+///
+/// The socket is bound but does not listen. Linux then gives the port to no other socket that asks for any port, while
+/// a server that names it, with `SO_REUSEADDR`, can still listen there.
+final class ReservedPort: Sendable {
+    let number: Int
+    private let descriptor: Int32
+
+    init() throws(StoreNode.Failure) {
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        var address = sockaddr_in()
+        (address.sin_family, address.sin_addr.s_addr) = (sa_family_t(AF_INET), INADDR_LOOPBACK.bigEndian)
+        var (length, isOn) = (socklen_t(MemoryLayout<sockaddr_in>.size), Int32(1))
+        let isBound = withUnsafeMutablePointer(to: &address) { pointer in
+            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { generic in
+                descriptor >= 0 && bind(descriptor, generic, length) == 0
+                    && getsockname(descriptor, generic, &length) == 0
+                    && setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size)) == 0
+            }
+        }
+        guard isBound else {
+            let reason = String(cString: strerror(errno))
+            if descriptor >= 0 { close(descriptor) }
+            throw StoreNode.Failure("cannot reserve a port on 127.0.0.1: \(reason); check the limit of open files")
+        }
+        (self.descriptor, number) = (descriptor, Int(UInt16(bigEndian: address.sin_port)))
+    }
+
+    deinit { close(descriptor) }
+}
