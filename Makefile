@@ -11,7 +11,7 @@ SOURCES := Sources Tests Package.swift $(wildcard Examples/*/Package.swift Examp
 BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
 # Debug information and the index only serve debuggers and editors, and slow the build down. The argument is the build directory.
-build_tests = WITH_EXAMPLES=1 TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
+build_tests = TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
     $(BUILD) --build-tests -debug-info-format none --disable-index-store --scratch-path $1
 
 # Compiling each module in one process speeds up a full build. `make unit` compiles by file, which is faster after an edit.
@@ -114,7 +114,7 @@ test: test-dependencies debug-build ## Build and run the unit tests and a short 
 	KV_EXECUTABLE=.build/debug/kv Tests/run short
 
 .PHONY: test-all
-test-all: all-test-dependencies plugins debug-build release-tools ## Run all suites with fixed seeds, with real processes on the release binary
+test-all: all-test-dependencies plugins examples release-tools ## Run all suites with fixed seeds, with real processes on the release binary
 	KV_EXECUTABLE=.build/release/kv Tests/run all
 
 .PHONY: test-long
@@ -133,6 +133,11 @@ unit: test-dependencies ## Build and run one test target: make unit T=KVStorageT
 .PHONY: debug-build
 debug-build: dependencies ## Build the debug binary and all Swift tests
 	$(call build_tests,.build) $(WHOLE_MODULES) $(shell .ci/precompile-headers) 2>&1 | sed -u '/^remark: Incremental compilation/d'
+
+# The same build with the programs that embed a node. `make test` leaves them out, because they need all of Hummingbird.
+.PHONY: examples
+examples:
+	WITH_EXAMPLES=1 $(MAKE) debug-build
 
 # The failover tests expect the client driver next to kv.
 .PHONY: release-tools
@@ -173,7 +178,7 @@ bench: dependencies ## Benchmark a local cluster against etcd and Redis
 
 .PHONY: bench-library
 bench-library: dependencies ## Measure restarts and calls of nodes inside a program
-	$(BUILD) $(RELEASE) --product kv-library-bench
+	WITH_EXAMPLES=1 $(BUILD) $(RELEASE) --product kv-library-bench
 	.build/release/kv-library-bench restarts
 	.build/release/kv-library-bench calls
 

@@ -313,10 +313,6 @@ let package = Package(
             ],
             path: "Tests/Support/ConformanceWorker", swiftSettings: strict),
         .executableTarget(
-            name: "kv-library-bench", dependencies: ["KVStoreTesting", "KVClient", "KVProtocols"],
-            path: "Tests/Bench/Library",
-            swiftSettings: strict),
-        .executableTarget(
             name: "kv-client-driver", dependencies: ["KVClient"], path: "Tests/Support/ClientDriver",
             swiftSettings: strict),
         tests("KVProtocolsTests", ["KVProtocols"]),
@@ -429,8 +425,7 @@ if isFuzzing {
     ]
 }
 
-// Examples/Embedding is a package of its own. The Makefile adds its programs to the tests' build, which saves a second
-// one.
+// Examples/Embedding is a package of its own. `make examples` adds its programs here, which saves a second build.
 if Context.environment["WITH_EXAMPLES"] != nil {
     package.targets += [
         .executableTarget(
@@ -440,6 +435,10 @@ if Context.environment["WITH_EXAMPLES"] != nil {
             name: "kv-example-sessions",
             dependencies: ["KVStore", .product(name: "Hummingbird", package: "hummingbird")],
             path: "Examples/Embedding/Sources/sessions", packageAccess: false),
+        .executableTarget(
+            name: "kv-library-bench", dependencies: ["KVStoreTesting", "KVClient", "KVProtocols"],
+            path: "Tests/Bench/Library",
+            swiftSettings: strict),
     ]
 }
 

@@ -100,16 +100,19 @@ EXTENDED = [
     conformance("lax", "extended", "^lax$", {}),
     backends("broken-backends", "extended", only=BROKEN),
     Swift(name="cluster-simulation", groups="extended", target=SIMULATION),
+    Swift(name="library-parity", groups="extended", target="KVStoreTests", only="ParityTests/"),
     Swift(name="controller-simulation", groups="extended", target="KVControllerTests", only="SimulationTests/"),
 ]
-SLOW_TARGETS = ["KVNodeTests", "KVStoreTests", "KVNodeHTTPTests", "KVBackendBenchTests", *DIVIDED]
-OTHER_TARGETS = {path.name for path in (ROOT / "Tests/Unit").glob("*Tests")} - {*SLOW_TARGETS, "KVBackendsTests"}
+PARTLY_SHORT = ["KVBackendsTests", "KVStoreTests"]
+SLOW_TARGETS = ["KVNodeTests", "KVNodeHTTPTests", "KVBackendBenchTests", *DIVIDED]
+OTHER_TARGETS = {path.name for path in (ROOT / "Tests/Unit").glob("*Tests")} - {*SLOW_TARGETS, *PARTLY_SHORT}
 UNIT = [
     conformance("file", "unit short", "^file$", SHORT),
     conformance("sqlite", "unit short", "^sqlite$", SHORT),
     conformance("lmdb-memory", "unit short", "^(?!file$|sqlite$)", SHORT),
     backends("backends", "unit short", omit=f"{CONFORMANCE}|{BROKEN}", environment=SHORT),
     Swift(name="cluster-simulation-short", groups="unit short", target=SIMULATION, environment=SHORT),
+    Swift(name="library", groups="unit short", target="KVStoreTests", omit="ParityTests/"),
     *(suite for target in SLOW_TARGETS for suite in unit(target)),
 ]
 SYSTEM = [

@@ -165,6 +165,24 @@ import Testing
         }
     }
 
+    @Test func `a corrupt node rebuilds itself, and its host keeps the same client`() async throws {
+        let faults = FaultyBackend.Faults()
+        try await withTestCluster(
+            backend: { $0.hasSuffix("node3") ? .init(faults.factory(), path: $0) : .lmdb($0) },
+            settings: ["cluster.partitions": 4]
+        ) { cluster in
+            let node = cluster.nodes[2]
+            try await eventually { await node.health().problems.isEmpty }
+            faults.writeError.withLock { $0 = StorageError(.damaged, "a page is corrupt") }
+            try await cluster.nodes[0].store.withTimeout(.seconds(60)).put("key", "value")
+            try await eventually { await node.health().problems.contains { $0.code == "backend_corrupt" } }
+            faults.writeError.withLock { $0 = nil }
+            try await eventually { faults.opened.load(ordering: .relaxed) == 2 }
+            try await eventually { await node.health().problems.isEmpty }
+            #expect(try await node.store.get("key", as: String.self) == "value")
+        }
+    }
+
     @Test func `a call ends at its timeout or its cancellation although the node is blocked`() async throws {
         let (site, faults) = (try Site(), FaultyBackend.Faults())
         let node = try site.node(backend: .init(faults.factory(), path: site.path))

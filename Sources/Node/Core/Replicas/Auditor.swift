@@ -72,7 +72,7 @@ final class Auditor {
     func finishedScrub(_ pass: ScrubPass) {
         lastScrub = pass
         context.logger.log(
-            level: pass.damaged == 0 && pass.unreadable == 0 ? .info : .notice, "scrub finished",
+            level: pass.damaged == 0 && pass.unreadable == 0 ? .debug : .notice, "scrub finished",
             metadata: [
                 "records": "\(pass.records)", "bytes": "\(pass.bytes)", "damaged": "\(pass.damaged)",
                 "unreadable": "\(pass.unreadable)", "milliseconds": "\(pass.milliseconds)",
