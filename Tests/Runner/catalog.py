@@ -112,7 +112,7 @@ UNIT = [
     conformance("lmdb-memory", "unit short", "^(?!file$|sqlite$)", SHORT),
     backends("backends", "unit short", omit=f"{CONFORMANCE}|{BROKEN}", environment=SHORT),
     Swift(name="cluster-simulation-short", groups="unit short", target=SIMULATION, environment=SHORT),
-    Swift(name="library", groups="unit short", target="KVStoreTests", omit="ParityTests/"),
+    Swift(name="KVStoreTests", groups="unit short", target="KVStoreTests", omit="ParityTests/"),
     *(suite for target in SLOW_TARGETS for suite in unit(target)),
 ]
 SYSTEM = [
