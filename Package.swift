@@ -93,7 +93,6 @@ let package = Package(
         .package(url: "https://github.com/hummingbird-project/hummingbird", .upToNextMinor(from: "2.28.1")),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
-        .package(url: "https://github.com/apple/swift-async-algorithms", from: "1.1.0"),
         .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
@@ -250,7 +249,6 @@ let package = Package(
             [
                 "KVProtocols", "KVSystem", "KVConfiguration", "KVClient", "KVServer", "KVNode", "KVOperations",
                 "KVService", "KVNodeHTTP", "KVHTTP", "KVLimits", "KVSecurity", httpTypes, lifecycle, logging,
-                .product(name: "AsyncAlgorithms", package: "swift-async-algorithms"),
             ]),
         room("KVStoreTesting", "Library/Testing", ["KVStore", "KVClient", "KVProtocols", logging]),
 

@@ -83,6 +83,21 @@ import Testing
         }
     }
 
+    @Test func `a watch whose reader pauses keeps a few megabytes of changes, and no more`() async throws {
+        try await withTestCluster(nodes: 1, settings: ["cluster.partitions": 1]) { cluster in
+            let (store, value) = (cluster.nodes[0].store, [UInt8](repeating: 1, count: 25_000))
+            var (paused, reading) = (store.watch().makeAsyncIterator(), store.watch().makeAsyncIterator())
+            #expect(try await [paused.next(), reading.next()] == [.reset, .reset])
+            for number in 0..<250 {
+                try await store.put("key\(number)", value)
+                _ = try await reading.next()
+            }
+            var kept = 0
+            while kept < 250, case .change? = try await paused.next() { kept += 1 }
+            #expect(20..<250 ~= kept)
+        }
+    }
+
     @Test func `calls fail clearly without a running node, without a quorum, and when cancelled`() async throws {
         try await withTestCluster { cluster in
             let store = try cluster.nodes[0].store.withTimeout(.seconds(1))

@@ -1,4 +1,3 @@
-import AsyncAlgorithms
 import KVClient
 import KVHTTP
 import KVNode
@@ -6,6 +5,7 @@ import KVNodeHTTP
 import KVOperations
 import KVProtocols
 import KVService
+import Synchronization
 
 extension LocalConnection {
     func watch(
@@ -27,23 +27,46 @@ extension LocalConnection {
     }
 }
 
-/// One stream of a watch. A task receives the node's reports, and waits until the reader has taken each one, so a slow
-/// reader costs no memory here. As over HTTP, a reader that falls too far behind gets a reset.
-private final class LocalWatch: WatchSource {
-    private typealias Channel = AsyncThrowingChannel<[WatchItem], any Error>
+/// The items between a watch's node and its reader. It holds about as much as a socket, so that a reader can pause.
+private final class WatchQueue: Sendable {
+    typealias Report = (items: [WatchItem], bytes: Int)
 
-    private var reports: Channel.Iterator
+    private static let maximumBytes = 4 << 20
+
+    let reports: AsyncThrowingStream<Report, any Error>
+    private let continuation: AsyncThrowingStream<Report, any Error>.Continuation
+    private let bytes = Atomic(0)
+
+    init() { (reports, continuation) = AsyncThrowingStream.makeStream() }
+
+    /// Adds the items, and then waits until there is space for more.
+    /// - Parameter dataBytes: the size of their keys, values and positions.
+    func add(_ items: [WatchItem], dataBytes: Int) async {
+        let cost = dataBytes + 256 * items.count
+        bytes.add(cost, ordering: .relaxed)
+        continuation.yield((items, cost))
+        while bytes.load(ordering: .relaxed) > Self.maximumBytes, await Attempts.wait(.milliseconds(10)) {}
+    }
+
+    func release(_ report: Report) { bytes.subtract(report.bytes, ordering: .relaxed) }
+    func finish(throwing error: (any Error)? = nil) { continuation.finish(throwing: error) }
+}
+
+/// One stream of a watch. As over HTTP, a reader that falls too far behind gets a reset.
+private final class LocalWatch: WatchSource {
+    private let queue = WatchQueue()
+    private var reports: AsyncThrowingStream<WatchQueue.Report, any Error>.Iterator
     private var items: ArraySlice<WatchItem> = []
     private let stop: AsyncStream<Never>.Continuation
 
     init(_ admitted: AdmittedWatch, values: Bool, on listener: LocalListener) throws(StoreError) {
-        let (channel, (stopped, stop)) = (Channel(), AsyncStream<Never>.makeStream())
-        (reports, self.stop) = (channel.makeAsyncIterator(), stop)
+        let (stopped, stop) = AsyncStream<Never>.makeStream()
+        (reports, self.stop) = (queue.reports.makeAsyncIterator(), stop)
         let id = try listener.begin(isWrite: false, deadline: nil) { stop.finish() }
-        Task {
+        Task { [queue] in
             await withTaskGroup(of: Void.self) { group in
                 group.addTask { for await _ in stopped {} }
-                group.addTask { await LocalWatch.deliver(admitted, values: values, to: channel) }
+                group.addTask { await LocalWatch.deliver(admitted, values: values, to: queue) }
                 await group.next()
                 group.cancelAll()
             }
@@ -57,7 +80,8 @@ private final class LocalWatch: WatchSource {
         do {
             while items.isEmpty {
                 guard let report = try await reports.next() else { return nil }
-                items = report[...]
+                queue.release(report)
+                items = report.items[...]
             }
         } catch {
             throw StoreError(.unavailable, "the watch was interrupted: \(error)")
@@ -65,24 +89,24 @@ private final class LocalWatch: WatchSource {
         return items.popFirst()
     }
 
-    private static func deliver(_ admitted: AdmittedWatch, values: Bool, to channel: Channel) async {
+    private static func deliver(_ admitted: AdmittedWatch, values: Bool, to queue: WatchQueue) async {
         var positions = WatchPositions(admitted.makeIDs(for: LocalConnection.grant))
+        var failure: (any Error)?
         do {
             try await admitted.run { news in
                 var items = news.changes.indices.map { item(news, $0, values: values) }
+                var bytes = news.changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
                 if let mark = positions.mark(after: news) {
                     items.append(mark.isReset ? .reset(position: mark.id) : .heartbeat(position: mark.id))
+                    bytes += mark.id?.utf8.count ?? 0
                 }
-                if !items.isEmpty { await channel.send(items) }
+                if !items.isEmpty { await queue.add(items, dataBytes: bytes) }
             }
-            // A cancelled send may have dropped changes, and the position must not skip them.
-            if !Task.isCancelled, let mark = positions.lastMark() {
-                await channel.send([.heartbeat(position: mark.id)])
-            }
-            channel.finish()
         } catch {
-            channel.fail(error)
+            failure = error
         }
+        if let mark = positions.lastMark() { await queue.add([.heartbeat(position: mark.id)], dataBytes: 0) }
+        queue.finish(throwing: failure)
     }
 
     private static func item(_ news: WatchNews, _ index: Int, values: Bool) -> WatchItem {
