@@ -45,12 +45,26 @@ package protocol ApplicationHost: AnyObject {
     var areReadsSlow: Bool { get }
     /// The cluster level, as far as the node knows.
     var level: Int { get }
+    /// Whether a full disk accepts a transaction that stores only `ReclaimNote`s.
+    var acceptsReclaimNotes: Bool { get }
+    /// Whether the write buffer is full and the backend is emptying it, so that rejected writes will fit later.
+    var isFlushingBacklog: Bool { get }
 
     /// Whether the key belongs to the partition.
     func holds(_ key: Key) -> Bool
     /// Runs an operation under this leadership only. `completion` may be called before this returns.
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void)
     /// Runs `work` on a worker thread, and then `completion` on the event loop, unless the node stops. The application
-    /// must not touch the state that `work` uses in between.
-    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
+    /// must not touch the state that `work` uses in between. If no thread can be started, only `completion` is called.
+    /// - Returns: a function after which the reads of `work` throw. Reading no keys is a cheap way to check that.
+    @discardableResult
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void
+
+    /// Stops the clock by which the keys with this prefix expire, for the application's own operations and for
+    /// background expiry. It runs again after `releaseExpiry`, or after a few seconds.
+    func holdExpiry(of prefix: [UInt8])
+    func releaseExpiry(of prefix: [UInt8])
+    /// The keys with this leading hash tag, including its braces, that have expired under this node's leadership since
+    /// the last call. They are kept for a few seconds.
+    func takeExpirations(tagged tag: [UInt8]) -> [Expiration]
 }

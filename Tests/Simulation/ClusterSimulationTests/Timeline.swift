@@ -85,6 +85,6 @@ enum Activity: String, CaseIterable {
     case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
     case judgedVerdicts, judgedReplicas, judgedOutages, readOnlyPartitions, plannedLosses, replacements
     case redisResponses, redisRejections, redisUncertain, redisResends, redisConflicts, redisPartialBatches
-    case redisWriteSetSteps, redisStalledSteps
+    case redisWriteSetSteps, redisStalledSteps, redisExpiryHolds, redisExpirations, redisCancellations
     case redisAbortedTransactions, redisWakeUps, redisMessages
 }

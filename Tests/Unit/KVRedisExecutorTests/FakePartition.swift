@@ -5,7 +5,7 @@ import KVRedisCommands
 @testable import KVRedisExecutor
 
 /// A partition in memory, with its leader's application and its listeners. Time passes only in `run`.
-final class FakePartition: LongWorkHost, PartitionReader {
+final class FakePartition: ApplicationHost, PartitionReader {
     static let layout = KeyLayout(database: "test")!
 
     var records: [Key: Record] = [:]
@@ -38,7 +38,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     /// For the listeners that are added afterwards.
     var undividedBytes = 40 << 20
     private(set) var heldWall: UInt64?
-    private var job: (() -> Void)?
+    private(set) var jobs: [() -> Void] = []
     private var isJobCancelled = false
     private(set) var now: UInt64 = 1_000
     private(set) var application: RedisApplication!
@@ -74,7 +74,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     func run(for milliseconds: UInt64 = 100, until isDone: () -> Bool = { false }) {
         for _ in 0..<milliseconds / 5 where !isDone() {
             now += 5
-            if !isWorkerStalled { job.take()?() }
+            runJobs()
             for (operation, completion) in exchange(&operations, with: []) { completion(perform(operation)) }
             application.advance()
             for listener in listeners { listener.step() }
@@ -144,26 +144,23 @@ final class FakePartition: LongWorkHost, PartitionReader {
         operations.append((operation, completion))
     }
 
-    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
-        work(self)
-        completion()
-    }
-
     func holdExpiry(of prefix: [UInt8]) { heldWall = wall }
     func releaseExpiry(of prefix: [UInt8]) { heldWall = nil }
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { exchange(&expirations, with: []) }
 
-    func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
-        -> () -> Void
-    {
-        job = { [self] in
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
+        var isCancelled = false
+        jobs.append { [self] in
+            isJobCancelled = isCancelled
             if hasWorker { work(self) }
             isJobCancelled = false
             completion()
         }
-        if !isWorkerStalled { job.take()?() }
-        return { [self] in isJobCancelled = true }
+        runJobs()
+        return { isCancelled = true }
     }
+
+    private func runJobs() { while !isWorkerStalled, !jobs.isEmpty { jobs.removeFirst()() } }
 
     // MARK: PartitionReader
 

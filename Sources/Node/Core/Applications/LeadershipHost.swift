@@ -4,7 +4,7 @@ import KVStorage
 import Logging
 
 /// Gives an application its partition, for as long as one ballot leads it.
-final class LeadershipHost: LongWorkHost, PartitionReader {
+final class LeadershipHost: ApplicationHost, PartitionReader {
     private static let operationTimeout: UInt64 = 10_000
     /// A large transaction gets longer, because it would be repeated although a slow link was still carrying it.
     private static let bytesPerMillisecond: Int = 500
@@ -49,6 +49,8 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { context.prefetcher.isSlow }
     var level: Int { operations.level }
+    var acceptsReclaimNotes: Bool { operations.acceptsReclaimNotes }
+    var isFlushingBacklog: Bool { context.storage.isOverLimit && context.storage.degradation == nil }
 
     func holds(_ key: Key) -> Bool { key.partition(of: context.settings.partitions) == partition }
 
@@ -70,23 +72,13 @@ final class LeadershipHost: LongWorkHost, PartitionReader {
         return operationTimeout + UInt64(bytes / bytesPerMillisecond)
     }
 
-    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
-        _ = offloadCancellable(work, then: completion)
-    }
-
-    // MARK: LongWorkHost
-
-    var acceptsReclaimNotes: Bool { operations.acceptsReclaimNotes }
-    var isFlushingBacklog: Bool { context.storage.isOverLimit && context.storage.degradation == nil }
-
     func holdExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wall) }
     func releaseExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }
 
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { replicas.expirations.take(tag) }
 
-    func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
-        -> () -> Void
-    {
+    @discardableResult
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
         if worker == nil, !hasEnded, let mailbox { startWorker(mailbox) }
         guard let worker else {
             // Only a simulation has no mailbox. On a server, the work would block the event loop.

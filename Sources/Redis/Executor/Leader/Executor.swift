@@ -21,7 +21,6 @@ final class Executor {
     private static let workerPatience: UInt64 = 90_000
 
     private let host: any ApplicationHost
-    private let longWorkHost: (any LongWorkHost)?
     private let layout: KeyLayout
     private let limits: CommandLimits
     private let largeLimits: LargeCommitLimits
@@ -32,7 +31,7 @@ final class Executor {
     private var state = State.idle
     private var queue = BatchQueue()
     private var running: GroupCommit? {
-        didSet { if oldValue?.isRetry == true { longWorkHost?.releaseExpiry(of: layout.prefix) } }
+        didSet { if oldValue?.isRetry == true { host.releaseExpiry(of: layout.prefix) } }
     }
     /// Whether `writeSets` is committing `running`.
     private var isDivided: Bool = false
@@ -63,7 +62,6 @@ final class Executor {
         notifier = Notifier(layout: layout, listeners: environment.listeners, now: host.now)
         incompleteSince = host.now
         writesExpectedUntil = host.now + Self.writeMemory
-        longWorkHost = host as? any LongWorkHost
     }
 
     func receive(_ message: ListenerMessage, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
@@ -152,7 +150,7 @@ final class Executor {
     }
 
     private func collectExpirations() {
-        if let expired = longWorkHost?.takeExpirations(tagged: layout.prefix) { notifier.note(expired) }
+        notifier.note(host.takeExpirations(tagged: layout.prefix))
     }
 
     private func cancel(_ waiters: [WaitList.ID]) {
@@ -175,7 +173,7 @@ final class Executor {
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = incompleteSince == nil
         (keyspace.level, keyspace.pendingWriteSet) = (host.level, writeSets.pending?.id)
-        keyspace.storesTasksOnFullDisk = longWorkHost?.acceptsReclaimNotes == true
+        keyspace.storesTasksOnFullDisk = host.acceptsReclaimNotes
         return (keyspace, source, pending)
     }
 
@@ -196,8 +194,7 @@ final class Executor {
             resumeDeferred()
             completion(result)
         }
-        guard let longWorkHost else { return host.offload(job, then: finish) }
-        let cancel = longWorkHost.offloadCancellable(job, then: finish)
+        let cancel = host.offload(job, then: finish)
         if state == .offloaded { cancelOffloaded = cancel }
     }
 
@@ -207,7 +204,7 @@ final class Executor {
         group.limitsReadOnlyTokens = host.now < writesExpectedUntil
         group.changedTargets = exchange(&uncheckedTargets, with: [])
         running = group
-        if group.isRetry { longWorkHost?.holdExpiry(of: layout.prefix) }
+        if group.isRetry { host.holdExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
         let mayDivide: Bool =
             host.level >= ClusterLevel.largeCommits && !keyspace.reclaimsImmediately && pending == nil
@@ -318,7 +315,7 @@ final class Executor {
             running = nil
             return finish(group, .refused(.electing), isWrite: false)
         }
-        if group.isRetry { longWorkHost?.releaseExpiry(of: layout.prefix) }
+        if group.isRetry { host.releaseExpiry(of: layout.prefix) }
         isDivided = true
         writeSets.begin(commit, now: host.now)
     }
@@ -342,7 +339,7 @@ final class Executor {
 
     private func finishStep(_ outcome: Outcome?) {
         if case .unknown = outcome { incompleteSince = host.now }
-        if outcome == .refused(.overloaded), longWorkHost?.isFlushingBacklog == true {
+        if outcome == .refused(.overloaded), host.isFlushingBacklog {
             writeSets.noteFlush(now: host.now)
         }
         writeSets.finish(outcome, now: host.now, wall: host.wall)

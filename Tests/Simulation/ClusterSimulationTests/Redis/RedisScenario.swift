@@ -53,6 +53,7 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     private let process: NodeProcess
     private let time: Timeline
     private var extraMilliseconds: UInt64 = 0
+    private var isJobCancelled = false
     private var lastReads: [Key: Record] = [:]
 
     init(_ base: any ApplicationHost, scenario: RedisScenario, process: NodeProcess, time: Timeline) {
@@ -64,6 +65,8 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { base.areReadsSlow }
     var level: Int { base.level }
+    var acceptsReclaimNotes: Bool { base.acceptsReclaimNotes }
+    var isFlushingBacklog: Bool { base.isFlushingBacklog }
 
     func holds(_ key: Key) -> Bool { base.holds(key) }
 
@@ -88,12 +91,30 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
         return key.hasPrefix(parts) && transaction.then.first?.key == RedisScenario.layout.root
     }
 
-    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
         guard scenario.hasWorker else { return base.offload({ [self] _ in work(self) }, then: completion) }
+        var isCancelled = false
         later { [self] in
+            if isCancelled { time.count(.redisCancellations) }
+            isJobCancelled = isCancelled
             work(self)
+            isJobCancelled = false
             later(completion)
         }
+        return { isCancelled = true }
+    }
+
+    func holdExpiry(of prefix: [UInt8]) {
+        time.count(.redisExpiryHolds)
+        base.holdExpiry(of: prefix)
+    }
+
+    func releaseExpiry(of prefix: [UInt8]) { base.releaseExpiry(of: prefix) }
+
+    func takeExpirations(tagged tag: [UInt8]) -> [Expiration] {
+        let expirations = base.takeExpirations(tagged: tag)
+        if !expirations.isEmpty { time.count(.redisExpirations, expirations.count) }
+        return expirations
     }
 
     private func later(_ action: @escaping () -> Void) {
@@ -109,13 +130,15 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
 
     /// A replica is stale only briefly after an election, so this sometimes repeats the key's previous result.
     func read(_ keys: [Key]) throws -> [Record?] {
-        zip(keys, try base.reader.read(keys)).map { key, record in
+        if isJobCancelled { throw CancellationError() }
+        return zip(keys, try base.reader.read(keys)).map { key, record in
             let previous = exchange(&lastReads[key], with: record)
             return previous != record && scenario.isMishap(time) ? previous : record
         }
     }
 
     func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {
-        try base.reader.keys(prefix: prefix, after: after, limit: limit)
+        if isJobCancelled { throw CancellationError() }
+        return try base.reader.keys(prefix: prefix, after: after, limit: limit)
     }
 }
