@@ -23,7 +23,8 @@ struct ChangeLog: Sendable {
     /// Nothing is reported before the proposals up to this one are chosen: they replaced records that can't be reported
     /// any more.
     let silentUpTo: UInt64
-    var askedAt: UInt64
+    private(set) var askedAt: UInt64
+    private var prefixes = WatchedPrefixes()
     /// Versions of leaders that are unknown here, each with the confirmation round that shows whether there is such a
     /// leader.
     private(set) var doubted: [Version: UInt64] = [:]
@@ -47,6 +48,14 @@ struct ChangeLog: Sendable {
 
     var isSilent: Bool { next <= silentUpTo }
 
+    /// Notes a question for the changes of the keys with this prefix.
+    mutating func watch(_ prefix: [UInt8], now: UInt64) {
+        // Once a second is often enough to look through all prefixes.
+        if now / 1_000 != askedAt / 1_000 { prefixes.forget(unwatchedSince: now - min(now, Self.idleTimeout)) }
+        askedAt = now
+        prefixes.watch(prefix, floor: floor, now: now)
+    }
+
     mutating func doubt(_ version: Version, until round: UInt64) {
         if doubted.count >= Self.maximumDoubted { doubted = [:] }
         doubted[version] = round
@@ -60,14 +69,14 @@ struct ChangeLog: Sendable {
         next += 1
         guard let change, change.record.version > floor else { return }
         entries.append(change)
-        bytes += ChangeLog.cost(change)
+        bytes += change.bytes
         trim()
     }
 
     /// Prepends older changes, in ascending order: the log now reaches back to `version`, if there is room for them.
     mutating func recover(_ older: [ChosenChange], downTo version: Version) {
         entries.insert(contentsOf: older, at: 0)
-        bytes += older.reduce(0) { $0 + ChangeLog.cost($1) }
+        bytes += older.reduce(0) { $0 + $1.bytes }
         floor = version
         trim()
     }
@@ -86,7 +95,7 @@ struct ChangeLog: Sendable {
         var floor = ends.count < Self.maximumEnds ? floor : max(floor, ends[0])
         var bytes = 0
         for entry in entries.reversed() where bytes <= maximumBytes {
-            bytes += Self.cost(entry) + 16
+            bytes += entry.bytes + 16
             if bytes > maximumBytes { floor = max(floor, entry.record.version) }
         }
         return ChangeHistory(floor: floor, changes: entries.filter { $0.record.version > floor }, ends: ends)
@@ -107,7 +116,8 @@ struct ChangeLog: Sendable {
         while dropped < entries.count - 1,
             entries.count - dropped > ChangeLog.maximumEntries * 3 / 4 || bytes > ChangeLog.maximumBytes * 3 / 4
         {
-            bytes -= ChangeLog.cost(entries[dropped])
+            bytes -= entries[dropped].bytes
+            prefixes.keep(entries[dropped])
             dropped += 1
         }
         floor = max(floor, entries[dropped - 1].record.version)
@@ -130,7 +140,8 @@ struct ChangeLog: Sendable {
         return (entries[low..<end], end == entries.count)
     }
 
-    private static func cost(_ change: ChosenChange) -> Int {
-        change.key.bytes.count + (change.record.value?.count ?? 0)
+    /// The changes of a watched prefix from after `version` up to `floor`; `nil` if one may be missing.
+    func droppedChanges(of prefix: [UInt8], after version: Version) -> [ChosenChange]? {
+        prefixes.changes(of: prefix, after: version, upTo: floor)
     }
 }

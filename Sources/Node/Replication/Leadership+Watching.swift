@@ -2,7 +2,7 @@ public import KVProtocols
 
 /// A leader's answer to a watcher that has heard every change of its partition up to some version.
 public enum Changes: Hashable, Sendable {
-    /// Chosen changes, oldest first: all of them up to the version `upTo`.
+    /// Chosen changes, oldest first: all of them with the watched prefix up to the version `upTo`, and perhaps others.
     case told([ChosenChange], upTo: Version)
     /// More has changed than this leader can report. The watch continues from this version.
     case lost(upTo: Version)
@@ -20,10 +20,12 @@ public enum Changes: Hashable, Sendable {
 extension Leadership {
     /// See `PartitionMachine.changes`.
     mutating func changes(
-        after version: Version?, limit: Int, of replica: inout Replica, now: UInt64, store: some ReplicaStore
+        after version: Version?, prefix: [UInt8], limit: Int, of replica: inout Replica, now: UInt64,
+        store: some ReplicaStore
     ) -> Changes {
         guard isComplete, transactions.isSettled else { return .notYet }
         beginLog(now: now)
+        log?.watch(prefix, now: now)
         if let version, version.ballot > ballot, let answer = doubt(version, beacon: replica.settings.beacon, now: now)
         {
             return answer
@@ -35,7 +37,8 @@ extension Leadership {
         // No leader has reported this version: neither this one nor a later one.
         guard version <= newest else { return .lost(upTo: newest) }
         if version.ballot < ballot, log?.skips(version) == true { return .lost(upTo: newest) }
-        if version < floor {
+        let dropped = version < floor ? log?.droppedChanges(of: prefix, after: version) : []
+        if dropped == nil {
             switch recover(after: version, downFrom: floor, of: &replica, store: store) {
             case .absent:
                 let isPending = replica.logTransfer.isPending(replica.electorate, lost: replica.lost)
@@ -45,7 +48,8 @@ extension Leadership {
             }
         }
         guard let (changes, areAll) = log?.changes(after: version, limit: limit) else { return .notYet }
-        return .told(Array(changes), upTo: areAll ? max(version, newest) : changes.last?.record.version ?? version)
+        let upTo = areAll ? max(version, newest) : changes.last?.record.version ?? version
+        return .told((dropped ?? []) + changes, upTo: upTo)
     }
 
     /// Judges a version of a later leader. Either there is one, and this leader was deposed; or the version was made
@@ -154,7 +158,6 @@ extension Leadership {
         if log == nil {
             log = ChangeLog(ballot: ballot, next: proposals.firstUnchosen, proposed: proposals.next - 1, now: now)
         }
-        log?.askedAt = now
         log?.isProvisional = false
     }
 

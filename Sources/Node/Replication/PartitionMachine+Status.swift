@@ -66,10 +66,12 @@ extension PartitionMachine {
     ///
     /// Cost: O(log changes). When `version` is older than the log, as after an election,
     /// O(`MachineSettings.recentChanges`) and a look-up in the store for each change found.
+    /// - Parameter prefix: the changes of other keys may be left out.
     public mutating func changes(
-        after version: Version?, limit: Int, now: UInt64, store: some ReplicaStore
+        after version: Version?, prefix: [UInt8] = [], limit: Int, now: UInt64, store: some ReplicaStore
     ) -> Changes {
-        leadership?.changes(after: version, limit: limit, of: &replica, now: now, store: store) ?? .notLeading
+        leadership?.changes(after: version, prefix: prefix, limit: limit, of: &replica, now: now, store: store)
+            ?? .notLeading
     }
 }
 

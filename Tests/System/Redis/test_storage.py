@@ -37,7 +37,7 @@ class HTTPTests(SharedCase):
         self.assertEqual(entry["value"], "text")
         self.assertIn("expires_at", entry)
 
-    def test_a_watch_sees_redis_writes(self):
+    def test_a_watch_sees_redis_writes_and_survives_large_ones_to_other_keys(self):
         other = self.connect(self.cluster.redis(self.node, "other"))
         url = self.cluster.url(self.node) + "/watch?prefix=" + urllib.parse.quote("{other}0/watched")
         lines = self.enterContext(urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=120))
@@ -50,6 +50,8 @@ class HTTPTests(SharedCase):
             return None
 
         self.assertEqual(next_event(), ("reset", None))
+        other.pipeline([["SET", "large", "v" * 300_000], ["MSET", *range(4_000)]])
+        self.addCleanup(other.call, "DEL", "large", *range(0, 4_000, 2))
         other.call("INCRBY", "watched", 7)
         self.assertEqual(next_event(), ("put", "7"))
         other.call("DEL", "watched")

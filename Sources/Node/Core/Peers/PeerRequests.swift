@@ -101,10 +101,10 @@ final class PeerRequests {
     func noteChanges(in partition: PartitionID) { watches.note(changesIn: partition) }
 
     func tellWatches() {
-        watches.tell(now: context.now) { [replicas, context] partition, version, limit in
+        watches.tell(now: context.now) { [replicas, context] partition, version, prefix, limit in
             // Watches poll, so they need not wait for the reads that they start.
             defer { _ = context.prefetcher.takeMisses() }
-            return replicas[partition]?.changes(after: version, limit: limit, now: context.now)
+            return replicas[partition]?.changes(after: version, prefix: prefix, limit: limit, now: context.now)
         }
     }
 

@@ -22,8 +22,8 @@ final class Replica {
         swap(&turn.output, &output)
     }
 
-    func changes(after version: Version?, limit: Int, now: UInt64) -> Changes {
-        machine.changes(after: version, limit: limit, now: now, store: turn.store)
+    func changes(after version: Version?, prefix: [UInt8], limit: Int, now: UInt64) -> Changes {
+        machine.changes(after: version, prefix: prefix, limit: limit, now: now, store: turn.store)
     }
 
     func backUp(_ request: BackupRequest, newScanBytes: Int?, now: UInt64, wall: UInt64) -> (

@@ -36,7 +36,7 @@ struct Watches {
     private static let lookMilliseconds: UInt64 = 20
 
     /// Returns the changes of a partition after a version, up to a limit; `nil` when this node has no replica of it.
-    typealias Look = (PartitionID, Version?, Int) -> Changes?
+    typealias Look = (PartitionID, Version?, _ prefix: [UInt8], _ limit: Int) -> Changes?
 
     private var waiting: [WaitingWatch] = []
     /// The partitions with changes since the last look.
@@ -75,7 +75,7 @@ struct Watches {
         where (everywhere || news.contains(watched.partition)) && !watch.unable.contains(watched.partition) {
             let room = Self.changesAtOnce - watch.found.count
             guard room > 0, watch.foundBytes < Self.bytesAtOnce else { return }
-            switch look(watched.partition, watched.version, room) {
+            switch look(watched.partition, watched.version, watch.prefix, room) {
             case .told(let changes, let upTo):
                 if watched.version == nil { watch.hasBeginnings = true }
                 watch.partitions[index].version = upTo
