@@ -67,4 +67,6 @@ package protocol ApplicationHost: AnyObject {
     /// The keys with this leading hash tag, including its braces, that have expired under this node's leadership since
     /// the last call. They are kept for a few seconds.
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration]
+    /// Rises whenever the node has no memory to keep an expiration, whatever its tag.
+    var droppedExpirations: UInt64 { get }
 }

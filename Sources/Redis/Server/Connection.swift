@@ -108,6 +108,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         advance()
     }
 
+    func disconnectAfterLostEvents() { listener.drop(self, "the subscriber may have missed keyspace events") }
+
     /// Called periodically.
     func check(now: UInt64) {
         guard let session else { return }

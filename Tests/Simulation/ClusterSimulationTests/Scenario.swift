@@ -34,12 +34,14 @@ enum ClusterProfile: String, CaseIterable {
     case lax, laxRedis
     /// Each seed has one of the legal policies, changes it during the faults, and ends with an `OutageFault`.
     case policies
+    /// Mostly subscribers to keyspace events and their writers, under the faults of `redisFailovers` and slow disks.
+    case redisEvents
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
             || self == .embeddedCopies || self == .emptyFounders
     }
-    var hasRedis: Bool { [.redis, .redisFailovers, .laxRedis].contains(self) }
+    var hasRedis: Bool { [.redis, .redisFailovers, .laxRedis, .redisEvents].contains(self) }
     var hasLaxBackends: Bool { self == .lax || self == .laxRedis }
 
     var faults: [ClusterFault] {
@@ -65,6 +67,7 @@ enum ClusterProfile: String, CaseIterable {
             ]
         case .zones: [.zoneOutage, .zoneOutage, .crash, .drain, .wipe]
         case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
+        case .redisEvents: Self.redisFailovers.faults + [.slowReads, .slowWrites, .hungWrites]
         case .restarts: [.crashLoop]
         case .network: [.oneWayPartition, .isolation, .linkReset]
         case .controller: [.controllerCrash, .controllerDiskFull, .controllerUnreachable, .drain, .crash, .wipe]

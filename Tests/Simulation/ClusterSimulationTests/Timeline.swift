@@ -86,5 +86,5 @@ enum Activity: String, CaseIterable {
     case judgedVerdicts, judgedReplicas, judgedOutages, readOnlyPartitions, plannedLosses, replacements
     case redisResponses, redisRejections, redisUncertain, redisResends, redisConflicts, redisPartialBatches
     case redisWriteSetSteps, redisStalledSteps, redisExpiryHolds, redisExpirations, redisCancellations
-    case redisAbortedTransactions, redisWakeUps, redisMessages
+    case redisAbortedTransactions, redisWakeUps, redisMessages, redisEvents, redisDisconnectedSubscribers
 }

@@ -4,6 +4,7 @@ import os
 
 import differential
 from generator import Generator
+from harness.waiting import eventually
 from support import Case, SharedCase, first_seed, reference
 
 SETTING = "notify-keyspace-events"
@@ -103,10 +104,24 @@ class NotificationTests(SharedCase):
         store(50)
         assert_expired()
         leader = self.cluster.leader()
-        store(3_000)
+        store(600_000)
         with self.killed(leader):
+            self.assert_closed(subscriber)
+            subscriber = self.subscribe("__key*")
+            self.redis.pipeline(["PEXPIRE", key, 50] for key in keys)
             assert_expired()
             self.assertEqual(self.redis.call("CONFIG", "GET", "notify*"), [SETTING.encode(), b"xE"])
+
+    def test_a_failover_disconnects_only_the_subscribers_to_events(self):
+        self.redis.call("CONFIG", "SET", SETTING, "KEA")
+        routes, everything, news = (self.subscribe(pattern) for pattern in ("__keyspace@0__:routes/*", "*set", "news*"))
+        self.redis.call("SET", "other", 1)
+        self.assertEqual(message(everything), (b"__keyevent@0__:set", b"other"))
+        with self.killed(self.cluster.leader()):
+            self.assert_closed(routes)
+            self.assert_closed(everything)
+            eventually(lambda: self.redis.call("PUBLISH", "news", "text") == 1, "the subscription is restored")
+            self.assertEqual(message(news), (b"news", b"text"))
 
 
 class BackupTests(Case):

@@ -12,6 +12,8 @@ import Testing
         func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
             messages.append(String(decoding: message, as: UTF8.self))
         }
+
+        func disconnectAfterLostEvents() { Issue.record("a subscriber without keyspace events was disconnected") }
     }
 
     private static let topic = Topic(Array("news".utf8), isPattern: false)
@@ -100,6 +102,12 @@ import Testing
         second.run("PUBLISH news a")
         partition.run()
         #expect(inbox.messages == ["a"])
+    }
+
+    @Test func aLateAttemptDoesNotUndoASubscriptionOfItsOwnBatch() {
+        let listeners = Listeners(seed: 1)
+        for index in [0, 1, 0] { listeners.subscribe(1, [(Self.topic, index)], at: (7, index), now: 0) }
+        #expect(listeners.subscriptions == [[Self.topic: 1]])
     }
 
     @Test func aDeposedLeaderDoesNotDeliverAMessageAgain() {

@@ -137,6 +137,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     var wall: UInt64 { trueWall + clockOffset }
     var reader: any PartitionReader { self }
     var areReadsSlow = false
+    var droppedExpirations: UInt64 = 0
 
     func holds(_ key: Key) -> Bool { key.hasPrefix(Self.layout.prefix) }
 

@@ -12,6 +12,9 @@ import Testing
         func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
             messages.append("\(channel.text.replacing("__keyevent@", with: "")) \(message.text)")
         }
+
+        /// It stays subscribed, which shows what a client that reconnects immediately would get.
+        func disconnectAfterLostEvents() { messages.append("disconnected") }
     }
 
     private let partition = FakePartition()
@@ -90,7 +93,7 @@ import Testing
         _ = received()
         partition.failOver()
         expireInBackground()
-        #expect(received(within: 500) == [])
+        #expect(received(within: 500) == ["disconnected"])
         writer.run("SET b 2")
         #expect(received(within: Notifier.holdMilliseconds) == ["0__:expired b", "0__:set b", "0__:expired a"])
     }
@@ -113,10 +116,71 @@ import Testing
         #expect(received() == keys.map { "0__:set \($0)" })
     }
 
+    @Test func aFailoverDisconnectsOnlyTheSubscribersToEvents() {
+        let topics = [("__keyevent@0__:del", false), ("__keyspace@*", true), ("news", false), ("*news", true)]
+        let inboxes = topics.map { name, isPattern in
+            let (inbox, topic) = (Inbox(), Topic(Array(name.utf8), isPattern: isPattern))
+            subscriber.client.subscriptions.add(inbox, to: topic)
+            subscriber.client.announce([topic])
+            return inbox
+        }
+        writer.run("SET a 1")
+        #expect(received() == ["0__:set a"])
+        partition.failOver()
+        #expect(received() == ["disconnected"])
+        #expect(inboxes.map(\.messages) == [["disconnected"], ["disconnected"], [], []])
+    }
+
+    @Test func aCommitWithAnUnknownOutcomeDisconnects() {
+        writer.run("SET a 1")
+        partition.losesNextOutcome = true
+        #expect(writer.run("SET b 1") == "+OK")
+        #expect(received() == ["0__:set a", "disconnected"])
+    }
+
+    @Test func aSubscriptionThatDoesNotReachTheLeaderDisconnects() {
+        let topic = Topic(Array("__keyevent@0__:set".utf8), isPattern: false)
+        subscriber.fate = .answered(.refused(.electing))
+        subscriber.client.subscriptions.add(inbox, to: topic)
+        subscriber.client.announce([topic])
+        #expect(received(within: 2 * FakeListener.timeout) == ["disconnected"])
+    }
+
+    @Test(arguments: ["E$x", "E$"]) func aDroppedExpirationDisconnectsIfItsEventIsOn(classes: String) throws {
+        var root = Root()
+        root.eventClasses = try EventClasses(parsing: Array(classes.utf8), level: ClusterLevel.newest)
+        partition.store(root.stored, at: FakePartition.layout.root)
+        writer.run("SET a 1")
+        #expect(received() == ["0__:set a"])
+        partition.droppedExpirations += 1
+        #expect(received() == (classes == "E$x" ? ["disconnected"] : []))
+    }
+
+    /// A group commit and the backlog each hold about 1,090 of these events.
+    @Test(arguments: [([1_000], false), ([1_200], true), ([600, 600], true)])
+    func eventsThatDoNotFitAreReportedAsAGap(commits: [Int], hasGap: Bool) throws {
+        let (listeners, key) = (Listeners(seed: 1), Bytes(repeating: 107, count: 60 << 10))
+        listeners.subscribe(1, [(Topic(Array("__keyevent@0__:set".utf8), isPattern: false), 1)], at: (1, 0), now: 0)
+        let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
+        for count in commits {
+            let records = RecordSet(source: LeaderSource(partition, scans: .allowed), now: 0, limits: CommandLimits())
+            let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)
+            for _ in 0..<count { keyspace.outbox.add(.event("del", key: key, database: 0, channels: .keyevent)) }
+            notifier.publishResults(of: keyspace, now: 0)
+        }
+        notifier.deliver()
+        var response = Bytes()
+        listeners.receive(Poll(session: 0, received: 0, address: ""), from: 1, isLocal: true, now: 0) {
+            if case .response(let bytes) = $0 { response = bytes }
+        }
+        listeners.answerPolls(now: 0)
+        #expect(try PollReply(decoding: response).events == (hasGap ? [.gap] : []))
+    }
+
     /// Together the events exceed what a session may hold.
     @Test func aBurstWaitsForASlowListener() {
         let (listeners, key) = (Listeners(seed: 1), Bytes(repeating: 107, count: 60 << 10))
-        listeners.subscribe(1, [(Topic(Array("*".utf8), isPattern: true), 1)], batch: 1, now: 0)
+        listeners.subscribe(1, [(Topic(Array("*".utf8), isPattern: true), 1)], at: (1, 0), now: 0)
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
         let records = RecordSet(source: LeaderSource(partition, scans: .allowed), now: 0, limits: CommandLimits())
         let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)

@@ -1,3 +1,4 @@
+import KVOperations
 import KVRedisCommands
 import NIOEmbedded
 import Testing
@@ -46,6 +47,21 @@ import Testing
         defer { fixture.end() }
         try fixture.send("PUBLISH a early\r\nSUBSCRIBE a\r\nSUBSCRIBE b\r\n", to: fixture.connect(as: "writer"))
         #expect([answer(fixture), answer(fixture)] == [["publish"], ["a", "b"]])
+    }
+
+    @Test(arguments: [("__keyevent@0__:set", false), ("news", true)])
+    func `a subscription to events that the leader never gets closes its connection`(channel: String, stays: Bool)
+        throws
+    {
+        let fixture = try ListenerFixture()
+        defer { fixture.end() }
+        let subscriber = try fixture.connect(as: "writer")
+        try fixture.send("SUBSCRIBE \(channel)\r\n", to: subscriber)
+        for _ in 0..<200 {
+            for call in fixture.node.take(polls: false) { call.completion(.refused(.electing)) }
+            fixture.run(for: 10)
+        }
+        #expect(subscriber.isActive == stays)
     }
 
     @Test(arguments: [("writer", 500), ("reader", 0)])

@@ -9,12 +9,13 @@ final class ExpirationLog {
     private var tags: [[UInt8]: (since: UInt64, expirations: [Expiration])] = [:]
     private var bytes: Int = 0
     private var nextSweep: UInt64 = 0
+    /// How many were not kept for lack of memory.
+    private(set) var dropped: UInt64 = 0
 
     func add(_ expiration: Expiration, now: UInt64) {
         let key: [UInt8] = expiration.key.bytes
-        guard bytes < Expiration.maximumBytes, key.first == UInt8(ascii: "{"),
-            let end = key.firstIndex(of: UInt8(ascii: "}"))
-        else { return }
+        guard key.first == UInt8(ascii: "{"), let end = key.firstIndex(of: UInt8(ascii: "}")) else { return }
+        guard bytes < Expiration.maximumBytes else { return dropped += 1 }
         tags[Array(key[...end]), default: (now, [])].expirations.append(expiration)
         bytes += expiration.bytes
     }

@@ -76,6 +76,7 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     func releaseExpiry(of prefix: [UInt8]) { replicas.expiries.holds.release(prefix) }
 
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { replicas.expirations.take(tag) }
+    var droppedExpirations: UInt64 { replicas.expirations.dropped }
 
     @discardableResult
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {

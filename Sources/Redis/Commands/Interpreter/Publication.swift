@@ -8,6 +8,9 @@ package enum Publication: Sendable {
     /// events are dropped, so that they never make a command fail.
     package static let maximumBytes: Int = 64 << 20
 
+    /// Whether a channel or pattern begins like the channels of events.
+    package static func namesEvents(_ name: Bytes) -> Bool { name.starts(with: "__key".utf8) }
+
     package var isEvent: Bool { if case .event = self { true } else { false } }
 
     /// About its size in memory.
@@ -38,12 +41,16 @@ package enum Publication: Sendable {
 /// The publications of a group commit, in order.
 package struct Outbox {
     package private(set) var publications: [Publication] = []
+    /// Whether an event did not fit.
+    package private(set) var hasOverflowed = false
     private var bytes: Int = 0
 
     package var count: Int { publications.count }
 
     mutating func add(_ publication: Publication) {
-        guard !publication.isEvent || bytes + publication.bytes <= Publication.maximumBytes else { return }
+        guard !publication.isEvent || bytes + publication.bytes <= Publication.maximumBytes else {
+            return hasOverflowed = true
+        }
         publications.append(publication)
         bytes += publication.bytes
     }

@@ -133,6 +133,7 @@ package final class DatabaseClient {
         let first: [Topic] = Array(topics.prefix(1_000))
         _ = enqueue([subscriptions.request(for: first)], from: ClientIdentity()) { [self] result in
             guard case .failed = result else { return report(topics.dropFirst(first.count), completion: completion) }
+            subscriptions.loseEvents(of: topics)
             for topic in topics where unannounced.insert(topic).inserted { unannouncedBytes += topic.bytes }
             completion()
         }
@@ -199,6 +200,8 @@ package final class DatabaseClient {
             session = news.session
             receivedEvents = earlierSessions.last { $0.id == news.session }?.receivedEvents ?? 0
             blocked.begin(session: session)
+            // The last session may have ended with undelivered events, and this one has collected none so far.
+            subscriptions.loseEvents(of: subscriptions.topics)
             // A new session has no subscribers to remove, and the quotas limit the current ones.
             (unannounced, unannouncedBytes) = (Set(subscriptions.topics), 0)
         }
@@ -209,6 +212,7 @@ package final class DatabaseClient {
         receivedEvents = max(receivedEvents, news.offset + UInt64(news.events.count))
         for event in news.events.dropFirst(known) {
             switch event {
+            case .gap: subscriptions.loseEvents(of: subscriptions.topics)
             case .wake(let waiter): blocked.wake(waiter)
             // A leader of an older release accepts them from clients.
             case .message(let channel, _) where SentinelChannel.contains(channel): break

@@ -4,6 +4,8 @@ package import KVRedisCommands
 package protocol Subscriber: AnyObject {
     /// - Parameter pattern: the pattern that matched, if the subscription is to one.
     func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?)
+    /// It may have missed keyspace events. It must end all its subscriptions, so that its client notices.
+    func disconnectAfterLostEvents()
 }
 
 /// The subscriptions of a listener's clients.
@@ -12,6 +14,8 @@ package final class Subscriptions {
     private var readOnlyQuotas: [String: SubscriptionQuota] = [:]
     private var subscribers: [Topic: [ObjectIdentifier: any Subscriber]] = [:]
     private var patterns: [(name: Bytes, glob: Glob)] = []
+    /// The patterns that have matched a keyspace event. Until then, one such as `*` may be meant for other messages.
+    private var eventPatterns: Set<Topic> = []
 
     package var channelCount: Int { subscribers.count - patterns.count }
     package var patternCount: Int { patterns.count }
@@ -33,7 +37,9 @@ package final class Subscriptions {
         subscribers[topic]?[ObjectIdentifier(subscriber)] = nil
         guard subscribers[topic]?.isEmpty == true else { return }
         subscribers[topic] = nil
-        if topic.isPattern { patterns.removeAll { $0.name == topic.name } }
+        guard topic.isPattern else { return }
+        patterns.removeAll { $0.name == topic.name }
+        eventPatterns.remove(topic)
     }
 
     /// The request that reports these topics to the executor.
@@ -43,12 +49,21 @@ package final class Subscriptions {
 
     var topics: [Topic] { Array(subscribers.keys) }
 
+    /// Disconnects those subscribers of these topics that expect keyspace events.
+    func loseEvents(of topics: some Sequence<Topic>) {
+        for topic in topics where Publication.namesEvents(topic.name) || eventPatterns.contains(topic) {
+            for subscriber in (subscribers[topic] ?? [:]).values { subscriber.disconnectAfterLostEvents() }
+        }
+    }
+
     package func deliver(_ message: Bytes, channel: Bytes) {
         for subscriber in (subscribers[Topic(channel, isPattern: false)] ?? [:]).values {
             subscriber.receive(message, channel: channel, pattern: nil)
         }
         for (name, glob) in patterns where glob.matches(channel) {
-            for subscriber in (subscribers[Topic(name, isPattern: true)] ?? [:]).values {
+            let topic = Topic(name, isPattern: true)
+            if Publication.namesEvents(channel), subscribers[topic] != nil { eventPatterns.insert(topic) }
+            for subscriber in (subscribers[topic] ?? [:]).values {
                 subscriber.receive(message, channel: channel, pattern: name)
             }
         }

@@ -99,7 +99,7 @@ final class Executor {
     }
 
     func advance() {
-        collectExpirations()
+        notifier.collectExpirations(from: host)
         polls.rejectOverdue(now: host.now)
         guard state != .offloaded, !isStopped else { return }
         if host.now >= nextTick { tick() }
@@ -147,10 +147,6 @@ final class Executor {
             isBarrierPending = false
             if outcome == .passed, incompleteSince == since { incompleteSince = nil }
         }
-    }
-
-    private func collectExpirations() {
-        notifier.note(host.takeExpirations(tagged: layout.prefix))
     }
 
     private func cancel(_ waiters: [WaitList.ID]) {
@@ -271,7 +267,7 @@ final class Executor {
         if case .transacted(true, _) = outcome {
             // Reads are answered after the writes of the same group commit are durable, and ordered before them.
             for (pending, reply) in zip(ran, group.replies) { pending.reply(reply) }
-            collectExpirations()
+            notifier.collectExpirations(from: host)
             notifier.publishResults(of: group.keyspace, now: host.now)
             notifier.deliver()
             return wake(after: group)
@@ -292,6 +288,7 @@ final class Executor {
         }
         if case .unknown = outcome {
             incompleteSince = host.now
+            if isWrite { notifier.noteUnknownOutcome() }
             // If it takes effect, its batches are answered from their deduplication records, which wakes no waiter.
             wake(after: group)
         }

@@ -109,6 +109,7 @@ final class GroupCommit {
         var (output, needsRecord) = (Bytes(), batch.mode.needsRecord)
         for (index, request) in batch.requests.prefix(conflicts.requestLimit).enumerated() {
             guard index == 0 || output.count < Self.targetBytes && !isFull else { break }
+            runner.index = index
             runner.environment.cursors.servesReadOnlyToken = !request.isWritePermitted
             let (response, hasEffect) =
                 conflicts.rejectsFirst

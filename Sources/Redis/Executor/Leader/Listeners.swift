@@ -4,6 +4,9 @@ import KVRedisCommands
 
 /// The executor's sessions with the listeners: their subscriptions, and the events that they poll for.
 final class Listeners {
+    /// The place of a request among all those of its lane.
+    typealias Position = (batch: UInt64, index: Int)
+
     private final class Session {
         let sender: UInt64
         let id: UInt64
@@ -12,8 +15,8 @@ final class Listeners {
         var topics: [Topic: Int] = [:]
         var patterns: [Bytes: Glob] = [:]
         var patternBytes = 0
-        /// The number of the last batch that changed the topics.
-        var lastReport: UInt64 = 0
+        /// The last request that changed the topics.
+        var lastReport: Position = (0, 0)
         /// Unacknowledged events, and the number of those before them.
         var events: [Event] = []
         var acknowledged: UInt64 = 0
@@ -62,11 +65,11 @@ final class Listeners {
 
     // MARK: Subscriptions
 
-    /// A late attempt of an older batch must not undo a newer report.
-    func subscribe(_ sender: UInt64, _ changes: [(topic: Topic, clients: Int)], batch: UInt64, now: UInt64) {
+    /// A late attempt must not undo a newer report, even one of its own batch, which it may not run to the end.
+    func subscribe(_ sender: UInt64, _ changes: [(topic: Topic, clients: Int)], at position: Position, now: UInt64) {
         let session = session(of: sender, now: now)
-        guard batch >= session.lastReport else { return }
-        session.lastReport = batch
+        guard position >= session.lastReport else { return }
+        session.lastReport = position
         for (topic, clients) in changes { set(topic, clients: clients, in: session) }
     }
 
@@ -97,6 +100,11 @@ final class Listeners {
                 add(.message(channel: channel, message), to: session)
             }
         }
+    }
+
+    /// Tells the listeners that keyspace events are missing.
+    func reportGap() {
+        for session in sessions where !session.topics.isEmpty { add(.gap, to: session) }
     }
 
     func wake(_ waiters: [WaitList.ID]) {

@@ -3,7 +3,7 @@ import KVProtocols
 import KVRedisCommands
 
 /// Orders the publications of group commits and the events of expired keys, and passes them to the listeners in slices
-/// that neither stall the event loop nor overflow a session.
+/// that neither stall the event loop nor overflow a session. It reports a gap for every event that it cannot deliver.
 final class Notifier {
     /// How many milliseconds a new leader holds back expiry events, so that listeners can report their subscriptions.
     static let holdMilliseconds: UInt64 = 1_000
@@ -17,6 +17,10 @@ final class Notifier {
     private var expirationBytes: Int = 0
     private var backlog: ArraySlice<Publication> = []
     private var backlogBytes: Int = 0
+    private var hasGap = false
+    /// A gap only if `expired` events are on.
+    private var hasLostExpirations = false
+    private var droppedByHost: UInt64 = 0
     /// The root's record. A subscription is reported in a group commit, so it is known if there are subscribers.
     var root: Bytes?
 
@@ -25,8 +29,18 @@ final class Notifier {
     }
 
     /// The only call that is allowed while the worker thread owns the listeners.
-    func note(_ expired: [Expiration]) {
-        for expiration in expired where expirationBytes < Expiration.maximumBytes {
+    func collectExpirations(from host: any ApplicationHost) {
+        let dropped = host.droppedExpirations
+        if exchange(&droppedByHost, with: dropped) != dropped { hasLostExpirations = true }
+        note(host.takeExpirations(tagged: layout.prefix))
+    }
+
+    /// Call if a group commit may have taken effect. Its batches are then answered without running again.
+    func noteUnknownOutcome() { hasGap = true }
+
+    private func note(_ expired: [Expiration]) {
+        for expiration in expired {
+            guard expirationBytes < Expiration.maximumBytes else { return hasLostExpirations = true }
             expirations.append(expiration)
             expirationBytes += expiration.bytes
         }
@@ -51,6 +65,7 @@ final class Notifier {
             _ = takeExpirations()
         }
         root = records.writtenValue(of: layout.root)?.bytes ?? keyspace.initialRoot
+        if keyspace.outbox.hasOverflowed { hasGap = true }
         for publication in keyspace.outbox.publications { enqueue(publication) }
     }
 
@@ -64,6 +79,8 @@ final class Notifier {
 
     /// Passes on the next slice. Messages of PUBLISH wait only for the events before them.
     func deliver() {
+        if exchange(&hasLostExpirations, with: false), ExpiryEvents(root: root, layout: layout) != nil { hasGap = true }
+        if exchange(&hasGap, with: false) { listeners.reportGap() }
         guard !backlog.isEmpty else { return }
         // In the end a slow listener loses its session, instead of all listeners their events.
         let isPaused: Bool = listeners.isCongested && backlogBytes < Publication.maximumBytes / 2
@@ -93,7 +110,7 @@ final class Notifier {
     }
 
     private func enqueue(_ publication: Publication) {
-        guard backlogBytes < Publication.maximumBytes else { return }
+        guard backlogBytes < Publication.maximumBytes else { return hasGap = hasGap || publication.isEvent }
         backlog.append(publication)
         backlogBytes += publication.bytes
     }

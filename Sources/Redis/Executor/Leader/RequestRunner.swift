@@ -21,6 +21,8 @@ struct RequestRunner {
     let now: UInt64
     /// The keys whose line of waiters has changed.
     var targets: [WaitList.Target] = []
+    /// The index of the next request in its batch.
+    var index = 0
 
     init(keyspace: Keyspace, environment: Environment, now: UInt64) {
         (self.keyspace, self.environment, self.now) = (keyspace, environment, now)
@@ -89,7 +91,7 @@ struct RequestRunner {
             return .versions(
                 try keys.map { try keyspace.records.version(of: keyspace.storedKey($0, in: request.database)) })
         case .subscribe(let changes):
-            environment.listeners.subscribe(sender, changes, batch: batch.number, now: now)
+            environment.listeners.subscribe(sender, changes, at: (batch.number, index), now: now)
             keyspace.hasSubscribers = environment.listeners.hasSubscriptions
             return .reply([])
         }

@@ -83,6 +83,9 @@ enum Event: Hashable, Sendable {
     case wake(waiter: UInt64)
     case message(channel: Bytes, Bytes)
 
+    /// Keyspace events are missing. Waiters are numbered from 1, so a listener of an earlier release ignores it.
+    static let gap = Event.wake(waiter: 0)
+
     var bytes: Int { if case .message(let channel, let text) = self { channel.count + text.count + 64 } else { 16 } }
 }
 

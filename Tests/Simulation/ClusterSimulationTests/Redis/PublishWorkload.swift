@@ -8,12 +8,15 @@ final class PublishWorkload: RedisWorkload {
     private final class Inbox: Subscriber {
         let listener: RedisListener
         var messages: [String] = []
+        var isDisconnected = false
 
         init(_ listener: RedisListener) { self.listener = listener }
 
         func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
             messages.append(String(decoding: message, as: UTF8.self))
         }
+
+        func disconnectAfterLostEvents() { isDisconnected = true }
     }
 
     private static let topic = Topic(Array("news".utf8), isPattern: false)
@@ -54,6 +57,7 @@ final class PublishWorkload: RedisWorkload {
         for inbox in deaf { clients.fail(.liveness, "the subscriber on \(inbox.listener.process.name) gets nothing") }
         for inbox in inboxes {
             clients.time.count(.redisMessages, inbox.messages.count)
+            if inbox.isDisconnected { clients.fail(.outcomes, "a subscriber without keyspace events was disconnected") }
             if Set(inbox.messages).count < inbox.messages.count {
                 clients.fail(.outcomes, "a message was delivered twice: \(inbox.messages)")
             }

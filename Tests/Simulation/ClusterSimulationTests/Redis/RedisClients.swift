@@ -22,7 +22,7 @@ final class RedisClients {
     private var lastToken = 0
     private lazy var workloads: [any RedisWorkload] = [
         CounterWorkload(self), LogWorkload(self), BankWorkload(self), KeysWorkload(self), QueueWorkload(self),
-        PublishWorkload(self), CollectionWorkload(self), LateAttemptWorkload(self),
+        PublishWorkload(self), CollectionWorkload(self), LateAttemptWorkload(self), EventWorkload(self),
     ]
 
     init(_ cluster: SimulatedCluster) { (self.cluster, time) = (cluster, cluster.time) }
@@ -42,7 +42,8 @@ final class RedisClients {
     // MARK: The run
 
     func start() {
-        let weights = [2, 3, 2, 2, 5, 1, 2, 2].map { $0 * time.random.pick([1, 1, 4]) }
+        let events = cluster.scenario.profile == .redisEvents ? [60] : []
+        let weights = [2, 3, 2, 2, 5, 1, 2, 2].map { $0 * time.random.pick([1, 1, 4]) } + events
         time.every(60_000) { [self] in
             for _ in 0..<(time.isInjectingFaults ? time.random.pick([1, 1, 2, 4]) : 0) {
                 time.after(time.random.below(20_000)) { [self] in
@@ -92,6 +93,8 @@ final class RedisClients {
         let body: Request.Body =
             if text.hasPrefix("WATCH") {
                 .watch(Array(commands[0].dropFirst()))
+            } else if let command = SettingCommands.resolve(commands[0]) {
+                .call(Request.Call(command, commands[0]))
             } else if commands.count == 1 {
                 .call(try! Request.Call(commands[0]))
             } else {

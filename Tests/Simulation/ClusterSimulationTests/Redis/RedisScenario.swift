@@ -67,6 +67,7 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     var level: Int { base.level }
     var acceptsReclaimNotes: Bool { base.acceptsReclaimNotes }
     var isFlushingBacklog: Bool { base.isFlushingBacklog }
+    var droppedExpirations: UInt64 { base.droppedExpirations }
 
     func holds(_ key: Key) -> Bool { base.holds(key) }
 
