@@ -35,6 +35,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     var hiddenKeys: Set<Key> = []
     var largeCommits = LargeCommitLimits()
     var limits = CommandLimits()
+    var makeEngine: @Sendable () -> (any ScriptEngine)? = { nil }
     /// For the listeners that are added afterwards.
     var undividedBytes = 40 << 20
     private(set) var heldWall: UInt64?
@@ -54,7 +55,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     /// Starts a new leadership, and returns the old one without stopping it.
     @discardableResult
     func elect(_ successor: RedisApplication? = nil) -> RedisApplication? {
-        var settings = RedisApplication.Settings { nil }
+        var settings = RedisApplication.Settings(makeEngine: makeEngine)
         (settings.limits, settings.largeCommits) = (limits, largeCommits)
         settings.limits.pageBytes = 64
         sequence += 1

@@ -13,8 +13,6 @@ enum ScriptCommands {
     ]
 
     private static let flags: Command.Flags = [.mayWrite, .long, .noScript]
-    /// The milliseconds for which EVAL stores a script. Applications that generate scripts would fill the disk.
-    private static let lifetime: UInt64 = 24 * 60 * 60 * 1_000
     private static let noScript = CommandError(code: "NOSCRIPT", "No matching script. Please use EVAL.")
 
     private static func engine(of context: CommandContext) throws -> any ScriptEngine {
@@ -46,11 +44,12 @@ enum ScriptCommands {
     /// Compiles the script of an EVAL, and stores it if that is possible.
     private static func define(_ text: Bytes, _ context: CommandContext) throws -> Script {
         let script = try compile(text, context)
-        let isDiskFull = context.keyspace.reclaimsImmediately
-        guard context.mayWrite, !isDiskFull, text.count <= context.limits.valueBytes else { return script }
         let key = try context.keyspace.scriptKey(script.digest)
-        if try context.keyspace.records.get(key)?.bytes != text {
-            try context.keyspace.records.put(key, RecordSet.Value(text, expiresAt: context.now + lifetime))
+        let isDiskFull = context.keyspace.reclaimsImmediately
+        if try context.keyspace.useScript(at: key) != text, context.mayWrite, !isDiskFull,
+            text.count <= context.limits.valueBytes
+        {
+            try context.keyspace.storeExpiringScript(text, at: key)
         }
         return script
     }
@@ -80,7 +79,7 @@ enum ScriptCommands {
         guard name.count == 40 else { return nil }
         let digest = name.map { $0 &- 0x41 < 6 ? $0 | 0x20 : $0 }
         guard digest.allSatisfy({ $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }),
-            let text = try context.keyspace.records.get(context.keyspace.scriptKey(digest))?.bytes
+            let text = try context.keyspace.useScript(at: context.keyspace.scriptKey(digest))
         else { return nil }
         if let script = context.environment.scripts?.cached(digest) { return script }
         try context.budget.spend(Work.digesting(text.count))

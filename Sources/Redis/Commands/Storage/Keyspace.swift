@@ -31,6 +31,8 @@ package final class Keyspace {
     /// Without subscribers, keyspace events are not collected.
     package var hasSubscribers: Bool = false
     package var outbox: Outbox = Outbox()
+    /// The scripts that were used, and would expire too soon.
+    package internal(set) var scriptsToRenew: Set<Key> = []
     /// Those of the root that was parsed last. Every access to a key parses a changed root.
     private var eventClasses: EventClasses = []
     private var newTreeTasks: [ReclaimTask] = []

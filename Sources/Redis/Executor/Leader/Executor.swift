@@ -42,6 +42,7 @@ final class Executor {
     private var deferred: [() -> Void] = []
     private var polls: OpenPolls = OpenPolls()
     private var reclaiming = ReclaimSchedule()
+    private var renewals = ScriptRenewals()
     private var restores = RestoreWatch()
     /// Since when the replica may lack committed keys; `nil` once a barrier has shown that it has all.
     private var incompleteSince: UInt64?
@@ -116,6 +117,8 @@ final class Executor {
                 checkForRestore()
             } else if incompleteSince == nil, reclaiming.isDue(now: host.now) {
                 reclaim()
+            } else if renewals.isDue(now: host.now) {
+                renewScripts()
             } else if case let batches = queue.take(now: host.now), !batches.isEmpty {
                 begin(batches)
             } else {
@@ -194,6 +197,22 @@ final class Executor {
         if state == .offloaded { cancelOffloaded = cancel }
     }
 
+    /// Prepares a transaction on the worker thread, and submits it. The outcome is `nil` if there was none.
+    private func commit(
+        _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
+        completion: @escaping (Result<Outcome?, any Error>) -> Void
+    ) {
+        offload(source, work) { [self] result in
+            guard case .success(let transaction?) = result else { return completion(result.map { _ in nil }) }
+            state = .committing
+            host.submit(.transaction(transaction)) { [self] outcome in
+                guard !isStopped else { return }
+                state = .idle
+                completion(.success(outcome))
+            }
+        }
+    }
+
     private func begin(_ batches: [PendingBatch]) {
         let (keyspace, source, pending) = makeKeyspace()
         let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
@@ -256,6 +275,7 @@ final class Executor {
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
         reclaiming.expectTasks(of: group.keyspace, after: outcome, now: host.now, wall: host.wall)
+        renewals.add(group.keyspace.scriptsToRenew)
         if isWrite, group.keyspace.records.isWritten(layout.root) { restores.expectOwnChange() }
         var again = Array(group.batches[group.replies.count...])
         for index in again.indices { again[index].isPostponed = true }
@@ -320,17 +340,12 @@ final class Executor {
     private func advanceWriteSet() {
         let (source, wall) = (WatchedSource(LeaderSource(host.reader, scans: .rejected)), host.wall)
         if writeSets.isExclusive { activity = (.committing, writeSets.progressedAt + WriteSetDriver.patience) }
-        offload(source) { [writeSets] in
+        commit(source) { [writeSets] in
             try writeSets.prepare(reading: source, wall: wall)
         } completion: { [self] result in
             // After a failed read, the driver tries again.
-            guard case .success(let transaction?) = result else { return finishStep(nil) }
-            state = .committing
-            host.submit(.transaction(transaction)) { [self] outcome in
-                guard !isStopped else { return }
-                state = .idle
-                finishStep(outcome)
-            }
+            guard case .success(let outcome) = result else { return finishStep(nil) }
+            finishStep(outcome)
         }
     }
 
@@ -374,31 +389,47 @@ final class Executor {
         finish()
     }
 
-    // MARK: Reclaiming
+    // MARK: Maintenance
+
+    /// Commits the writes of `step`, if it has any.
+    private func maintain(
+        _ keyspace: Keyspace, _ source: WatchedSource, _ pending: PendingView?, step: @escaping () throws -> Void,
+        completion: @escaping (_ hasSucceeded: Bool, Outcome?) -> Void
+    ) {
+        commit(source) {
+            if try keyspace.loadRoot() != nil { throw LeaderSource.Interruption.needsWriteSet }
+            try step()
+            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace, over: pending)
+        } completion: { [self] result in
+            if case .failure(LeaderSource.Interruption.needsWriteSet) = result { writeSets.noteMarker(now: host.now) }
+            guard case .success(let outcome) = result else { return completion(false, nil) }
+            switch outcome {
+            case nil, .transacted(true, _): completion(true, outcome)
+            default: completion(false, outcome)
+            }
+        }
+    }
 
     private func reclaim() {
         let (keyspace, source, pending) = makeKeyspace()
         var (reclaimer, hasMore) = (reclaiming.begin(in: keyspace, now: host.now), false)
-        offload(source) {
-            if try keyspace.loadRoot() != nil { throw LeaderSource.Interruption.needsWriteSet }
+        maintain(keyspace, source, pending) {
             hasMore = try reclaimer.step(in: keyspace)
-            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace, over: pending)
-        } completion: { [self] result in
-            if case .failure(LeaderSource.Interruption.needsWriteSet) = result { writeSets.noteMarker(now: host.now) }
+        } completion: { [self] hasSucceeded, outcome in
+            if let outcome { reclaiming.expectTasks(of: keyspace, after: outcome, now: host.now, wall: host.wall) }
+            if outcome == .refused(.full) { reclaiming.retryWithDeletes(now: host.now) }
             // After a failure the step is repeated, from the position before it.
-            guard case .success(let transaction) = result else { return }
-            guard let transaction else {
-                return reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall)
-            }
-            state = .committing
-            host.submit(.transaction(transaction)) { [self] outcome in
-                state = .idle
-                reclaiming.expectTasks(of: keyspace, after: outcome, now: host.now, wall: host.wall)
-                if case .refused(.full) = outcome { reclaiming.retryWithDeletes(now: host.now) }
-                if case .transacted(true, _) = outcome {
-                    reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall)
-                }
-            }
+            if hasSucceeded { reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall) }
+        }
+    }
+
+    private func renewScripts() {
+        let (keyspace, source, pending) = makeKeyspace()
+        var renewed: [Key] = []
+        maintain(keyspace, source, pending) { [renewals] in
+            renewed = try renewals.step(in: keyspace)
+        } completion: { [self] hasSucceeded, _ in
+            renewals.finish(hasSucceeded ? renewed : [], now: host.now)
         }
     }
 }

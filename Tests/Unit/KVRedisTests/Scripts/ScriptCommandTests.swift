@@ -40,9 +40,9 @@ import Testing
         #expect(redis("evalsha", digest, 0) == noScript)
     }
 
-    @Test func evalStoresAScriptForADay() {
+    @Test func evalStoresAScriptForADayAndAnHour() {
         redis.lua("return 7")
-        redis.now += day - 1
+        redis.now += day + day / 24 - 1
         #expect(redis("evalsha_ro", scriptDigest("return 7"), 0) == .integer(7))
         redis.now += 1
         #expect(redis("evalsha", scriptDigest("return 7"), 0) == noScript)

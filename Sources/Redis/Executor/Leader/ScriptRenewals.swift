@@ -1,0 +1,42 @@
+import KVProtocols
+import KVRedisCommands
+
+/// The scripts that commands have used, and whose records must get a later expiry. Times are in milliseconds.
+struct ScriptRenewals {
+    /// Any further script has to be used again.
+    private static let maximumScripts = 25_000
+    /// A step delays clients, so it ends at one of these sizes.
+    private static let stepScripts = 100
+    private static let stepBytes = 1 << 20
+    private static let stepPause: UInt64 = 50
+    /// A full disk rejects renewals.
+    private static let retryPause: UInt64 = 1_000
+
+    private var keys: Set<Key> = []
+    private var pausedUntil: UInt64 = 0
+
+    func isDue(now: UInt64) -> Bool { !keys.isEmpty && now >= pausedUntil }
+
+    mutating func add(_ used: Set<Key>) {
+        for key in used where keys.count < Self.maximumScripts { keys.insert(key) }
+    }
+
+    /// Writes the next renewals, and returns the scripts that need no more once they are committed.
+    func step(in keyspace: Keyspace) throws -> [Key] {
+        // The restore decides which scripts exist.
+        guard try !keyspace.isBeingRestored() else { return Array(keys) }
+        keyspace.records.limits.valueBytes = CommandLimits.maximumValueBytes
+        var renewed: [Key] = []
+        for key in keys.prefix(Self.stepScripts) where keyspace.records.readBytes < Self.stepBytes {
+            try keyspace.renewScript(at: key)
+            renewed.append(key)
+        }
+        return renewed
+    }
+
+    /// - Parameter renewed: empty if the step has failed.
+    mutating func finish(_ renewed: [Key], now: UInt64) {
+        keys.subtract(renewed)
+        pausedUntil = now + (renewed.isEmpty ? Self.retryPause : Self.stepPause)
+    }
+}
