@@ -204,6 +204,12 @@ STRINGS = {
     "strlen": "STRLEN @string",
     "substr": "SUBSTR @string 0 -1",
     "bitcount": ("BITCOUNT @string", "? " + multi("read_values", "BITCOUNT @string 1 -2 BIT")),
+    "bitfield": (
+        "BITFIELD ~string SET u1 $last_bit 1",
+        "BITFIELD out {INCRBY i64 # 1}*copied_elements",
+        "! BITFIELD ~string SET u8 $last_bit 1",
+    ),
+    "bitfield_ro": "BITFIELD_RO @string {GET i64 #}*copied_elements",
     "bitop": ("BITOP XOR out {@string}*read_values", "! BITOP XOR out {@string}*161"),
     "bitpos": "SETBIT zeros $last_bit 1; BITPOS zeros 1",
     "getbit": "GETBIT @string $last_bit",

@@ -94,6 +94,10 @@ def is_comparable(command):
     if name.startswith("pf") and len(words) > 1:
         # Redis writes the count of a single key into its value.
         return len(words) > 2 if name == "pfcount" else words[1] in COUNTERS
+    if name.startswith("bitfield"):
+        # Redis saturates the lowest number to a signed field's maximum, and applies our limit on values to reads too.
+        has_far_offset = any(re.fullmatch(rb"[IU]\d+", a) and b == b"%d" % 2**31 for a, b in itertools.pairwise(words))
+        return not has_far_offset and not {b"SAT", b"%d" % -(2**63)} <= set(words)
     if name == "lpos":
         return b"%d" % -(2**63) not in words  # Redis 7.2 rejects this rank.
     if name in RANDOM:
@@ -214,6 +218,10 @@ class Generator:
                 return pick((1, 2, between(0, 8), between(0, 50)))
             case "offset":
                 return pick((between(0, 20), between(0, 3_000)))
+            case "width":
+                return pick(("i64", "u63", "i1", "u8", f"i{between(1, 64)}", f"u{between(1, 63)}"))
+            case "field":
+                return pick((0, between(0, 70), f"#{between(0, 9)}"))
             case "database":
                 return pick((0, *DATABASES))
             case "counter":

@@ -36,6 +36,8 @@ STRINGS = {
     "strlen": "string",
     "substr": "string index index",
     "bitcount": "string [index index [BYTE | BIT]]",
+    "bitfield": "string {[OVERFLOW (WRAP | SAT | FAIL)] (GET width field | (SET | INCRBY) width field integer)}",
+    "bitfield_ro": "string {GET width field} [SET width field integer]",
     "bitop": "((AND | OR | XOR) string {string} | NOT string string)",
     "bitpos": "string (0 | 1) [index [index [BYTE | BIT]]]",
     "getbit": "string offset",

@@ -10,6 +10,7 @@ enum BudgetCases {
         append text x; get text; getdel text; getex text; getrange text 0 -1; getset text x; substr text 0 -1
         setrange text 0 x; lcs short text; incrbyfloat number 1e4000; mget MANY(k#); mset MANY(k# v)
         msetnx MANY(k# v); bitcount text; bitop xor new text text; bitpos text 1; setbit text 0 1
+        bitfield short MANY(incrby u8 # 1); bitfield text set u8 0 1; bitfield_ro short MANY(get u8 #)
         copy list new; del MANY(k#); unlink MANY(k#); exists MANY(k#); touch MANY(k#); keys *; scan 0; randomkey
         dbsize; sort list alpha; sort list alpha store new; sort_ro set by nosort get # get #
         hdel hash MANY(m#); hgetall hash; hkeys hash; hvals hash; hmget hash MANY(m#); hmset hash MANY(n# v)

@@ -12,7 +12,8 @@ struct CommandFuzzTests {
     private static let options = words(
         "nx xx gt lt ch incr get ex pxat keepttl persist left right before after min max withscores withvalues "
             + "withscore limit byscore bylex rev weights aggregate count match type rank maxlen minid streams block by "
-            + "store alpha desc db replace idx len bit and not * + - = ~ $ # [m (m5 m1 m2 m17 *->m1")
+            + "store alpha desc db replace idx len bit and not * + - = ~ $ # [m (m5 m1 m2 m17 *->m1 "
+            + "set incrby overflow sat fail i64 u63 i1 #1")
 
     private static func words(_ text: String) -> [Bytes] { text.split(separator: " ").map { Array($0.utf8) } }
 

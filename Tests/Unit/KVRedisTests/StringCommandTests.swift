@@ -178,6 +178,35 @@ struct StringCommandTests {
             """)
     }
 
+    @Test func bitFieldsHaveAnyWidthAndOffset() {
+        redis.expectTranscript(
+            """
+            bitfield k get u8 0 => [:0]
+            exists k => :0
+            bitfield k set u8 #1 65 set u4 4 15 get i4 4 get u12 4 get u8 4294967295 => [:0 :0 :-1 :3905 :0]
+            bitfield k set i64 3 \(Int64.min) incrby i64 3 -1 get u3 0 => [:\(0x7A08 << 48) :\(Int64.max) :0]
+            strlen k => :9
+            bitfield_ro k get u63 4 get i1 3 => [:\(Int64.max) :0]
+            bitfield_ro k set u8 0 1 => !ERR BITFIELD_RO only supports
+            bitfield k set u8 0 1 get u64 0 => !ERR Invalid bitfield type
+            bitfield k get i64 #\(Int64.max) => !ERR bit offset
+            bitfield k set u8 4294967295 1 => !ERR string exceeds maximum allowed size
+            bitfield k incrby u8 0 => !ERR syntax error
+            """)
+    }
+
+    @Test func bitFieldsWrapSaturateOrFail() {
+        redis.expectTranscript(
+            """
+            bitfield k incrby u2 0 5 incrby i3 2 4 => [:1 :-4]
+            bitfield k overflow sat incrby u2 0 9 incrby i3 2 -9 set u2 8 -1 get u2 8 => [:3 :-4 :0 :3]
+            bitfield k overflow fail incrby u2 0 1 incrby u2 0 -3 set i8 16 128 => [null :0 null]
+            strlen k => :3
+            bitfield k overflow sat set i8 16 \(Int64.min) get i8 16 => [:0 :-128]
+            bitfield k overflow other => !ERR Invalid OVERFLOW type
+            """)
+    }
+
     @Test func bitopPadsShorterSources() {
         redis.expectSession(
             """

@@ -3,7 +3,7 @@ package enum CommandTable {
     /// By Redis's group names.
     package static let groups: [(name: String, commands: [Command])] = [
         ("string", StringCommands.all),
-        ("bitmap", BitCommands.all),
+        ("bitmap", BitCommands.all + BitFieldCommands.all),
         ("hyperloglog", HyperLogLogCommands.all),
         ("generic", KeyCommands.all + ExpiryCommands.all + ScanCommands.all + SortCommands.all),
         ("hash", HashCommands.all),

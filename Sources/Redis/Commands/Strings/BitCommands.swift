@@ -96,11 +96,17 @@ enum BitCommands {
 
     // MARK: Offsets and ranges
 
-    private static func location(_ argument: Bytes) throws -> (index: Int, mask: UInt8) {
-        guard let offset = argument.asInteger.flatMap(UInt32.init(exactly:)) else {
+    /// - Parameter unit: the number of bits that the argument counts.
+    static func offset(_ argument: Bytes, unit: Int = 1) throws -> Int {
+        guard let count = argument.asInteger, (0...Int64(UInt32.max) / Int64(unit)).contains(count) else {
             throw CommandError("bit offset is not an integer or out of range")
         }
-        return (Int(offset / 8), 0x80 >> UInt8(offset % 8))
+        return Int(count) * unit
+    }
+
+    private static func location(_ argument: Bytes) throws -> (index: Int, mask: UInt8) {
+        let offset = try offset(argument)
+        return (offset / 8, 0x80 >> UInt8(offset % 8))
     }
 
     /// The number of bits that an index counts.

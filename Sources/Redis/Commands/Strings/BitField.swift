@@ -1,0 +1,63 @@
+/// An integer of up to 64 bits at any bit offset of a string, with its most significant bit first.
+struct BitField {
+    enum Overflow: String {
+        case wrap, fail
+        case saturate = "sat"
+    }
+
+    let isSigned: Bool
+    private let width: Int
+    private let offset: Int
+
+    /// - Parameters:
+    ///   - type: such as `i16` or `u8`.
+    ///   - position: in bits, or after `#` in fields of this width.
+    init(type: Bytes, position: Bytes) throws {
+        isSigned = type.first == UInt8(ascii: "i")
+        guard isSigned || type.first == UInt8(ascii: "u"), let width = Array(type.dropFirst()).asInteger,
+            (1...(isSigned ? 64 : 63)).contains(width)
+        else {
+            throw CommandError(
+                "Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
+        }
+        self.width = Int(width)
+        offset =
+            position.first == UInt8(ascii: "#")
+            ? try BitCommands.offset(Array(position.dropFirst()), unit: self.width) : try BitCommands.offset(position)
+    }
+
+    /// The indexes of the bytes that it touches, at most nine.
+    var bytes: Range<Int> { offset / 8..<(offset + width + 7) / 8 }
+
+    private var mask: Int128 { (1 << width) - 1 }
+    private var range: ClosedRange<Int128> { isSigned ? (~(mask >> 1))...(mask >> 1) : 0...mask }
+    /// The number of bits that follow it in its last byte.
+    private var shift: Int { 8 * bytes.upperBound - offset - width }
+
+    /// The string counts as padded with zeros.
+    func value(in string: Bytes) -> Int128 { wrapping(window(in: string) >> shift) }
+
+    /// - Parameter string: must contain `bytes`.
+    func store(_ value: Int128, in string: inout Bytes) {
+        var window = window(in: string) & ~(mask << shift) | (value & mask) << shift
+        for index in bytes.reversed() {
+            string[index] = UInt8(truncatingIfNeeded: window)
+            window >>= 8
+        }
+    }
+
+    /// The value to store in place of this one; `nil` if the operation fails.
+    func fitting(_ value: Int128, _ overflow: Overflow) -> Int128? {
+        switch overflow {
+        case .wrap: wrapping(value)
+        case .saturate: min(max(value, range.lowerBound), range.upperBound)
+        case .fail: range.contains(value) ? value : nil
+        }
+    }
+
+    private func wrapping(_ value: Int128) -> Int128 { ((value - range.lowerBound) & mask) + range.lowerBound }
+
+    private func window(in string: Bytes) -> Int128 {
+        bytes.reduce(0) { $0 << 8 | ($1 < string.count ? Int128(string[$1]) : 0) }
+    }
+}
