@@ -62,6 +62,7 @@ def comparable_info(reply):
     fields = {name: value for name, value in zip(reply[::2], reply[1::2], strict=True) if name not in VOLATILE_INFO}
     if b"lag" not in fields and fields.get(b"pending") in (0, []):
         return {}
+    fields.pop(b"lag", None)  # Redis estimates it. `differential.compare_lags` checks ours against Redis's entries.
     if isinstance(fields.get(b"consumers"), int):
         del fields[b"consumers"]
     if isinstance(fields.get(b"pending"), list):

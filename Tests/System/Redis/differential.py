@@ -89,6 +89,22 @@ def scan(connection, name, *key):
             return [cursor, flatten([list(element) for element in found])]
 
 
+def compare_lags(ours, theirs, key):
+    """A group's lag must be the number of entries after the last one that it has delivered."""
+    command = [b"XINFO", b"GROUPS", key]
+    entries = [stream_id(entry[0]) for entry in theirs.call("XRANGE", key, "-", "+")]
+    for group in ours.call(*command):
+        fields = dict(groups(group, 2))
+        undelivered = sum(entry > stream_id(fields[b"last-delivered-id"]) for entry in entries)
+        if fields[b"lag"] != undelivered:
+            return Difference(command, group, f"{undelivered} undelivered entries")
+    return None
+
+
+def stream_id(text):
+    return tuple(map(int, text.split(b"-")))
+
+
 def compare_contents(ours, theirs):
     for database in DATABASES:
         listing = [[b"SELECT", database], [b"KEYS", b"*"], [b"DBSIZE"]]
@@ -100,6 +116,9 @@ def compare_contents(ours, theirs):
                 listing.append([b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"])
         if difference := compare_step(listing, ours.pipeline(listing), theirs.pipeline(listing)):
             return difference
+        for key, kind in kinds.items():
+            if kind == "stream" and (difference := compare_lags(ours, theirs, key)):
+                return difference
         for name, *key in [["scan"], *([SCANNERS[kind], key] for key, kind in kinds.items() if kind in SCANNERS)]:
             result = [name.encode(), *key, b"0"], scan(ours, name, *key), scan(theirs, name, *key)
             if not agree(*result):

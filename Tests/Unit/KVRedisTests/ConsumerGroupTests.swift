@@ -73,7 +73,7 @@ import Testing
             """)
     }
 
-    @Test func lagIsUnknownOnlyWhileADeletedEntryIsAhead() throws {
+    @Test func lagCountsTheUndeliveredEntries() throws {
         try add(1...5)
         redis("xgroup", "create", "x", "g", 0)
         let progress = { ["entries-read", "lag"].map { field($0, of: redis("xinfo", "groups", "x")) } }
@@ -81,11 +81,20 @@ import Testing
         redis.expectTranscript("xreadgroup group g a count 1 streams x >")
         #expect(progress() == [":1", ":4"])
         redis("xdel", "x", 3)
-        #expect(progress() == [":1", "null"])
+        #expect(progress() == [":1", ":3"])
         redis.expectTranscript("xreadgroup group g a streams x >\nxadd x 6 f v")
         #expect(progress() == [":5", ":1"])
         redis.expectTranscript(
             "xsetid x 2 => !ERR The ID specified\nxsetid x 7 entriesadded \(Int64.max)\nxadd x 8 f v")
+    }
+
+    @Test(arguments: ["xdel x 2", "xdel x 1 2", "xtrim x maxlen 2"])
+    func lagReachesZeroAfterAnUnreadEntryIsRemoved(removal: String) throws {
+        try add(1...4)
+        redis.expectTranscript("xgroup create x g 0\nxreadgroup group g a count 1 streams x >\n\(removal)")
+        #expect(field("lag", of: redis("xinfo", "groups", "x")) == ":2")
+        redis.expectTranscript("xreadgroup group g a streams x >")
+        #expect(field("lag", of: redis("xinfo", "groups", "x")) == ":0")
     }
 
     @Test func pollingAnEmptyGroupRarelyWrites() {

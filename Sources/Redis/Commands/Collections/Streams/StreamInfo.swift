@@ -42,11 +42,12 @@ struct StreamInfo {
         ]
     }
 
-    private func position(of group: ConsumerGroup) -> Fields {
-        let lag: Int64? = progress.lag(after: group.lastID, entriesRead: group.entriesRead)
-        return [
+    /// Redis estimates the lag from counters, which deleted entries falsify. The tree can count it.
+    private func position(of group: ConsumerGroup) throws -> Fields {
+        [
             ("last-delivered-id", .bulk(group.lastID.text)),
-            ("entries-read", group.entriesRead.map(Reply.integer) ?? .null), ("lag", lag.map(Reply.integer) ?? .null),
+            ("entries-read", group.entriesRead.map(Reply.integer) ?? .null),
+            ("lag", .count(try group.backlog().count)),
         ]
     }
 
@@ -64,7 +65,7 @@ struct StreamInfo {
             ("name", .bulk(group.name)), ("consumers", .count(try group.consumerCount())),
             ("pending", .count(try group.pendingRanks().count)),
         ]
-        return Self.map(counts + position(of: group))
+        return Self.map(try counts + position(of: group))
     }
 
     private func consumers(of group: ConsumerGroup) throws -> Reply {
@@ -88,7 +89,7 @@ struct StreamInfo {
                 ]
                 return Self.map(try times + pending(in: group, of: consumer, limit: limit))
             }
-            let start: Fields = [("name", .bulk(group.name))] + position(of: group)
+            let start: Fields = try [("name", .bulk(group.name))] + position(of: group)
             return Self.map(try start + pending(in: group, of: nil, limit: limit) + [("consumers", consumers)])
         }
         return Self.map(counters + [("entries", try stream.reply(in: 0..<limit, context)), ("groups", groups)])

@@ -1,4 +1,4 @@
-/// Derives a group's `entries-read` and `lag` from the stream's counters. As in Redis, they are unknown (`nil`) while
+/// Derives a group's `entries-read` from the stream's counters. As in Redis, it is unknown (`nil`) while
 /// deleted entries make the counters ambiguous.
 struct StreamProgress {
     /// 0-0 for an empty stream.
@@ -15,12 +15,6 @@ struct StreamProgress {
     func entriesRead(after id: StreamID, previous: Int64?) -> Int64? {
         if let previous, !hasGaps(from: id) { return previous &+ 1 }
         return metadata.entriesAdded == 0 ? previous : entriesAdded(through: id)
-    }
-
-    func lag(after id: StreamID, entriesRead: Int64?) -> Int64? {
-        guard metadata.entriesAdded != 0 else { return 0 }
-        let read: Int64? = (hasGaps(from: id) ? nil : entriesRead) ?? entriesAdded(through: id)
-        return read.map { metadata.entriesAdded &- $0 }
     }
 
     /// Whether XDEL has removed an entry that came after the first one, and not before `id`.
