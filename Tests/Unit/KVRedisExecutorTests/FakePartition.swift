@@ -5,7 +5,7 @@ import KVRedisCommands
 @testable import KVRedisExecutor
 
 /// A partition in memory, with its leader's application and its listeners. Time passes only in `run`.
-final class FakePartition: LongWorkHost, PartitionReader {
+final class FakePartition: ApplicationHost, PartitionReader {
     static let layout = KeyLayout(database: "test")!
 
     var records: [Key: Record] = [:]
@@ -35,10 +35,11 @@ final class FakePartition: LongWorkHost, PartitionReader {
     var hiddenKeys: Set<Key> = []
     var largeCommits = LargeCommitLimits()
     var limits = CommandLimits()
+    var makeEngine: @Sendable () -> (any ScriptEngine)? = { nil }
     /// For the listeners that are added afterwards.
     var undividedBytes = 40 << 20
     private(set) var heldWall: UInt64?
-    private var job: (() -> Void)?
+    private(set) var jobs: [() -> Void] = []
     private var isJobCancelled = false
     private(set) var now: UInt64 = 1_000
     private(set) var application: RedisApplication!
@@ -54,7 +55,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     /// Starts a new leadership, and returns the old one without stopping it.
     @discardableResult
     func elect(_ successor: RedisApplication? = nil) -> RedisApplication? {
-        var settings = RedisApplication.Settings { nil }
+        var settings = RedisApplication.Settings(makeEngine: makeEngine)
         (settings.limits, settings.largeCommits) = (limits, largeCommits)
         settings.limits.pageBytes = 64
         sequence += 1
@@ -74,7 +75,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     func run(for milliseconds: UInt64 = 100, until isDone: () -> Bool = { false }) {
         for _ in 0..<milliseconds / 5 where !isDone() {
             now += 5
-            if !isWorkerStalled { job.take()?() }
+            runJobs()
             for (operation, completion) in exchange(&operations, with: []) { completion(perform(operation)) }
             application.advance()
             for listener in listeners { listener.step() }
@@ -137,6 +138,7 @@ final class FakePartition: LongWorkHost, PartitionReader {
     var wall: UInt64 { trueWall + clockOffset }
     var reader: any PartitionReader { self }
     var areReadsSlow = false
+    var droppedExpirations: UInt64 = 0
 
     func holds(_ key: Key) -> Bool { key.hasPrefix(Self.layout.prefix) }
 
@@ -144,26 +146,23 @@ final class FakePartition: LongWorkHost, PartitionReader {
         operations.append((operation, completion))
     }
 
-    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) {
-        work(self)
-        completion()
-    }
-
     func holdExpiry(of prefix: [UInt8]) { heldWall = wall }
     func releaseExpiry(of prefix: [UInt8]) { heldWall = nil }
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { exchange(&expirations, with: []) }
 
-    func offloadCancellable(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void)
-        -> () -> Void
-    {
-        job = { [self] in
+    func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {
+        var isCancelled = false
+        jobs.append { [self] in
+            isJobCancelled = isCancelled
             if hasWorker { work(self) }
             isJobCancelled = false
             completion()
         }
-        if !isWorkerStalled { job.take()?() }
-        return { [self] in isJobCancelled = true }
+        runJobs()
+        return { isCancelled = true }
     }
+
+    private func runJobs() { while !isWorkerStalled, !jobs.isEmpty { jobs.removeFirst()() } }
 
     // MARK: PartitionReader
 

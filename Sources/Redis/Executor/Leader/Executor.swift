@@ -21,7 +21,6 @@ final class Executor {
     private static let workerPatience: UInt64 = 90_000
 
     private let host: any ApplicationHost
-    private let longWorkHost: (any LongWorkHost)?
     private let layout: KeyLayout
     private let limits: CommandLimits
     private let largeLimits: LargeCommitLimits
@@ -32,7 +31,7 @@ final class Executor {
     private var state = State.idle
     private var queue = BatchQueue()
     private var running: GroupCommit? {
-        didSet { if oldValue?.isRetry == true { longWorkHost?.releaseExpiry(of: layout.prefix) } }
+        didSet { if oldValue?.isRetry == true { host.releaseExpiry(of: layout.prefix) } }
     }
     /// Whether `writeSets` is committing `running`.
     private var isDivided: Bool = false
@@ -43,6 +42,7 @@ final class Executor {
     private var deferred: [() -> Void] = []
     private var polls: OpenPolls = OpenPolls()
     private var reclaiming = ReclaimSchedule()
+    private var renewals = ScriptRenewals()
     private var restores = RestoreWatch()
     /// Since when the replica may lack committed keys; `nil` once a barrier has shown that it has all.
     private var incompleteSince: UInt64?
@@ -63,7 +63,6 @@ final class Executor {
         notifier = Notifier(layout: layout, listeners: environment.listeners, now: host.now)
         incompleteSince = host.now
         writesExpectedUntil = host.now + Self.writeMemory
-        longWorkHost = host as? any LongWorkHost
     }
 
     func receive(_ message: ListenerMessage, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
@@ -101,7 +100,7 @@ final class Executor {
     }
 
     func advance() {
-        collectExpirations()
+        notifier.collectExpirations(from: host)
         polls.rejectOverdue(now: host.now)
         guard state != .offloaded, !isStopped else { return }
         if host.now >= nextTick { tick() }
@@ -118,6 +117,8 @@ final class Executor {
                 checkForRestore()
             } else if incompleteSince == nil, reclaiming.isDue(now: host.now) {
                 reclaim()
+            } else if renewals.isDue(now: host.now) {
+                renewScripts()
             } else if case let batches = queue.take(now: host.now), !batches.isEmpty {
                 begin(batches)
             } else {
@@ -151,10 +152,6 @@ final class Executor {
         }
     }
 
-    private func collectExpirations() {
-        if let expired = longWorkHost?.takeExpirations(tagged: layout.prefix) { notifier.note(expired) }
-    }
-
     private func cancel(_ waiters: [WaitList.ID]) {
         guard !waiters.isEmpty, !isStopped else { return }
         environment.listeners.wake(environment.waitList.cancel(waiters, now: host.now))
@@ -175,7 +172,7 @@ final class Executor {
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = incompleteSince == nil
         (keyspace.level, keyspace.pendingWriteSet) = (host.level, writeSets.pending?.id)
-        keyspace.storesTasksOnFullDisk = longWorkHost?.acceptsReclaimNotes == true
+        keyspace.storesTasksOnFullDisk = host.acceptsReclaimNotes
         return (keyspace, source, pending)
     }
 
@@ -196,9 +193,24 @@ final class Executor {
             resumeDeferred()
             completion(result)
         }
-        guard let longWorkHost else { return host.offload(job, then: finish) }
-        let cancel = longWorkHost.offloadCancellable(job, then: finish)
+        let cancel = host.offload(job, then: finish)
         if state == .offloaded { cancelOffloaded = cancel }
+    }
+
+    /// Prepares a transaction on the worker thread, and submits it. The outcome is `nil` if there was none.
+    private func commit(
+        _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
+        completion: @escaping (Result<Outcome?, any Error>) -> Void
+    ) {
+        offload(source, work) { [self] result in
+            guard case .success(let transaction?) = result else { return completion(result.map { _ in nil }) }
+            state = .committing
+            host.submit(.transaction(transaction)) { [self] outcome in
+                guard !isStopped else { return }
+                state = .idle
+                completion(.success(outcome))
+            }
+        }
     }
 
     private func begin(_ batches: [PendingBatch]) {
@@ -207,7 +219,7 @@ final class Executor {
         group.limitsReadOnlyTokens = host.now < writesExpectedUntil
         group.changedTargets = exchange(&uncheckedTargets, with: [])
         running = group
-        if group.isRetry { longWorkHost?.holdExpiry(of: layout.prefix) }
+        if group.isRetry { host.holdExpiry(of: layout.prefix) }
         let isSlow = host.areReadsSlow
         let mayDivide: Bool =
             host.level >= ClusterLevel.largeCommits && !keyspace.reclaimsImmediately && pending == nil
@@ -263,6 +275,7 @@ final class Executor {
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
         reclaiming.expectTasks(of: group.keyspace, after: outcome, now: host.now, wall: host.wall)
+        renewals.add(group.keyspace.scriptsToRenew)
         if isWrite, group.keyspace.records.isWritten(layout.root) { restores.expectOwnChange() }
         var again = Array(group.batches[group.replies.count...])
         for index in again.indices { again[index].isPostponed = true }
@@ -274,7 +287,7 @@ final class Executor {
         if case .transacted(true, _) = outcome {
             // Reads are answered after the writes of the same group commit are durable, and ordered before them.
             for (pending, reply) in zip(ran, group.replies) { pending.reply(reply) }
-            collectExpirations()
+            notifier.collectExpirations(from: host)
             notifier.publishResults(of: group.keyspace, now: host.now)
             notifier.deliver()
             return wake(after: group)
@@ -295,6 +308,7 @@ final class Executor {
         }
         if case .unknown = outcome {
             incompleteSince = host.now
+            if isWrite { notifier.noteUnknownOutcome() }
             // If it takes effect, its batches are answered from their deduplication records, which wakes no waiter.
             wake(after: group)
         }
@@ -318,7 +332,7 @@ final class Executor {
             running = nil
             return finish(group, .refused(.electing), isWrite: false)
         }
-        if group.isRetry { longWorkHost?.releaseExpiry(of: layout.prefix) }
+        if group.isRetry { host.releaseExpiry(of: layout.prefix) }
         isDivided = true
         writeSets.begin(commit, now: host.now)
     }
@@ -326,23 +340,18 @@ final class Executor {
     private func advanceWriteSet() {
         let (source, wall) = (WatchedSource(LeaderSource(host.reader, scans: .rejected)), host.wall)
         if writeSets.isExclusive { activity = (.committing, writeSets.progressedAt + WriteSetDriver.patience) }
-        offload(source) { [writeSets] in
+        commit(source) { [writeSets] in
             try writeSets.prepare(reading: source, wall: wall)
         } completion: { [self] result in
             // After a failed read, the driver tries again.
-            guard case .success(let transaction?) = result else { return finishStep(nil) }
-            state = .committing
-            host.submit(.transaction(transaction)) { [self] outcome in
-                guard !isStopped else { return }
-                state = .idle
-                finishStep(outcome)
-            }
+            guard case .success(let outcome) = result else { return finishStep(nil) }
+            finishStep(outcome)
         }
     }
 
     private func finishStep(_ outcome: Outcome?) {
         if case .unknown = outcome { incompleteSince = host.now }
-        if outcome == .refused(.overloaded), longWorkHost?.isFlushingBacklog == true {
+        if outcome == .refused(.overloaded), host.isFlushingBacklog {
             writeSets.noteFlush(now: host.now)
         }
         writeSets.finish(outcome, now: host.now, wall: host.wall)
@@ -380,31 +389,47 @@ final class Executor {
         finish()
     }
 
-    // MARK: Reclaiming
+    // MARK: Maintenance
+
+    /// Commits the writes of `step`, if it has any.
+    private func maintain(
+        _ keyspace: Keyspace, _ source: WatchedSource, _ pending: PendingView?, step: @escaping () throws -> Void,
+        completion: @escaping (_ hasSucceeded: Bool, Outcome?) -> Void
+    ) {
+        commit(source) {
+            if try keyspace.loadRoot() != nil { throw LeaderSource.Interruption.needsWriteSet }
+            try step()
+            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace, over: pending)
+        } completion: { [self] result in
+            if case .failure(LeaderSource.Interruption.needsWriteSet) = result { writeSets.noteMarker(now: host.now) }
+            guard case .success(let outcome) = result else { return completion(false, nil) }
+            switch outcome {
+            case nil, .transacted(true, _): completion(true, outcome)
+            default: completion(false, outcome)
+            }
+        }
+    }
 
     private func reclaim() {
         let (keyspace, source, pending) = makeKeyspace()
         var (reclaimer, hasMore) = (reclaiming.begin(in: keyspace, now: host.now), false)
-        offload(source) {
-            if try keyspace.loadRoot() != nil { throw LeaderSource.Interruption.needsWriteSet }
+        maintain(keyspace, source, pending) {
             hasMore = try reclaimer.step(in: keyspace)
-            return keyspace.records.writes.isEmpty ? nil : try Transaction(keyspace, over: pending)
-        } completion: { [self] result in
-            if case .failure(LeaderSource.Interruption.needsWriteSet) = result { writeSets.noteMarker(now: host.now) }
+        } completion: { [self] hasSucceeded, outcome in
+            if let outcome { reclaiming.expectTasks(of: keyspace, after: outcome, now: host.now, wall: host.wall) }
+            if outcome == .refused(.full) { reclaiming.retryWithDeletes(now: host.now) }
             // After a failure the step is repeated, from the position before it.
-            guard case .success(let transaction) = result else { return }
-            guard let transaction else {
-                return reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall)
-            }
-            state = .committing
-            host.submit(.transaction(transaction)) { [self] outcome in
-                state = .idle
-                reclaiming.expectTasks(of: keyspace, after: outcome, now: host.now, wall: host.wall)
-                if case .refused(.full) = outcome { reclaiming.retryWithDeletes(now: host.now) }
-                if case .transacted(true, _) = outcome {
-                    reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall)
-                }
-            }
+            if hasSucceeded { reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall) }
+        }
+    }
+
+    private func renewScripts() {
+        let (keyspace, source, pending) = makeKeyspace()
+        var renewed: [Key] = []
+        maintain(keyspace, source, pending) { [renewals] in
+            renewed = try renewals.step(in: keyspace)
+        } completion: { [self] hasSucceeded, _ in
+            renewals.finish(hasSucceeded ? renewed : [], now: host.now)
         }
     }
 }
