@@ -35,6 +35,11 @@ let isShort = environment["TEST_SHORT"] != nil
         #expect(run(137_476_751_900_013, .embedded).violations.isEmpty)
     }
 
+    /// A key expired while its write set waited for disk space, so the store never had it and reported no expiry.
+    @Test func anExpiryDuringAStalledWriteSetIsNotLostSilently() {
+        #expect(run(1_037, .redisEvents).violations.isEmpty)
+    }
+
     /// The second process has a different hash seed, so its dictionaries have a different order.
     @Test(arguments: [ClusterProfile.swarm, .prefetch, .membership, .takeovers, .redis])
     func aSeedRepeatsInAnotherProcess(profile: ClusterProfile) throws {

@@ -354,6 +354,8 @@ final class Executor {
         if outcome == .refused(.overloaded), host.isFlushingBacklog {
             writeSets.noteFlush(now: host.now)
         }
+        // A value that expired while its write waited for disk space is never stored.
+        if writeSets.pending != nil, outcome != nil, outcome != .refused(.full) { notifier.noteLostExpirations() }
         writeSets.finish(outcome, now: host.now, wall: host.wall)
         if let outcome = writeSets.takeOutcome(), let group = running {
             (running, isDivided) = (nil, false)

@@ -38,6 +38,9 @@ final class Notifier {
     /// Call if a group commit may have taken effect. Its batches are then answered without running again.
     func noteUnknownOutcome() { hasGap = true }
 
+    /// Call if keys may have expired without the store noticing.
+    func noteLostExpirations() { hasLostExpirations = true }
+
     private func note(_ expired: [Expiration]) {
         for expiration in expired {
             guard expirationBytes < Expiration.maximumBytes else { return hasLostExpirations = true }
