@@ -179,7 +179,7 @@ bench: dependencies ## Benchmark a local cluster against etcd and Redis
 .PHONY: bench-library
 bench-library: dependencies ## Measure restarts and calls of nodes inside a program
 	WITH_EXAMPLES=1 $(BUILD) $(RELEASE) --product kv-library-bench
-	.build/release/kv-library-bench restarts
+	SWIFTNIO_STRICT=1 .build/release/kv-library-bench restarts
 	.build/release/kv-library-bench calls
 
 .PHONY: bench-smoke

@@ -24,6 +24,7 @@ public struct StoreClient: Sendable {
     public let timeout: Duration
 
     let connection: any StoreConnection
+    private(set) var turns = UpdateTurns()
 
     /// Creates a client without connecting. The first call asks all addresses for the cluster map.
     /// - Parameters:
@@ -77,7 +78,9 @@ public struct StoreClient: Sendable {
     /// - Throws: `StoreError` of the kind `invalid` unless `timeout` is above 0 and at most a day.
     public func withTimeout(_ timeout: Duration) throws(StoreError) -> StoreClient {
         try Arguments.check(timeout: timeout)
-        return StoreClient(connection.with(timeout: timeout))
+        var client = StoreClient(connection.with(timeout: timeout))
+        client.turns = turns
+        return client
     }
 
     /// The key's value and version; `nil` when it has no value.

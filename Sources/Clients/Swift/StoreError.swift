@@ -1,3 +1,4 @@
+public import Foundation
 public import KVProtocols
 
 /// Why a call failed.
@@ -78,4 +79,8 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
             }
         self.init(kind, message, code: code, version: version)
     }
+}
+
+extension StoreError: LocalizedError {
+    public var errorDescription: String? { message }
 }

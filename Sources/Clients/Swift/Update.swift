@@ -8,34 +8,47 @@ extension StoreClient {
     /// It reads the key and writes it with compare-and-swap. If another client wrote first, it starts again, so
     /// `change` may run several times and should have no side effects. At most one of its results is written.
     ///
-    /// Cost: a `get` and a `put` for each attempt. No attempt starts after the client's timeout.
+    /// Cost: a `get` and a `put` for each attempt. No attempt starts after the client's timeout. One client's
+    /// updates of a key run one after another.
     /// - Parameters:
     ///   - key: the key to change.
     ///   - type: the value's type, stored as by `put(_:value:ttl:_:)`.
     ///   - ttl: the new time to live. With `nil`, an existing key keeps its expiry, and a new key has none.
     ///   - change: receives the current value, or `nil` if there is none. Returning `nil` deletes the key.
     /// - Throws: the errors of `change`, `get` and `put`. After `outcomeUnknown` the write may have happened, so it is
-    ///   never repeated. `conflict` means that every attempt lost to another client, and nothing was written.
+    ///   never repeated. `conflict` means that other writers kept the key busy until the timeout, and nothing was
+    ///   written.
     @discardableResult public nonisolated(nonsending) func update<Value: Codable>(
         _ key: String, as type: Value.Type = Value.self, ttl: Duration? = nil, _ change: (Value?) throws -> Value?
     ) async throws -> Value? {
         let deadline = ContinuousClock.now + timeout
+        let turn = await turns.begin(key, until: deadline)
+        defer { turns.end(turn, of: key) }
+        guard !Task.isCancelled else { throw StoreError.cancellation(isWrite: true, isSent: false) }
+        guard ContinuousClock.now < deadline else {
+            throw StoreError(
+                .notApplied, "cannot update \"\(key)\": timed out behind this client's earlier updates of it")
+        }
         var pause = Duration.milliseconds(2)
-        while true {
+        repeat {
             let entry = try await get(key)
             let value = try change(try entry?.decoded(as: type))
             do throws(StoreError) {
                 try await replace(key, entry, with: value, ttl: ttl)
                 return value
             } catch {
-                guard error.kind == .conflict, ContinuousClock.now + pause < deadline else { throw error }
+                guard error.kind == .conflict else { throw error }
             }
             // A random pause keeps clients that collided from colliding again.
             guard await Attempts.wait(pause * Double.random(in: 0...1)) else {
                 throw StoreError.cancellation(isWrite: true, isSent: false)
             }
             pause = min(pause * 2, .milliseconds(250))
-        }
+        } while ContinuousClock.now < deadline
+        throw StoreError(
+            .conflict,
+            "cannot update \"\(key)\": other writes to it took until the timeout; retry, or use increment or more keys",
+            code: "condition_failed")
     }
 
     private nonisolated(nonsending) func replace(

@@ -13,7 +13,7 @@ extension StoreClient {
     ///
     /// A `String` is stored as UTF-8, `Data` and `[UInt8]` as they are, and any other type as JSON. An integer is
     /// therefore decimal text, as `increment` requires. Dates are in the default format of `JSONEncoder`.
-    /// - Throws: also `invalid` with the code `bad_value` if the value cannot be encoded.
+    /// - Throws: also `invalid` with the code `bad_value` if the value is an optional, or cannot be encoded.
     @discardableResult public func put(
         _ key: String, value: some Encodable, ttl: Duration? = nil, _ condition: Condition = .always
     ) async throws(StoreError) -> Version {
@@ -65,8 +65,13 @@ extension Comparison {
 
 /// The stored form of Swift values. Errors name the place of a mismatch, but never quote the value.
 enum ValueCoding {
-    /// Types are compared before any cast, because a cast would also unwrap an optional or accept an empty array.
+    /// Types are compared before any cast, because a cast would also accept an empty array of another type.
     static func encode<Value: Encodable>(_ value: Value, key: String) throws(StoreError) -> [UInt8] {
+        // As JSON, an optional string would get quotes, and nil would become the text "null".
+        guard !(Value.self is any OptionalValue.Type) else {
+            throw StoreError(
+                .invalid, "the value for \"\(key)\" is an optional; unwrap it, or delete the key", code: "bad_value")
+        }
         if Value.self == String.self, let text = value as? String { return Array(text.utf8) }
         if Value.self == Data.self, let data = value as? Data { return Array(data) }
         if Value.self == [UInt8].self, let bytes = value as? [UInt8] { return bytes }
@@ -113,3 +118,7 @@ enum ValueCoding {
         }
     }
 }
+
+private protocol OptionalValue {}
+
+extension Optional: OptionalValue {}

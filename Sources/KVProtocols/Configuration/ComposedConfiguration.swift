@@ -15,14 +15,14 @@ package struct ComposedConfiguration {
 
     /// - Parameter path: the names below `cluster`.
     package mutating func setCluster(_ path: [String], to value: OptionValue, source: String) {
-        root.set(["cluster"] + path[...], to: JSONNode(value, source: source))
+        root.force(["cluster"] + path, to: JSONNode(value, source: source))
     }
 
     /// Nodes are numbered from 0, without gaps.
     /// - Parameter path: the names below the node. `redis` stands for its only Redis listener.
     package mutating func setNode(_ index: Int, _ path: [String], to value: OptionValue, source: String) {
         if index == nodes.count { nodes.append(JSONNode(value: .object([]), origin: .override(source))) }
-        nodes[index].set(path[...], to: JSONNode(value, source: source))
+        nodes[index].force(path, to: JSONNode(value, source: source))
     }
 
     /// The same configuration as a file.
@@ -45,6 +45,20 @@ package struct ComposedConfiguration {
 }
 
 extension JSONNode {
+    /// Like `set`, but replaces a plain value on the way with an object, which the validation then reports.
+    fileprivate mutating func force(_ path: [String], to node: JSONNode) {
+        var current = self
+        for (depth, name) in path.dropLast().enumerated() {
+            guard let next = current.member(name) else { break }
+            if case .object = next.value {
+            } else {
+                set(path[...depth], to: JSONNode(value: .object([]), origin: node.origin))
+            }
+            current = next
+        }
+        set(path[...], to: node)
+    }
+
     fileprivate init(_ option: OptionValue, source: String) {
         let value: Value =
             switch option {

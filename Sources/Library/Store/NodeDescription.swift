@@ -21,6 +21,7 @@ package struct NodeDescription {
     }
 
     func configuration() throws(StoreNode.Failure) -> ComposedConfiguration {
+        guard !members.isEmpty else { throw StoreNode.Failure("members is empty; list every node, or omit it") }
         guard let own = members.firstIndex(where: { $0.name == name }) else {
             throw .unknownNode(name, among: members.map(\.name))
         }
@@ -42,6 +43,13 @@ package struct NodeDescription {
             }
         }
         return configuration
+    }
+
+    /// The problems, with the arguments' names where a message suggests a setting of the file.
+    static func failure(_ problems: ConfigurationProblems) -> StoreNode.Failure {
+        StoreNode.Failure(
+            problems.description.replacing("$.cluster.security_folder", with: "securityDirectory")
+                .replacing("$.cluster.allow_insecure_network", with: #"settings["cluster.allow_insecure_network"]"#))
     }
 
     private func addCluster(to configuration: inout ComposedConfiguration) {

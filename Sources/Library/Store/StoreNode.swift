@@ -1,3 +1,4 @@
+public import Foundation
 public import KVClient
 import KVConfiguration
 public import KVProtocols
@@ -18,11 +19,13 @@ public import ServiceLifecycle
 /// SIGTERM, SIGINT, resource limits and the process's exit to your program. Several nodes can run in one process.
 public final class StoreNode: Service {
     /// Why a node cannot be created, start or continue.
-    public struct Failure: Error, CustomStringConvertible {
+    public struct Failure: LocalizedError, CustomStringConvertible {
         /// What went wrong, and what to do about it. An invalid configuration has one line for each problem.
         public let description: String
         /// The cause, if it is the data directory or the backend.
         public let storageError: StorageError?
+
+        public var errorDescription: String? { description }
 
         package init(_ description: String) { (self.description, storageError) = (description, nil) }
 
@@ -78,7 +81,7 @@ public final class StoreNode: Service {
         let backends = try Self.backends(adding: description.backend.factory.map { [$0] } ?? [])
         let composed = try description.configuration()
         let cluster: ClusterConfiguration
-        do { cluster = try composed.load(knownBackends: backends) } catch { throw Failure(error) }
+        do { cluster = try composed.load(knownBackends: backends) } catch { throw NodeDescription.failure(error) }
         try self.init(
             description.name, in: cluster, text: composed.text, backends: backends,
             hasNoPredecessor: hasNoPredecessor, logger: logger)

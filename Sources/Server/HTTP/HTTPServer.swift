@@ -53,6 +53,18 @@ package struct HTTPServer: Service {
     /// Serves until graceful shutdown (requests in progress are finished) or cancellation.
     /// - Throws: `HTTPServerError` when the server can't listen on the address; `HTTPCodec.Unsupported`.
     package func run() async throws {
+        weak var server: AnyObject?
+        try await serve { server = $0 }
+        // Hummingbird shuts down in a task of its own, which uses the event loop once more when it ends, and keeps the
+        // server alive until then. The caller is about to shut that loop down.
+        let deadline = ContinuousClock.now + .seconds(1)
+        while server != nil, ContinuousClock.now < deadline {
+            // Without a graceful shutdown there is no such task, so a cancelled caller need not wait.
+            do { try await Task.sleep(for: .milliseconds(1)) } catch { return }
+        }
+    }
+
+    private func serve(onCreation: (AnyObject) -> Void) async throws {
         var quiet = logger
         quiet.logLevel = max(logger.logLevel, .notice)
         let builder = HTTPServerBuilder { responder in
@@ -71,6 +83,7 @@ package struct HTTPServer: Service {
                 LastCalls.take(whenCloses: channel, common)
                 await onBound(channel.localAddress?.port ?? port)
             })
+        onCreation(service as AnyObject)
         do {
             try await service.run()
             await common.windingDown.awaitSockets()

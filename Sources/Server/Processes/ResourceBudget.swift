@@ -5,9 +5,9 @@ import Logging
 
 /// The memory and the open files that one server may use.
 struct ResourceBudget: Sendable {
-    /// A node inside another program plans as if the machine's memory and the limit of open files were this many times
-    /// smaller, because its host and other nodes need the rest.
-    private static let guestDivisor = 4
+    /// A node inside another program plans as if the machine were this many times smaller, because its host and other
+    /// nodes need the rest. With the usual 1,024 files, a port still has connections beyond the default `max_streams`.
+    private static let guestDivisors = (memory: 4, files: 2)
     private static let wantedConnections = 4_096
     private static let wantedRedisConnections = 16_384
     /// The number of files for the backend, the journal and the other nodes.
@@ -32,9 +32,9 @@ struct ResourceBudget: Sendable {
     }
 
     init(_ demand: MemoryPlan.Demand, memoryBytes: Int?, isGuest: Bool, machine: (bytes: Int?, files: Int)) {
-        let divisor = isGuest ? Self.guestDivisor : 1
-        memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machine.bytes.map { $0 / divisor })
-        (files, self.isGuest) = (machine.files / divisor, isGuest)
+        let divisors = isGuest ? Self.guestDivisors : (memory: 1, files: 1)
+        memory = MemoryPlan(demand, configured: memoryBytes, machineBytes: machine.bytes.map { $0 / divisors.memory })
+        (files, self.isGuest) = (machine.files / divisors.files, isGuest)
     }
 
     /// The limit for one HTTP port. Further connections wait until one ends, whereas a server that runs out of file
@@ -50,7 +50,7 @@ struct ResourceBudget: Sendable {
         if connections < Self.wantedConnections {
             // Most programs keep the usual limit of 1,024 files, and their own calls need no connection.
             logger.log(
-                level: isGuest ? .debug : .warning,
+                level: isGuest ? .info : .warning,
                 """
                 low open file limit: clients beyond the connection limit must wait; raise the limit (ulimit -n, \
                 LimitNOFILE)

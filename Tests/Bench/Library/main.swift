@@ -16,6 +16,9 @@ struct Usage {
     let residentKiB: Int
 
     init() throws {
+        // Otherwise the resident size includes free memory that glibc keeps for reuse.
+        typealias Trim = @convention(c) (Int) -> Int32
+        if let trim = dlsym(nil, "malloc_trim") { _ = unsafeBitCast(trim, to: Trim.self)(0) }
         let files = FileManager.default
         threads = try files.contentsOfDirectory(atPath: "/proc/self/task").count
         descriptors = try files.contentsOfDirectory(atPath: "/proc/self/fd").count
@@ -28,11 +31,24 @@ func median(_ values: [Double]) -> Double { values.sorted()[values.count / 2] }
 
 /// The seconds until a write has succeeded, after which the other kinds of calls get their turn.
 func exercise(_ cluster: TestCluster, since began: ContinuousClock.Instant) async throws -> Double {
-    try await cluster.nodes[0].store.put("key\(Int.random(in: 0..<1_000))", "value")
+    try await put(with: cluster.nodes[0].store, since: began)
     let seconds = (.now - began) / .seconds(1)
     _ = try await cluster.nodes[1].store.watch().first { $0 == .reset }
-    try await cluster.store.increment("count")
+    try await put(with: cluster.store, since: began)
     return seconds
+}
+
+/// Repeats a write whose outcome is unknown, which is harmless because the value is the same.
+func put(with store: StoreClient, since began: ContinuousClock.Instant) async throws {
+    while true {
+        do {
+            try await store.put("key\(Int.random(in: 0..<1_000))", "value")
+            return
+        } catch {
+            guard error.kind == .outcomeUnknown else { throw error }
+            print("after \(.now - began): \(error)")
+        }
+    }
 }
 
 func measure(_ title: String, rounds: Int, _ round: () async throws -> Double) async throws {

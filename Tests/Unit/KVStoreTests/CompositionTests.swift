@@ -23,7 +23,12 @@ import Testing
                 "members[0]", "without TLS",
                 { try StoreNode("a", backend: data, members: [.init("a", host: "10.0.0.1")]) }
             ),
-            ("listenHost", "without TLS", { try StoreNode(backend: data, listenHost: "0.0.0.0") }),
+            (
+                #"settings["cluster.name.x"]"#, "found an object",
+                { try StoreNode(backend: data, settings: ["cluster.name.x": 1]) }
+            ),
+            ("members is empty", "omit", { try StoreNode(backend: data, members: []) }),
+            ("listenHost", "set securityDirectory", { try StoreNode(backend: data, listenHost: "0.0.0.0") }),
             ("backend", #"did you mean "lmdb""#, { try StoreNode(backend: .init(type: "lmbd", path: "data")) }),
             ("backend", "unknown key", { try StoreNode(backend: .lmdb("data", options: ["speed": 11])) }),
             ("backend", "directory path", { try StoreNode(backend: .lmdb("")) }),

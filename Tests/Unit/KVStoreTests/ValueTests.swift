@@ -24,7 +24,6 @@ import Testing
             try await check([0, 255] as [UInt8], [0, 255])
             try await check(Data([0, 255]), [0, 255])
             try await check([Int](), "[]".utf8)
-            try await check(String?.some("a"), #""a""#.utf8)
             try await check(Cart(owner: "a/b", items: [1]), #"{"items":[1],"owner":"a/b"}"#.utf8)
             try await check(41, "41".utf8)
             #expect(try await store.increment("key") == 42)
@@ -40,6 +39,10 @@ import Testing
             #expect(error.kind == .invalid && error.code == "bad_value")
             #expect(error.message.contains("items") && !error.message.contains("secret"), "\(error)")
             #expect(try await store.get("cart") != nil)
+
+            #expect(error.localizedDescription == error.message)
+            let optional = try await storeError { try await store.put("optional", value: String?.some("text")) }
+            #expect(optional.code == "bad_value")
 
             try await store.put("bytes", [0xFF])
             #expect(try await storeError { _ = try await store.get("bytes", as: String.self) }.code == "bad_value")
@@ -59,6 +62,26 @@ import Testing
                 try await group.waitForAll()
             }
             #expect(try await cluster.store.get("list", as: [Int].self)?.sorted() == Array(0..<40))
+        }
+    }
+
+    @Test func `one client's updates of a key do not compete`() async throws {
+        try await withTestCluster(nodes: 1) { cluster in
+            let store = try cluster.store.withTimeout(.seconds(120))
+            final class Runs: Sendable { let count = Atomic(0) }
+            let runs = Runs()
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<100 {
+                    group.addTask {
+                        try await store.update("count", as: Int.self) {
+                            runs.count.add(1, ordering: .relaxed)
+                            return ($0 ?? 0) + 1
+                        }
+                    }
+                }
+            }
+            let counts = [try await store.get("count", as: Int.self), runs.count.load(ordering: .relaxed)]
+            #expect(counts == [100, 100])
         }
     }
 

@@ -16,10 +16,14 @@ else {
 let members = (1...3).map {
     StoreNode.Member("app\($0)", port: base + 10 + $0, peerPort: base + 20 + $0, controlPort: base + 30 + $0)
 }
-let node = try StoreNode("app\(instance)", backend: .lmdb("data/sessions/app\(instance)"), members: members)
-
-// Services stop in reverse order, so the node outlasts the web server's last request.
-let application = Application(
-    router: makeRouter(node), configuration: .init(address: .hostname("127.0.0.1", port: base + instance)),
-    services: [node])
-try await application.runService()
+do {
+    let node = try StoreNode("app\(instance)", backend: .lmdb("data/sessions/app\(instance)"), members: members)
+    // Services stop in reverse order, so the node outlasts the web server's last request.
+    let application = Application(
+        router: makeRouter(node), configuration: .init(address: .hostname("127.0.0.1", port: base + instance)),
+        services: [node])
+    try await application.runService()
+} catch {
+    FileHandle.standardError.write(Data("sessions: \(error)\n".utf8))
+    exit(1)
+}

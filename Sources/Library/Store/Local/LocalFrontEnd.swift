@@ -14,6 +14,10 @@ final class LocalFrontEnd: NodeHost {
         var delay: NodeCondition?
     }
 
+    /// A program's author runs no controller, so the node's own reason does not tell them what to check.
+    private static let foundingHint =
+        "a new cluster needs all its nodes running, with the same members in the same order"
+
     let hasNoPredecessor: Bool
     private let node: String
     private let state = Mutex(State())
@@ -59,7 +63,9 @@ final class LocalFrontEnd: NodeHost {
             let blocked = Problem(code: NodeCondition.Code.eventLoopBlocked.rawValue, description: "\(error)")
             return StoreNode.Health(isReady: false, problems: [self.listener === listener ? blocked : stopped])
         }
-        var problems = zip(status.reasonCodes, status.reasons).map { Problem(code: $0, description: $1) }
+        var problems = zip(status.reasonCodes, status.reasons).map { code, reason in
+            Problem(code: code, description: code == "no_map" ? "\(reason); \(Self.foundingHint)" : reason)
+        }
         if let finding = listener.corruption() {
             let code = NodeCondition.Code.backendCorrupt.rawValue
             problems.insert(Problem(code: code, description: "the backend is corrupt: \(finding)"), at: 0)
