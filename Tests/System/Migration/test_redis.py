@@ -206,6 +206,10 @@ class RedisImportTests(unittest.TestCase):
         def state(server, key):
             stream = server.call("XINFO", "STREAM", key)
             groups = server.call("XINFO", "GROUPS", key)
+            # Redis only estimates the lag, so the expected value is the number of its undelivered entries.
+            for group in groups if server is self.source else []:
+                delivered = group[group.index(b"last-delivered-id") + 1]
+                group[group.index(b"lag") + 1] = len(server.call("XRANGE", key, b"(" + delivered, "+"))
             pending = [server.call("XPENDING", key, group[1], "-", "+", 9_999) for group in groups]
             return stream[:2] + stream[6:], groups, [[row[:2] + row[3:] for row in rows] for rows in pending]
 
