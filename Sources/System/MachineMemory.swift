@@ -9,7 +9,7 @@ package enum MachineMemory {
         return [physical, groupLimit(reading: contents)].compactMap { $0 }.min()
     }
 
-    /// The lowest limit of the process's cgroup and its visible ancestors, in version 1 or 2.
+    /// The lowest limit of the process's cgroup and its ancestors, in version 1 or 2.
     /// - Parameter read: returns a file's text, or `nil` if it cannot be read.
     package static func groupLimit(reading read: (String) -> String?) -> Int? {
         let mounts = (read("/proc/self/mountinfo") ?? "").split(separator: "\n").compactMap(Mount.init)
@@ -22,11 +22,17 @@ package enum MachineMemory {
             for mount in mounts where mount.isUnified == fields[1].isEmpty {
                 // "max" and the other spellings of no limit are not integers, or are huge.
                 limits += mount.limitFiles(of: fields[2]).compactMap { file in
-                    read(file)?.split(separator: "\n").first.flatMap { Int($0) }
+                    read(file).flatMap(limit)
                 }
             }
         }
         return limits.filter { $0 > 0 }.min()
+    }
+
+    /// A container cannot see its parents' files in version 1, but `memory.stat` has the lowest of their limits.
+    private static func limit(in text: String) -> Int? {
+        let (lines, name) = (text.split(separator: "\n"), "hierarchical_memory_limit ")
+        return (lines.first { $0.hasPrefix(name) }?.dropFirst(name.count) ?? lines.first).flatMap { Int($0) }
     }
 
     /// A cgroup file system that can have memory limits.
@@ -49,7 +55,8 @@ package enum MachineMemory {
             let path = group.split(separator: "/")
             let below = path.starts(with: root) ? Array(path.dropFirst(root.count)) : []
             // Above `memory.high`, the kernel throttles the process until it is as good as dead.
-            let names: [Substring] = isUnified ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"]
+            let names: [Substring] =
+                isUnified ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes", "memory.stat"]
             return (0...below.count).flatMap { depth in
                 names.map { ([point] + below[..<depth] + [$0]).joined(separator: "/") }
             }

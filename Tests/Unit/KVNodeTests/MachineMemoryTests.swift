@@ -18,6 +18,15 @@ import Testing
         #expect(limit(groups: "0::/\n", mounts: mounts, ["/cg/memory.max": "300\n"]) == 300)
     }
 
+    @Test func `a version 1 container inherits the limit of a parent that it cannot see`() {
+        let mounts = "31 20 0:27 /task/one /cg rw - cgroup cgroup rw,memory\n"
+        let files = [
+            "/cg/memory.limit_in_bytes": "9223372036854771712\n",
+            "/cg/memory.stat": "cache 7\nhierarchical_memory_limit 900\nhierarchical_memsw_limit 800\n",
+        ]
+        #expect(limit(groups: "4:memory:/task/one\n", mounts: mounts, files) == 900)
+    }
+
     @Test func `a version 1 container has its own group at the mount point`() {
         let mounts = """
             39 36 0:35 /docker/x /cg/cpu rw - cgroup cgroup rw,cpu
