@@ -62,13 +62,16 @@ final class LogRecorder: Sendable {
 final class FaultyBackend: StorageBackend {
     final class Faults: Sendable {
         let writeError = Mutex<StorageError?>(nil)
+        let openError = Mutex<StorageError?>(nil)
         let blocksReads = Atomic(false)
+        let blockedReads = Atomic(0)
         let opened = Atomic(0)
         let closed = Atomic(0)
 
         func factory(durable: Bool = true) -> BackendFactory {
-            BackendFactory(type: "faulty", summary: "for tests") { context in
-                FaultyBackend(partitions: context.partitions, durable: durable, faults: self)
+            BackendFactory(type: "faulty", summary: "for tests") { context throws(StorageError) in
+                if let error = self.openError.withLock({ $0 }) { throw error }
+                return FaultyBackend(partitions: context.partitions, durable: durable, faults: self)
             }
         }
     }
@@ -85,6 +88,7 @@ final class FaultyBackend: StorageBackend {
     }
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+        if faults.blocksReads.load(ordering: .relaxed) { faults.blockedReads.add(1, ordering: .relaxed) }
         while faults.blocksReads.load(ordering: .relaxed) { usleep(1_000) }
         return try base.read(partition, key)
     }

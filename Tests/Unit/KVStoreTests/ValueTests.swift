@@ -125,15 +125,24 @@ import Testing
         #expect(error.kind == last)
         #expect(connection.failures.withLock { $0 } == [.conflict])
     }
+
+    @Test func `an update that keeps conflicting ends at its timeout, and says why`() async throws {
+        let connection = FailingConnection(Array(repeating: .conflict, count: 10_000), timeout: .seconds(1))
+        let error = try await storeError { try await StoreClient(connection).update("key", as: Int.self) { _ in 1 } }
+        #expect(error.kind == .conflict && error.message.contains("until the timeout"))
+    }
 }
 
 /// Has no keys, and fails each put with the next error.
 private final class FailingConnection: StoreConnection {
-    let timeout = Duration.seconds(600)
+    let timeout: Duration
     let failures: Mutex<[StoreError.Kind]>
     private let unused = StoreError(.invalid, "an update does not make this call")
 
-    init(_ failures: [StoreError.Kind]) { self.failures = Mutex(failures) }
+    init(_ failures: [StoreError.Kind], timeout: Duration = .seconds(600)) {
+        self.failures = Mutex(failures)
+        self.timeout = timeout
+    }
 
     func put(_: String, _: [UInt8], _: Lifetime, _: StoreClient.Condition) throws(StoreError) -> Version {
         throw StoreError(failures.withLock { $0.removeFirst() }, "injected")
