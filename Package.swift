@@ -384,7 +384,9 @@ let package = Package(
             "KVServerTests",
             [
                 "KVServer", "KVBackends", "KVClient", "KVConfiguration", "KVController", "KVProtocols", "KVStorage",
-                logging, nioCore, nioHTTP1, nioPosix,
+                "KVRedisCommands", "KVRedisExecutor", "KVRedisLua", "KVRedisServer", "KVReplication", logging, nioCore,
+                nioHTTP1,
+                nioPosix,
             ]),
         tests(
             "KVStoreTests",

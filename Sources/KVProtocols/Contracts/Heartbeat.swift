@@ -98,6 +98,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var backendName: String?
     /// See `BackendStatistics.bytesReusable`.
     package var bytesReusable: UInt64?
+    /// The space that the journal and the reserves take, besides `bytesOnDisk`.
+    package var bytesReserved: UInt64?
     /// Covers about the last minute, and changes every few seconds.
     package var latency: LatencyReport?
 
@@ -201,6 +203,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case gainsFromMigration = "gains_from_migration"
         case backendName = "backend_name"
         case bytesReusable = "bytes_reusable"
+        case bytesReserved = "bytes_reserved"
         case latency
         case system
         case isUnconfirmed = "unconfirmed"

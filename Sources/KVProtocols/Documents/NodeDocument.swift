@@ -59,6 +59,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var bytesOnDisk: UInt64 = 0
     /// The part of `bytesOnDisk` that the backend can overwrite without growing its files. Absent for older nodes.
     package var bytesReusable: UInt64?
+    /// The space that the journal and the reserves take, besides `bytesOnDisk`. Absent for older nodes.
+    package var bytesReserved: UInt64?
     /// Absent for older nodes, for nodes that are down, and in the first seconds after a start.
     package var storageLatency: LatencyDocument?
     /// Changed keys that its engine doesn't have yet, and doesn't count: they are in the journal.
@@ -99,6 +101,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         case backendChange = "backend_change"
         case gainsFromMigration = "gains_from_migration"
         case bytesReusable = "bytes_reusable"
+        case bytesReserved = "bytes_reserved"
         case storageLatency = "storage_latency"
         case lastHeartbeatMsAgo = "last_heartbeat_ms_ago"
     }

@@ -99,6 +99,12 @@ extension Node {
             NodeStatus.Counter(
                 name: "scrub_partitions_done", help: "Partitions completed in the current scrub pass.",
                 value: UInt64(scrub.partitionsDone)),
+            NodeStatus.Counter(
+                name: "disk_reserved_bytes", help: "Bytes that the journal, its reserve and the ballast use on disk.",
+                value: report.statistics?.reservedBytes ?? 0),
+            NodeStatus.Counter(
+                name: "disk_reserve_missing_bytes", help: "Bytes that the journal's reserve and the ballast lack.",
+                value: report.statistics?.missingReserveBytes ?? 0),
         ]
     }
 

@@ -104,7 +104,7 @@ package enum StatusMapping {
         Problem(
             .gatewayTimeout, "outcome_unknown",
             isWrite
-                ? "the outcome is unknown: \(acked) of \(required) required replicas acknowledged the write in time. It may take effect now, later or never; read the key before retrying"
+                ? "the outcome is unknown: \(acked) of \(required) required replicas acknowledged the write before a timeout or a change of leader. It may take effect now, later or never; read the key before retrying"
                 : "the leader did not respond in time",
             outcome: isWrite ? .unknown : nil, acked: acked, required: required)
     }
@@ -139,7 +139,7 @@ package enum StatusMapping {
         case .full:
             problem = Problem(
                 .insufficientStorage, "disk_full",
-                "the disk is full or nearly full on the key's leader or on too many of its replicas; free disk space or delete keys",
+                "the disk is full, nearly full or read-only on the key's leader or on too many of its replicas; free disk space or delete keys",
                 outcome: .notApplied)
         case .failed:
             problem = .serviceUnavailable(

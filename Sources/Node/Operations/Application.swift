@@ -9,8 +9,19 @@ package protocol PartitionApplication: AnyObject {
     /// Called after requests or outcomes have arrived, and at least every 50 ms. Only here, and after offloaded work,
     /// may the application submit operations.
     func advance()
+    /// Whether a planned leadership transfer should wait for a moment, as of the last `advance`.
+    var delaysHandOver: Bool { get }
     /// The leadership has ended. Later operations are rejected.
     func stop()
+}
+
+/// Names a leadership that has ended, to the one that follows it.
+package struct LeadershipEnd: Hashable, Sendable {
+    package let ballot: Ballot
+    /// Of the partition's membership.
+    package let epoch: UInt64
+
+    package init(ballot: Ballot, epoch: UInt64) { (self.ballot, self.epoch) = (ballot, epoch) }
 }
 
 package enum ApplicationReply: Hashable, Sendable {
@@ -69,4 +80,12 @@ package protocol ApplicationHost: AnyObject {
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration]
     /// Rises whenever the node has no memory to keep an expiration, whatever its tag.
     var droppedExpirations: UInt64 { get }
+
+    /// Whether the leadership is about to end as planned. It rejects new operations, but may yet continue.
+    var isClosing: Bool { get }
+    /// Set in `PartitionApplication.stop`, unless a key may still expire under this leadership.
+    var end: LeadershipEnd? { get }
+    /// Whether no other leader has committed anything since then, and this one has kept all its expirations for the
+    /// application. `nil` while replicas have yet to respond.
+    func directlyFollows(_ end: LeadershipEnd) -> Bool?
 }

@@ -15,6 +15,9 @@ public enum Operation: Hashable, Sendable {
     /// every key is known.
     case barrier
 
+    /// The speed that timeouts allow for: a large write crosses two links, which may be as slow as 10 Mbit/s.
+    package static let slowestBytesPerMillisecond = 500
+
     /// Whether the operation may change something: a lost answer then makes its outcome unknown.
     @inlinable public var isWrite: Bool {
         switch self {

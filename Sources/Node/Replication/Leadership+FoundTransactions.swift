@@ -58,9 +58,10 @@ extension Leadership {
     mutating func decideIfFound(of replica: inout Replica, in turn: inout Turn<some ReplicaStore>) {
         guard case .undecided(let register) = transactions.legacy, closing == nil else { return }
         for key in transactions.missing.filter({ queries[$0] == nil }).sorted() { query(key, of: &replica, in: &turn) }
-        guard transactions.missing.isEmpty,
-            !replica.mustPostpone(bytes: 2 * register.entries.reduce(0) { $0 + $1.valueBytes }, store: turn.store)
-        else { return }
+        guard transactions.missing.isEmpty else { return }
+        if replica.mustPostpone(bytes: 2 * register.entries.reduce(0) { $0 + $1.valueBytes }, store: turn.store) {
+            return lacksSpaceToSync = true
+        }
         let keys = Set(register.entries.flatMap { $0.expected.map(\.key) })
         let found = transactions.found
         transactions.found = [:]

@@ -126,6 +126,7 @@ extension Leadership {
         let isOutdone = turn.store.version(of: key).value.map { $0 > best.version } ?? false
         let isChosen: Bool = replica.electorate.isWriteQuorum(holders) && !isOutdone
         if !isChosen || holders & mine == 0, replica.mustPostpone(bytes: best.value?.count ?? 0, store: turn.store) {
+            lacksSpaceToSync = true
             return postpone(key, of: &replica, now: turn.now)
         }
         if isChosen {

@@ -12,6 +12,10 @@ struct Leadership: Sendable {
     let mine: Electorate.Set
     /// Set when this leader is to end as soon as nothing is in flight.
     var closing: Closing?
+    /// See `PartitionMachine.delayClosing`.
+    var isClosingDelayed = false
+    /// Whether it has had to postpone a write since the last tick; see `Replica.mustPostpone`.
+    var lacksSpaceToSync = false
     /// The confirmation round that shows which members could take over from this node, and when it was requested.
     var succession: (round: UInt64, at: UInt64)?
 
@@ -64,6 +68,7 @@ struct Leadership: Sendable {
         peers = [PeerProgress](repeating: PeerProgress(), count: members)
         tombstonesAskedAt = turn.now
         comparedAt = turn.now
+        transactions.maximumBytes = replica.settings.transactionBytes
         for (index, digest) in candidacy.digests {
             peers[index].promised(digest, differing: digestBefore.differing(from: digest))
         }

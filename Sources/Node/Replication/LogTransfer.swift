@@ -33,6 +33,13 @@ struct LogTransfer: Sendable {
         let predecessor: NodeID
         var followed: [NodeID: Ballot] = [:]
         var history: ChangeHistory?
+        var isHistoryTaken = false
+
+        func directlyFollows(_ last: Ballot, _ electorate: Electorate) -> Bool {
+            var witnesses: Electorate.Set = 0
+            for (node, leader) in followed where leader <= last { witnesses |= electorate.bit(of: node) }
+            return electorate.meetsEveryWrite(witnesses)
+        }
     }
 
     /// - Parameter promised: bounds the leaders that this replica followed before it restarted.
@@ -60,7 +67,9 @@ struct LogTransfer: Sendable {
         guard var current = election, current.ballot == ballot else { return }
         // A repeated promise can name the new leader itself.
         current.followed[node] = min(leader, current.followed[node] ?? leader)
-        if let end = history?.ends.last, end.ballot < ballot, end > current.history?.ends.last ?? .zero {
+        if !current.isHistoryTaken, let end = history?.ends.last, end.ballot < ballot,
+            end > current.history?.ends.last ?? .zero
+        {
             current.history = history
         }
         election = current
@@ -68,7 +77,7 @@ struct LogTransfer: Sendable {
 
     /// Whether a usable log may still arrive from the reachable replicas.
     func isPending(_ electorate: Electorate, lost: [NodeID]) -> Bool {
-        guard let election else { return false }
+        guard let election, !election.isHistoryTaken else { return false }
         return electorate.nodes.contains { node in
             election.followed[node] == nil && !lost.contains(node)
                 && (election.history != nil || node == election.predecessor)
@@ -77,19 +86,32 @@ struct LogTransfer: Sendable {
 
     /// Returns the log, once, when it is proven to end where the new leader begins.
     mutating func takeHistory(_ electorate: Electorate) -> ChangeHistory? {
-        guard let current = election, let end = current.history?.ends.last else { return nil }
-        var witnesses: Electorate.Set = 0
-        for (node, leader) in current.followed where leader <= end.ballot { witnesses |= electorate.bit(of: node) }
-        guard electorate.meetsEveryWrite(witnesses) else { return nil }
-        election = nil
+        guard let current = election, !current.isHistoryTaken, let end = current.history?.ends.last,
+            current.directlyFollows(end.ballot, electorate)
+        else { return nil }
+        election?.history = nil
+        election?.isHistoryTaken = true
         return current.history
     }
 
-    /// Only the quorums of consecutive memberships intersect, and not those of a recovery.
-    private func history(under membership: Membership) -> ChangeHistory? {
-        guard let retired, membership.epoch &- retired.epoch <= 1, membership.previousQuorum != .recovery else {
-            return nil
+    /// Whether this node's election proves that nothing was committed since `end`. `nil` while it still may.
+    func directlyFollows(_ end: LeadershipEnd, in membership: Membership, _ electorate: Electorate, lost: [NodeID])
+        -> Bool?
+    {
+        guard let election, end.ballot < election.ballot, Self.intersects(membership, epoch: end.epoch) else {
+            return false
         }
+        if election.directlyFollows(end.ballot, electorate) { return true }
+        return electorate.nodes.contains { election.followed[$0] == nil && !lost.contains($0) } ? nil : false
+    }
+
+    private func history(under membership: Membership) -> ChangeHistory? {
+        guard let retired, Self.intersects(membership, epoch: retired.epoch) else { return nil }
         return retired.history
+    }
+
+    /// Only the quorums of consecutive memberships intersect, and not those of a recovery.
+    private static func intersects(_ membership: Membership, epoch: UInt64) -> Bool {
+        membership.epoch &- epoch <= 1 && membership.previousQuorum != .recovery
     }
 }

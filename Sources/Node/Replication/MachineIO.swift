@@ -152,6 +152,8 @@ public struct MachineSettings: Hashable, Sendable {
     public var rangeKeys = 64
     /// The number of versions that one operation claims per confirmation round.
     public var claimKeys: Int = 1_024
+    /// A transaction waits while those in flight have this many bytes, because one record lists all of them.
+    package var transactionBytes = 4 << 20
 
     public init() {}
 

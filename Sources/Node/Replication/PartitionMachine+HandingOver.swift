@@ -31,6 +31,20 @@ extension PartitionMachine {
         _ = leadership?.close(.handOver(node), deadline: deadline)
     }
 
+    /// Whether this leader is about to end as planned.
+    package var isClosing: Bool { leadership?.closing != nil }
+
+    /// Keeps this leader from ending before its deadline. No safety rule depends on it.
+    package mutating func delayClosing(_ isDelayed: Bool) { leadership?.isClosingDelayed = isDelayed }
+
+    /// Whether this node has led since `time` at the earliest, and no other has committed anything since `end`. `nil`
+    /// while replicas have yet to respond.
+    package func directlyFollows(_ end: LeadershipEnd, since time: UInt64) -> Bool? {
+        guard let leadership, leadership.since >= time else { return false }
+        return replica.logTransfer.directlyFollows(
+            end, in: replica.state.membership, replica.electorate, lost: replica.lost)
+    }
+
     mutating func handedOver(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
         // A late offer, made before other members have led, would only disturb.
         guard header.epoch == replica.state.membership.epoch, header.ballot.node == from,

@@ -84,7 +84,7 @@ extension PartitionMachine {
 
     mutating func closeIfDrained(in turn: inout Turn<some ReplicaStore>) {
         guard let leadership, let closing = leadership.closing,
-            leadership.isDrained || turn.now >= closing.deadline
+            leadership.isDrained && !leadership.isClosingDelayed || turn.now >= closing.deadline
         else { return }
         switch closing.reason {
         case .membership(let membership):

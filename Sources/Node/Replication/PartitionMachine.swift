@@ -29,6 +29,8 @@ public struct PartitionMachine: Sendable {
     /// The highest ballot or epoch that is accepted from a peer.
     var counterCeiling: UInt64 = CounterRange.plausible
     var lastWishAt: UInt64
+    /// This node's last leadership, unless it has left the tombstone of an expired key uncommitted.
+    package private(set) var lastEnd: LeadershipEnd?
 
     /// Whether this node, when it leads, has a second replica confirm versions. All members must understand `verify`.
     public var verifiesReads: Bool {
@@ -149,6 +151,11 @@ public struct PartitionMachine: Sendable {
             // try.
             return resign(in: &turn)
         }
+        // It could hand over only after it has synced. The members that have space elect one of their own.
+        if leadership?.lacksSpaceToSync == true, fullNodes.contains(replica.me), replica.hasQuorumWithSpace {
+            return resign(in: &turn)
+        }
+        leadership?.lacksSpaceToSync = false
         leadership?.tick(of: &replica, in: &turn)
         closeIfDrained(in: &turn)
     }
@@ -182,6 +189,8 @@ public struct PartitionMachine: Sendable {
         candidacy = nil
         guard let leadership else { return }
         self.leadership = nil
+        let end = LeadershipEnd(ballot: leadership.ballot, epoch: replica.state.membership.epoch)
+        lastEnd = leadership.expirations.isEmpty ? end : nil
         leadership.retireLog(of: &replica)
         replica.claims = VersionClaims()
         replica.backups = BackupScans()

@@ -95,12 +95,12 @@ struct Replica: Sendable {
     }
 
     /// Whether a new leader must postpone storing an earlier leader's writes, which would block the journal of all
-    /// partitions. If other members could lead, it continues, because it can hand over only after it has synced.
+    /// partitions, and with it the deletes that could free space.
     func mustPostpone(bytes: @autoclosure () -> Int, store: some ReplicaStore) -> Bool {
-        fullNodes.contains(me) && !hasQuorumWithSpace && !store.canStoreOnFullDisk(bytes: bytes())
+        fullNodes.contains(me) ? !store.canStoreOnFullDisk(bytes: bytes()) : store.awaitsFlush && bytes() > 0
     }
 
-    private var hasQuorumWithSpace: Bool {
+    var hasQuorumWithSpace: Bool {
         electorate.isWriteQuorum(fullNodes.reduce(reachable) { $0 & ~electorate.bit(of: $1) })
     }
 

@@ -60,6 +60,8 @@ public protocol ReplicaStore {
 
     /// Whether a full disk can make this many more bytes durable and still store deletes. The default is `true`.
     func canStoreOnFullDisk(bytes: Int) -> Bool
+    /// Whether the disk may not have space for the unflushed writes, so that further values should wait.
+    var awaitsFlush: Bool { get }
 
     /// The keys after `after` with their versions, unverified; `.zero` is an unreadable version. The page reaches
     /// `last` or has at least `limit` entries.
@@ -78,6 +80,7 @@ extension ReplicaStore {
     public var isPrefetching: Bool { false }
     public var hasTimeInTurn: Bool { true }
     public func canStoreOnFullDisk(bytes: Int) -> Bool { true }
+    public var awaitsFlush: Bool { false }
     public var valueOfAbsentKey: [UInt8]? { nil }
 
     /// Whether there are records without a state. The replica has forgotten its promises and must not be started: it

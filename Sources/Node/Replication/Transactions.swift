@@ -32,7 +32,7 @@ struct Transactions: Sendable {
     /// that other operations still have room. A single transaction is always let in.
     static let maximumKeys = 5_000
     /// Each register repeats the unfinished transactions, and a full disk has little space for that.
-    static let maximumBytes = 4 << 20
+    var maximumBytes = MachineSettings().transactionBytes
 
     var legacy = Legacy.unread([:])
     /// While the legacy is undecided: the keys that a read quorum has yet to report, and the records of the others.
@@ -83,7 +83,7 @@ struct Transactions: Sendable {
         return named
     }
 
-    var isFull: Bool { keys >= Self.maximumKeys || bytes >= Self.maximumBytes }
+    var isFull: Bool { keys >= Self.maximumKeys || bytes >= maximumBytes }
 
     mutating func add(_ transaction: Open) {
         open.append(transaction)

@@ -10,24 +10,36 @@ internal import Synchronization
 ///
 /// May be used from any thread.
 public final class Ballast: Sendable {
-    static let pieceBytes = 256 << 10
-    static let mostPieces = 32
-    private static let fewestPieces = 4
+    /// The free space of the disk, as of the last measurement.
+    struct Measurement {
+        let volume: UInt64
+        let freeBytes: Int
+        let freeFiles: UInt64
+        /// The full size of the ballast.
+        let ballastBytes: Int
+
+        /// Whether inodes, and not bytes, keep the ballast from being restored.
+        var hasFewFiles: Bool { freeFiles < 64 && freeBytes >= 2 * ballastBytes }
+    }
+
     /// The number of files removed at a time.
     private static let share = 4
 
+    let pieceBytes: Int
     private let disk: any StorageDisk
     private let path: String
     /// Held while files are created or removed.
     private let hand = Mutex(())
     private let short = Atomic<Bool>(false)
     private let halved = Atomic<Bool>(false)
+    private let presentPieces = Atomic<Int>(0)
     private let missingPieces: Atomic<Int> = Atomic(0)
     private let unflushedLimit = Atomic<Int>(.max)
-    private let measured = Mutex<(freeBytes: Int, ballastBytes: Int)?>(nil)
+    private let unflushedFileLimit = Atomic<Int>(.max)
+    private let measured = Mutex<Measurement?>(nil)
 
-    init(_ disk: any StorageDisk, folder: String) {
-        self.disk = disk
+    init(_ disk: any StorageDisk, folder: String, pieceBytes: Int = Reserves.standardUnit) {
+        (self.disk, self.pieceBytes) = (disk, pieceBytes)
         path = "\(folder)/.kv/ballast"
     }
 
@@ -39,7 +51,10 @@ public final class Ballast: Sendable {
     public var isHalved: Bool { halved.load(ordering: .relaxed) }
 
     /// How much of the reserve was freed and has not been restored.
-    var usedBytes: Int { missingPieces.load(ordering: .relaxed) * Ballast.pieceBytes }
+    var usedBytes: Int { missingPieces.load(ordering: .relaxed) * pieceBytes }
+
+    /// The size of the files that exist.
+    var presentBytes: Int { presentPieces.load(ordering: .relaxed) * pieceBytes }
 
     /// How many bytes of writes may be waiting for the journal and the backend, as of the last `measureFreeSpace`.
     ///
@@ -47,8 +62,10 @@ public final class Ballast: Sendable {
     /// the ballast, and leave nothing for deletes and elections. So the queue shrinks with the free space.
     var maximumUnflushedBytes: Int { unflushedLimit.load(ordering: .relaxed) }
 
-    /// The free space of the disk and the full size of the ballast, as of the last `measureFreeSpace`.
-    var space: (freeBytes: Int, ballastBytes: Int)? { measured.withLock { $0 } }
+    /// The same for the number of records, if each needs an inode.
+    var maximumUnflushedFiles: Int { unflushedFileLimit.load(ordering: .relaxed) }
+
+    var space: Measurement? { measured.withLock { $0 } }
 
     /// Keeps the previous result if the disk does not report its size.
     func measureFreeSpace() {
@@ -56,9 +73,13 @@ public final class Ballast: Sendable {
     }
 
     func note(_ room: DiskRoom) {
-        let (free, size) = (Int(clamping: room.bytes), Ballast.pieces(of: room) * Ballast.pieceBytes)
-        unflushedLimit.store(max(free, size) / 8, ordering: .relaxed)
-        measured.withLock { $0 = (free, size) }
+        let (free, count) = (Int(clamping: room.bytes), pieceCount(of: room))
+        unflushedLimit.store(max(free, count * pieceBytes) / 8, ordering: .relaxed)
+        unflushedFileLimit.store(max(Int(clamping: room.files), count) / 8, ordering: .relaxed)
+        measured.withLock {
+            $0 = Measurement(
+                volume: room.total, freeBytes: free, freeFiles: room.files, ballastBytes: count * pieceBytes)
+        }
     }
 
     /// Frees some of the reserved space.
@@ -69,7 +90,7 @@ public final class Ballast: Sendable {
             do throws(StorageError) {
                 let pieces = try pieces().sorted()
                 guard !pieces.isEmpty else { return false }
-                let wanted = Ballast.pieces(of: try disk.room(in: folder))
+                let wanted = pieceCount(of: try disk.room(in: folder))
                 let half = wanted / 2
                 let given = pieces.dropFirst(keepsHalf ? half : 0).suffix(Ballast.share)
                 // Also if nothing is left to give: a node that drops values must report a full disk.
@@ -77,6 +98,7 @@ public final class Ballast: Sendable {
                 if pieces.count - given.count <= half { halved.store(true, ordering: .relaxed) }
                 guard !given.isEmpty else { return false }
                 missingPieces.store(max(wanted - pieces.count + given.count, 0), ordering: .relaxed)
+                presentPieces.store(pieces.count - given.count, ordering: .relaxed)
                 for name in given { try disk.remove("\(path)/\(name)") }
                 // Some file systems free the space only once the removal is durable.
                 try disk.syncFolder(path)
@@ -108,11 +130,12 @@ public final class Ballast: Sendable {
         hand.withLock { _ in
             do throws(StorageError) {
                 let room = try disk.room(in: folder)
-                let wanted = Ballast.pieces(of: room)
+                let wanted = pieceCount(of: room)
                 // The engine's reusable space is enough, even if the files can't be created.
-                if reusable >= UInt64(2 * wanted * Ballast.pieceBytes) { endShortage() }
+                if reusable >= UInt64(2 * wanted * pieceBytes) { endShortage() }
                 guard try makePieces(wanted, room) else { return }
                 missingPieces.store(0, ordering: .relaxed)
+                presentPieces.store(wanted, ordering: .relaxed)
                 endShortage()
             } catch {
                 // The disk has less room than it reported, for instance because of a quota. The next call tries again.
@@ -130,8 +153,9 @@ public final class Ballast: Sendable {
     func resume() {
         do throws(StorageError) {
             guard try disk.names(in: folder).contains("ballast") else { return }
-            let wanted = Ballast.pieces(of: try disk.room(in: folder))
+            let wanted = pieceCount(of: try disk.room(in: folder))
             let count = try pieces().count
+            presentPieces.store(count, ordering: .relaxed)
             guard count < wanted else { return }
             short.store(true, ordering: .relaxed)
             missingPieces.store(wanted - count, ordering: .relaxed)
@@ -145,10 +169,7 @@ public final class Ballast: Sendable {
     /// The folder that contains the ballast.
     private var folder: String { String(path.dropLast("/ballast".count)) }
 
-    /// The number of files for a disk of this size.
-    private static func pieces(of room: DiskRoom) -> Int {
-        min(max(Int(clamping: room.total / 16) / pieceBytes, fewestPieces), mostPieces)
-    }
+    private func pieceCount(of room: DiskRoom) -> Int { Reserves.ballastFiles(volume: room.total, unit: pieceBytes) }
 
     /// - Returns: whether all files exist.
     private func makePieces(_ count: Int, _ room: DiskRoom) throws(StorageError) -> Bool {
@@ -158,7 +179,7 @@ public final class Ballast: Sendable {
         for name in there.subtracting(wanted) { try disk.remove("\(path)/\(name)") }
         let missing = wanted.filter { !there.contains($0) }
         guard !missing.isEmpty else { return true }
-        guard room.bytes >= UInt64(2 * wanted.count * Ballast.pieceBytes), room.files >= UInt64(2 * wanted.count) else {
+        guard room.bytes >= UInt64(2 * wanted.count * pieceBytes), room.files >= UInt64(2 * wanted.count) else {
             return false
         }
         _ = try disk.makeFolder(path)
@@ -167,7 +188,7 @@ public final class Ballast: Sendable {
         var made = 0
         do throws(StorageError) {
             for name in files {
-                try disk.create("\(path)/\(name)", length: Ballast.pieceBytes).close()
+                try disk.create("\(path)/\(name)", length: pieceBytes).close()
                 made += 1
             }
             for name in files.dropFirst(missing.count) { try disk.remove("\(path)/\(name)") }
@@ -183,7 +204,7 @@ public final class Ballast: Sendable {
     /// Writes noise, because some file systems reserve nothing for a file that was never written, and some compress
     /// regular content. Nothing is synced: after a crash missing files are created again.
     private func write(_ names: [String]) throws(StorageError) {
-        let noise = Ballast.noise()
+        let noise = noise()
         for name in names {
             let file = try disk.open("\(path)/\(name)")
             defer { file.close() }
@@ -202,7 +223,7 @@ public final class Ballast: Sendable {
     }
 
     /// Bytes that can't be compressed: the output of SplitMix64.
-    private static func noise() -> [UInt8] {
+    private func noise() -> [UInt8] {
         var (bytes, random) = ([UInt8](), SplitMix64(seed: 1))
         bytes.reserveCapacity(pieceBytes)
         while bytes.count < pieceBytes {

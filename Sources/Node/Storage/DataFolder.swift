@@ -42,12 +42,13 @@ public final class DataFolder: Sendable {
     /// - Parameter newIdentity: the identity for a folder without data; `nil` opens only a folder that a node has used,
     ///   and neither begins nor completes anything in it.
     init(
-        path: String, backendType: String, disk: any StorageDisk, newIdentity: UInt64?
+        path: String, backendType: String, disk: any StorageDisk, newIdentity: UInt64?,
+        reserveUnit: Int = Reserves.standardUnit
     ) throws(StorageError) {
         self.path = path
         self.backendType = backendType
         self.disk = disk
-        ballast = Ballast(disk, folder: path)
+        ballast = Ballast(disk, folder: path, pieceBytes: reserveUnit)
         try DataFolder.makeDurable(path, disk)
         try DataFolder.checkPermissions(path, disk)
         let hidden = "\(path)/.kv"

@@ -21,6 +21,9 @@ struct Degradation {
     private var engineDegradation: StorageError?
     private var lookedForHangMilliseconds: UInt64 = 0
 
+    /// Whether the disk lacks inodes, but not bytes.
+    var hasFewInodes = false
+
     init(path: String) { self.path = path }
 
     /// The reason that takes precedence, if there is any.
@@ -108,9 +111,10 @@ struct Degradation {
     /// The error while reserved disk space was used and has not been restored.
     private func ballastDegradation(_ isBallastShort: Bool) -> StorageError? {
         guard isBallastShort else { return nil }
-        return StorageError(
-            .full,
-            "the disk is full, or has no inodes or quota left: writes other than deletes are rejected; free disk space "
-                + "or delete keys", path: path)
+        let (cause, remedy) =
+            hasFewInodes
+            ? ("the disk has no inodes left", "delete files or keys")
+            : ("the disk is full, or has no inodes or quota left", "free disk space or delete keys")
+        return StorageError(.full, "\(cause): writes other than deletes are rejected; \(remedy)", path: path)
     }
 }

@@ -5,7 +5,7 @@ internal import KVProtocols
 /// one until the flush is complete.
 enum EngineRegister {
     private static let partBytes = 512 << 10
-    /// Longer ones are never written (`Transactions.maximumBytes`, one more transaction, and their keys).
+    /// Longer ones are never written (`transactionBytes`, one more transaction, and their keys).
     private static let maximumParts = 256
 
     static func name(_ part: Int) -> String { part == 0 ? "register" : "register_\(part)" }

@@ -19,6 +19,8 @@ struct FlushJob: Sendable {
     let limits: Limits
     /// Whether the disk was full. Deletes then come first, because they make room that others need.
     var deletesFirst = false
+    /// Metadata of this size is a part of a large transaction record.
+    var largeMetadataBytes = Reserves.standardUnit
     /// Whether `applyDeletes` is done.
     private var hasDeleted = false
 
@@ -49,7 +51,8 @@ struct FlushJob: Sendable {
     func run(
         _ backend: any StorageBackend, relieve: ((StorageError, Bool) -> Bool)? = nil, pause: ((Int) -> Limits)? = nil
     ) throws(StorageError) {
-        var batch = Batch(backend: backend, limits: limits, relieve: relieve, pause: pause)
+        var batch = Batch(
+            backend: backend, limits: limits, largeMetadataBytes: largeMetadataBytes, relieve: relieve, pause: pause)
         if !hasDeleted { try addManifest(to: &batch, backend) }
         let partitions = generation.touched.sorted()
         for partition in partitions where generation.partitions[partition].isWiped && !hasDeleted {
@@ -75,7 +78,9 @@ struct FlushJob: Sendable {
         _ backend: any StorageBackend, relieve: ((StorageError, Bool) -> Bool)? = nil
     ) throws(StorageError) {
         guard !hasDeleted else { return }
-        var batch = Batch(backend: backend, limits: FlushJob.smallest, relieve: relieve, pause: nil)
+        var batch = Batch(
+            backend: backend, limits: FlushJob.smallest, largeMetadataBytes: largeMetadataBytes, relieve: relieve,
+            pause: nil)
         batch.isDivisible = true
         try addManifest(to: &batch, backend)
         for partition in generation.touched.sorted() {
@@ -146,6 +151,7 @@ extension StorageOperation {
 private struct Batch {
     private let backend: any StorageBackend
     private var limits: FlushJob.Limits
+    private let largeMetadataBytes: Int
     private let relieve: ((StorageError, Bool) -> Bool)?
     private let pause: ((Int) -> FlushJob.Limits)?
     /// Whether a crash may separate any two operations.
@@ -154,11 +160,13 @@ private struct Batch {
     private var bytes = 0
 
     init(
-        backend: any StorageBackend, limits: FlushJob.Limits, relieve: ((StorageError, Bool) -> Bool)?,
+        backend: any StorageBackend, limits: FlushJob.Limits, largeMetadataBytes: Int,
+        relieve: ((StorageError, Bool) -> Bool)?,
         pause: ((Int) -> FlushJob.Limits)?
     ) {
         self.backend = backend
         self.limits = limits
+        self.largeMetadataBytes = largeMetadataBytes
         self.relieve = relieve
         self.pause = pause
     }
@@ -201,7 +209,9 @@ private struct Batch {
                 try apply(Array(operations[..<half]))
                 return try apply(Array(operations[half...]))
             }
-            guard relieve?(error, operations.contains(where: \.holdsValue)) == true else { throw error }
+            guard relieve?(error, operations.contains { $0.holdsValue(largeMetadataBytes) }) == true else {
+                throw error
+            }
         }
         try apply(operations)
     }
@@ -210,8 +220,8 @@ private struct Batch {
 extension StorageOperation {
     /// Whether the operation only takes space: deletes make room, and metadata replaces existing data, except for the
     /// parts of a large transaction record.
-    fileprivate var holdsValue: Bool {
+    fileprivate func holdsValue(_ largeMetadataBytes: Int) -> Bool {
         if case .put(_, _, let record) = self { return !record.isTombstone }
-        return metadataBytes >= UnappliedWrites.minimumBytes
+        return metadataBytes >= largeMetadataBytes
     }
 }

@@ -76,7 +76,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     /// `refreshing`.
     func statistics(refreshing: Bool) throws(StorageError) -> BackendStatistics {
         let known = monitor.update { state in
-            state.wantsFigures = state.wantsFigures || refreshing && state.figures != nil
+            // The first request also creates the ballast.
+            state.wantsFigures = state.wantsFigures || refreshing || state.figures == nil
             return state.figures
         }
         return try (known ?? measure()).get()
@@ -153,7 +154,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
             _ = consume generations
             return .worked
         case .measure:
-            if case .success(let figures) = measure() { ballast?.fill(reusable: figures.bytesReusable) }
+            measureAndFill()
             return .worked
         case .run(let job): return flush(job)
         }
@@ -173,6 +174,10 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
         let figures = Result { () throws(StorageError) in try backend.statistics() }.map(corrected)
         monitor.update { $0.figures = figures }
         return figures
+    }
+
+    private func measureAndFill() {
+        if case .success(let figures) = measure() { ballast?.fill(reusable: figures.bytesReusable) }
     }
 
     /// A backend's figures may be estimates, but they decide whether writes are admitted. The node therefore uses its
@@ -203,7 +208,7 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
                 let work = elapsed(since: began)
                 monitor.look { $0.batchSince = nil }
                 // The disk may fill up during a flush, which may take seconds.
-                if monitor.look({ $0.takeWish() }) { measure() }
+                if monitor.look({ $0.takeWish() }) { measureAndFill() }
                 rest(after: work, part: operations, of: job.generation.count)
                 began = clock.monotonicNanoseconds()
                 monitor.look { $0.batchSince = clock.monotonicNanoseconds() }

@@ -16,13 +16,13 @@ final class Journal {
     private static let bytesAhead = 1 << 20
     /// The length above which no zeros follow a write, because the sync then costs little compared with the bytes.
     private static let shortWrite = 64 << 10
-    /// The size of a segment when the disk has no room for a whole one, unless a frame needs more.
-    private static let shortSegment = 128 << 10
     private static let zeros = [UInt8](repeating: 0, count: bytesAhead / 4)
 
     private let files: JournalFolder
     private let folder: UInt64
     private let segmentBytes: Int
+    /// The size of a segment when the disk has no room for a whole one, unless a frame needs more.
+    private let shortSegment: Int
     /// Ascending; the last one takes the frames.
     private var segments: [JournalSegment]
     private var spares: [JournalSpare]
@@ -40,26 +40,31 @@ final class Journal {
     /// The duration of the latest of those syncs.
     private(set) var syncNanoseconds: UInt64 = 0
     private let clock: NodeClock
-    private var hasFreedRest = false
-    private var hasSpareFailed: Bool = false
+    /// Whether the last segment is an earlier process's, and still has its unused space.
+    private var hasUnusedRest = true
+    /// Set when a spare file did not fit: the free space at which the next attempt is made.
+    private var retrySparesAt: UInt64?
 
     /// Takes the result of `JournalRecovery` and starts a new segment after it, so that the rest of a torn write can
     /// never be mistaken for a frame.
     /// - Parameter relieve: makes room on a full disk, and returns whether there is more than before.
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
-        _ recovered: JournalRecovery, segmentBytes: Int, reserveBytes: Int = JournalReserve.standardLength,
+        _ recovered: JournalRecovery, segmentBytes: Int,
+        reserveLengths: ClosedRange<Int> = Reserves.largest.journalLengths(volume: 0),
+        unit: Int = Reserves.standardUnit,
         clock: NodeClock = .system, relieve: () -> Bool = { false }
     ) throws(StorageError) {
         files = recovered.files
         folder = recovered.folder
         self.clock = clock
         self.segmentBytes = max(segmentBytes, SegmentHeader.length * 2)
+        shortSegment = max(unit / 2, SegmentHeader.length + unit / 4)
         segments = recovered.segments
         spares = recovered.spares
-        reserve = try JournalReserve(files, length: reserveBytes)
+        reserve = try JournalReserve(files, lengths: reserveLengths)
         durable = recovered.lastPosition
-        var isStarted = false
+        var (isStarted, isFirstAttempt) = (false, true)
         var mayUseReserve: Bool = false
         while !isStarted {
             do throws(StorageError) {
@@ -67,18 +72,18 @@ final class Journal {
                 isStarted = true
             } catch {
                 guard error.code == .full else { throw error }
-                if freeRest() || relieve() { continue }
+                // The first failure may have freed space; see `findFile`.
+                if exchange(&isFirstAttempt, with: false) || relieve() { continue }
                 guard !exchange(&mayUseReserve, with: true) else { throw error }
             }
         }
     }
 
-    /// Frees the unused space at the end of the last segment. Its file gets new space before it is used again.
-    /// - Returns: whether there was any.
-    private func freeRest() -> Bool {
-        guard let last = segments.last, !hasFreedRest else { return false }
-        hasFreedRest = true
-        return last.file.free(from: last.end)
+    /// Frees the unused space at the end of an earlier process's last segment, and returns its size. The file gets new
+    /// space before it is used again.
+    private func freeRest() -> Int {
+        guard exchange(&hasUnusedRest, with: false), let last = segments.last else { return 0 }
+        return last.file.free(from: last.end) ? last.file.length - last.end : 0
     }
 
     var segmentCount: Int { segments.count }
@@ -89,9 +94,15 @@ final class Journal {
 
     /// The size of the file that the next `addSpares` would create; 0 if there is none.
     var missingSpareBytes: Int {
-        guard !hasSpareFailed else { return 0 }
-        return lacksSpare ? segmentBytes : reserve.isPresent ? 0 : reserve.length
+        guard retrySparesAt == nil else { return 0 }
+        return lacksSpare ? segmentBytes : reserve.needsFile ? reserve.wantedLength : 0
     }
+
+    /// The most that the reserve offers to values.
+    var reserveCapacity: Int { reserve.length - reserve.deleteBytes }
+
+    /// What the reserve lacks of the length that it should have.
+    var missingReserveBytes: Int { reserve.wantedLength - (reserve.isPresent || isInReserve ? reserve.length : 0) }
 
     private var lacksSpare: Bool { segments.count + spares.count < 2 }
 
@@ -113,6 +124,7 @@ final class Journal {
     func write(
         _ frames: inout ArraySlice<JournalFrame>, done: (ArraySlice<JournalFrame>) -> Void
     ) throws(StorageError) {
+        for frame in frames { reserve.noteFrame(length: frame.count) }
         while let first = frames.first {
             if room < first.paddedLength {
                 try startSegment(number: nextNumber, room: first.paddedLength, mayUseReserve: true)
@@ -204,13 +216,22 @@ final class Journal {
         } catch  where error.code == .readOnly || error.code == .full {
             // Under a quota, each further attempt could briefly take the space that other writes need. The next segment
             // is allocated when it is needed, which reports a full disk.
-            hasSpareFailed = true
+            retrySparesAt = freeBytes.map { $0 + UInt64(missingSpareBytes) } ?? .max
         }
+    }
+
+    /// Forgets the spare files that are gone, so that `addSpares` creates them again.
+    func checkSpares() {
+        if let needed = retrySparesAt, freeBytes ?? 0 >= needed { retrySparesAt = nil }
+        // A directory that cannot be listed now, for lack of file descriptors for example, is checked the next time.
+        guard let names = try? files.names() else { return }
+        spares.removeAll { !names.contains($0.name) }
+        reserve.check(against: names)
     }
 
     /// Returns the space of the files that were kept for reuse, and of the reserve, to the disk.
     func removeSpares() throws(StorageError) {
-        hasSpareFailed = false
+        retrySparesAt = nil
         do {
             while let spare = spares.last {
                 try files.removeUnused(spare.name)
@@ -223,9 +244,14 @@ final class Journal {
     }
 
     private func letGo(_ segment: JournalSegment) throws(StorageError) {
+        // The reserve can have the length of a segment; the first spare then takes precedence. A segment of an earlier
+        // process may have holes.
+        if segment.written > 0, segment.file.length != segmentBytes || !spares.isEmpty,
+            try reserve.keep(segment.header.name, length: segment.file.length)
+        {
+            return
+        }
         guard spares.count < Journal.spareLimit, segment.file.length == segmentBytes else {
-            // A segment of an earlier process may have holes.
-            if segment.written > 0, try reserve.keep(segment.header.name, length: segment.file.length) { return }
             return try files.remove(segment.header.name)
         }
         let spare = Journal.spareName(segment.header.number)
@@ -256,6 +282,9 @@ final class Journal {
     }
 
     static func spareName(_ number: UInt64) -> String { "spare-\(hexadecimal(number))" }
+
+    /// `nil` if the disk does not tell.
+    private var freeBytes: UInt64? { (try? files.disk.room(in: files.path)).map { min($0.bytes, 1 << 62) } }
 
     private var nextNumber: UInt64 { segments[segments.count - 1].header.number + 1 }
 
@@ -289,7 +318,12 @@ final class Journal {
             return (new, try files.create(new.name, length: max(segmentBytes, least)))
         } catch  where error.code == .full {
             if mayUseReserve, least <= reserve.length, let taken = try reserve.take() { return taken }
-            let short: Int = max(Journal.shortSegment, least)
+            // That rest may be what the reserve has kept for deletes, which the backend must not get. The margin is for
+            // partly used blocks.
+            if case let rest = freeRest() - shortSegment, rest > max(shortSegment, least) {
+                return (new, try files.create(new.name, length: rest))
+            }
+            let short: Int = max(shortSegment, least)
             guard short < segmentBytes else { throw error }
             return (new, try files.create(new.name, length: short))
         }
@@ -316,7 +350,7 @@ final class Journal {
     private func startSegment(number: UInt64, room: Int, isEmpty: Bool = false, mayUseReserve: Bool = false)
         throws(StorageError)
     {
-        let hadReserve: Bool = reserve.isPresent
+        let (hadReserve, hadRest) = (reserve.isPresent, hasUnusedRest)
         let (spare, file) = try findFile(number: number, room: room, mayUseReserve: mayUseReserve)
         let isReserve: Bool = hadReserve && !reserve.isPresent
         let header = SegmentHeader(
@@ -339,7 +373,9 @@ final class Journal {
                 .poisoned, "fsync of the journal directory failed; check the disk, then restart the node",
                 cause: error.cause, path: error.path)
         }
-        isInReserve = isReserve
+        // After a restart on a full disk, the rest of the last segment stands in for a reserve that is gone.
+        isInReserve = isReserve || hadRest && !hasUnusedRest && !hadReserve
+        hasUnusedRest = false
         segments.append(
             JournalSegment(
                 header: header, file: file, lastPosition: header.firstPosition - 1, end: SegmentHeader.length,

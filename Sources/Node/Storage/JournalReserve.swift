@@ -6,19 +6,26 @@ internal import KVProtocols
 /// it twice. The largest ones exceed the ballast. The file is renamed rather than deleted, because the backend or
 /// another program would take the freed space. For one thread at a time.
 struct JournalReserve {
-    /// Holds three of the largest Redis values twice, and `deleteBytes`.
-    static let standardLength: Int = 64 << 20
     private static let name: String = "reserve"
 
-    let length: Int
+    /// The length of the file, or of the next one if there is none.
+    private(set) var length: Int
+    /// Above `length` once the journal has had a write for which that is too short.
+    private(set) var wantedLength: Int
+    private let longest: Int
     private let files: JournalFolder
     private(set) var isPresent: Bool = false
 
-    /// Adopts the file of an earlier process.
-    init(_ files: JournalFolder, length: Int) throws(StorageError) {
-        (self.files, self.length) = (files, length)
+    /// Adopts the file of an earlier process, if it has one of the lengths.
+    init(_ files: JournalFolder, lengths: ClosedRange<Int>) throws(StorageError) {
+        (self.files, longest) = (files, lengths.upperBound)
+        (length, wantedLength) = (lengths.lowerBound, lengths.lowerBound)
         for name in try files.names() where name.hasPrefix(Self.name) {
-            if name == Self.name, try isUsable() { isPresent = true } else { try files.remove(name) }
+            if name == Self.name, let found = try usableLength(in: lengths) {
+                (isPresent, length, wantedLength) = (true, found, found)
+            } else {
+                try files.remove(name)
+            }
         }
         // Its name must be durable before it gets a new header; see `Journal.release`.
         if isPresent { try files.sync() }
@@ -27,12 +34,22 @@ struct JournalReserve {
     /// The part that is not offered to values.
     var deleteBytes: Int { length / 8 }
 
+    var needsFile: Bool { !isPresent || length < wantedLength }
+
+    /// A restore, or a node with a different configuration file, can bring larger writes than this node expects.
+    mutating func noteFrame(length frame: Int) { if frame > length / 2 { wantedLength = longest } }
+
+    /// An operator may have deleted the file to free space.
+    mutating func check(against names: [String]) { isPresent = isPresent && names.contains(Self.name) }
+
     /// Creates the file if the disk has space for two, and otherwise leaves nothing behind. The space is tested by
     /// allocating it, because the disk's figures do not include quotas.
     mutating func create() throws(StorageError) {
         let probe: String = "\(Self.name)-probe"
-        try files.create(probe, length: length).close()
+        try files.create(probe, length: wantedLength).close()
         let result: Result<Void, StorageError> = Result { () throws(StorageError) in
+            try remove()
+            length = wantedLength
             try files.create(Self.name, length: length).close()
         }
         if case .success = result { isPresent = true }
@@ -65,15 +82,15 @@ struct JournalReserve {
     }
 
     /// A crash may have interrupted the allocation, and a copied file may have holes.
-    private func isUsable() throws(StorageError) -> Bool {
+    private func usableLength(in lengths: ClosedRange<Int>) throws(StorageError) -> Int? {
         let file: any StorageFile = try files.open(Self.name)
         defer { file.close() }
-        guard file.length == length else { return false }
+        guard lengths.contains(file.length) else { return nil }
         do {
             try file.reserve()
-            return true
+            return file.length
         } catch  where error.code == .full {
-            return false
+            return nil
         }
     }
 }

@@ -21,18 +21,21 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var allocatedRoom: Int
         var spareBytes: UInt64
         var reserveRoom: Int?
+        var reserveCapacity: Int
         var missingSpareBytes: Int
+        var missingReserveBytes: Int
         var entryBytes: Int
 
         init(_ journal: Journal) {
             (durable, syncs, segments, bytes) = (journal.durable, journal.syncs, journal.segmentCount, journal.bytes)
             (allocatedRoom, spareBytes) = (journal.allocatedRoom, journal.spareBytes)
             (reserveRoom, missingSpareBytes) = (journal.reserveRoom, journal.missingSpareBytes)
-            entryBytes = journal.entryBytes
+            reserveCapacity = journal.reserveCapacity
+            (missingReserveBytes, entryBytes) = (journal.missingReserveBytes, journal.entryBytes)
         }
     }
 
-    enum SpareChange { case add, remove }
+    enum SpareChange { case add, remove, check }
 
     private struct State {
         var queue: [JournalFrame] = []
@@ -110,7 +113,10 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
 
     /// Lets the thread change the files that are kept for reuse, as part of a release.
     func changeSpares(_ change: SpareChange) {
-        monitor.update { ($0.spareChange, $0.released) = (change, $0.released ?? 0) }
+        monitor.update { state in
+            if change != .check || state.spareChange == nil { state.spareChange = change }
+            state.released = state.released ?? 0
+        }
     }
 
     /// Waits until all submitted frames are durable.
@@ -230,6 +236,7 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             switch monitor.look({ $0.spareChange.take() }) {
             case .add: try journal.addSpares()
             case .remove: try journal.removeSpares()
+            case .check: journal.checkSpares()
             case nil: break
             }
             monitor.update { $0.figures = Figures(journal) }

@@ -25,41 +25,56 @@ extension NodeStorage {
     public var isDamaged: Bool { degradations.flushFailure == .damaged }
 
     /// Whether clients' values should wait for a flush, because the disk may not have space for more unflushed writes.
-    package var isAheadOfFreeSpace: Bool { view.journalBytes > folder.ballast.maximumUnflushedBytes }
+    package var isAheadOfFreeSpace: Bool { isAhead(times: 1) }
 
     /// The same for peers' values, at twice the limit.
-    package var isFarAheadOfFreeSpace: Bool { view.journalBytes / 2 > folder.ballast.maximumUnflushedBytes }
+    package var isFarAheadOfFreeSpace: Bool { isAhead(times: 2) }
 
-    /// Whether the disk can store a write that needs this many bytes in the journal, and again in the backend. The
-    /// ballast covers small writes. A larger one that did not fit would use up the ballast and then block the journal,
-    /// and with it all deletes and elections.
-    package func hasSpace(for bytes: Int) -> Bool {
-        guard bytes > Ballast.pieceBytes, let (free, ballast) = folder.ballast.space, bytes > ballast / 4 else {
-            return true
-        }
-        let needed = bytes + view.journalBytes
-        let forJournal = needed <= journal.figures.allocatedRoom ? 0 : needed
-        return forJournal <= free && needed - reusableBytes <= free - forJournal
+    private func isAhead(times factor: Int) -> Bool {
+        view.journalBytes / factor > folder.ballast.maximumUnflushedBytes
+            || usesFilePerRecord && view.overlayEntries / factor > folder.ballast.maximumUnflushedFiles
     }
 
-    /// How many more bytes the journal can take on a full disk, and still leave a part of its reserve to deletes.
-    /// Without a reserve it leaves a quarter of the ballast.
-    package var journalSpaceForValues: Int {
-        guard let (free, size) = folder.ballast.space else { return 0 }
-        // A disk that has used ballast and reports much free space is limited by a quota or by inodes.
-        let usable = folder.ballast.isShort ? min(free, size / 8) : free
-        let files: JournalThread.Figures = journal.figures
-        let unwritten: Int = stagedBytes - files.entryBytes
-        // A frame goes either into an existing file or into a new one.
-        if let reserve = files.reserveRoom { return max(usable, files.allocatedRoom, reserve) - unwritten }
-        let unallocated = usable - size / 4 + (size - folder.ballast.usedBytes)
-        return max(unallocated, files.allocatedRoom + min(unallocated, 0)) - unwritten
+    /// See `Reserves.standardUnit`.
+    package var reserveUnit: Int { folder.ballast.pieceBytes }
+
+    /// The state of the disk, which takes no lock to find.
+    package var diskCondition: SpacePolicy.Disk {
+        if isDamaged { return .corrupt }
+        guard let code = degradation?.code, code == .full || code == .readOnly else { return .writable }
+        return isDiskLow ? .low : .blocked
     }
 
-    /// Updates the figure that `hasSpace` uses, which is otherwise a second or two old. Makes one system call.
+    /// The policy for a write of this size. It takes locks only for a write that the ballast may not cover.
+    package func spacePolicy(for bytes: Int) -> SpacePolicy {
+        SpacePolicy(
+            disk: diskCondition, buffer: !isOverLimit ? .below : isFarOverLimit ? .farOver : .over,
+            backlog: !isAheadOfFreeSpace ? .below : isFarAheadOfFreeSpace ? .farOver : .over,
+            isFlushBlocked: degradations.isBackendBlocked, takesDeletesOnly: takesDeletesOnly,
+            room: bytes > reserveUnit / 2 ? freeSpace : nil)
+    }
+
+    /// `nil` if the disk does not report its size.
+    package var freeSpace: FreeSpace? {
+        guard let space = folder.ballast.space else { return nil }
+        let files = journal.figures
+        return FreeSpace(
+            free: space.freeBytes, reusable: reusableBytes, diskReserve: Int(clamping: diskReserve),
+            unflushed: view.journalBytes, unwritten: stagedBytes - files.entryBytes, allocated: files.allocatedRoom,
+            journalReserve: files.reserveRoom,
+            allowance: files.reserveCapacity - (view.journalBytes - backlogWithSpace), ballast: space.ballastBytes,
+            ballastFile: reserveUnit,
+            usedBallast: folder.ballast.usedBytes, isBallastShort: folder.ballast.isShort)
+    }
+
+    private var diskReserve: UInt64 {
+        Reserves.disk(configured: settings.reserveBytes, volume: folder.ballast.space?.volume ?? 0)
+    }
+
+    /// Updates the figures of `freeSpace`, which are otherwise a second or two old. Makes one system call.
     package func measureFreeSpace() { folder.ballast.measureFreeSpace() }
 
-    /// Makes the disk count as full for a few seconds, because a peer's write failed `hasSpace`.
+    /// Makes the disk count as full for a few seconds, because a peer's write does not fit.
     package func noteNoSpace(for bytes: Int) { degradations.noteNoSpace(for: bytes, nowMilliseconds: nowMilliseconds) }
 
     /// Whether peers' values should wait, because the rest of the reserved disk space is for deletes.
@@ -91,6 +106,7 @@ extension NodeStorage {
         let figures = journal.figures
         let isDue = schedule.measureIfDue()
         let backend = try flusher.statistics(refreshing: isDue)
+        if isDue { journal.changeSpares(.check) }
         noteRoom(backend)
         degradations.noteEngine(backend.notice)
         return StorageStatistics(
@@ -98,7 +114,17 @@ extension NodeStorage {
             overlayBytes: view.overlayBytes,
             journalSegments: figures.segments, journalBytes: figures.bytes, journalSyncs: figures.syncs,
             flushes: flusher.flushes, appended: appended, durable: durable, flushed: flushed,
-            scrub: scrub?.figures ?? ScrubFigures())
+            scrub: scrub?.figures ?? ScrubFigures(),
+            reservedBytes: figures.bytes + figures.spareBytes + UInt64(folder.ballast.presentBytes),
+            missingReserveBytes: self.backend.capabilities.durable
+                ? UInt64(figures.missingReserveBytes + folder.ballast.usedBytes) : 0)
+    }
+
+    /// Call after a flush, which measures the free space. A burst can use up the disk reserve between two `statistics`.
+    func noticeLowDisk() {
+        guard backend.capabilities.durable, !isDiskLow, let space = folder.ballast.space else { return }
+        let bytes = UInt64(space.freeBytes) + UInt64(reusableBytes)
+        if bytes < diskReserve { degradations.noteRoom(bytes, reserve: diskReserve) }
     }
 
     /// Reusable space inside the engine's files counts as free: writes that fit into it need nothing from the disk, and
@@ -106,8 +132,9 @@ extension NodeStorage {
     private func noteRoom(_ figures: BackendStatistics) {
         reusableBytes = Int(clamping: figures.bytesReusable)
         let bytes = figures.bytesFree + figures.bytesReusable
-        let reserve = UInt64(max(0, settings.reserveBytes))
+        let reserve = diskReserve
         guard backend.capabilities.durable else { return }
+        degradations.hasFewInodes = folder.ballast.space?.hasFewFiles == true
         let files: JournalThread.Figures = journal.figures
         if files.missingSpareBytes > 0,
             figures.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * files.missingSpareBytes)

@@ -44,6 +44,7 @@ extension NodeStorage {
     /// Sets the time, by a monotonic clock; called about every 10 ms. Starts a flush when one is due.
     public func tick(nowMilliseconds now: UInt64) {
         schedule.tick(nowMilliseconds: now, appended: appended)
+        backlogWithSpace = diskCondition == .writable ? view.journalBytes : min(backlogWithSpace, view.journalBytes)
         startFlushIfDue()
         pauseScrubIfBusy()
         degradations.expire(nowMilliseconds: nowMilliseconds)
@@ -87,7 +88,9 @@ extension NodeStorage {
     /// - Returns: whether there was such a flush.
     private func takeBackStuckFlush() -> Bool {
         guard view.isFlushing, degradations.flushFailure == .full, pendingJob == nil, durable == appended,
-            !view.active.isEmpty, schedule.mayTakeBack, flusher.takeBack()
+            !view.active.isEmpty,
+            // Many deletes must not use up the journal's space before they have freed any.
+            schedule.mayTakeBack || view.active.journalBytes >= reserveUnit, flusher.takeBack()
         else { return false }
         view.takeBackFlush()
         return true
@@ -116,6 +119,7 @@ extension NodeStorage {
             let parts = EngineRegister.parts(of: register.entries.reduce(64) { $0 + $1.bytes })
             if parts > 1 { view.registerParts[partition] = max(parts, view.registerParts[partition] ?? 1) }
         }
+        job.largeMetadataBytes = reserveUnit
         job.deletesFirst = degradations.flushFailure == .full
         return job
     }
@@ -139,6 +143,7 @@ extension NodeStorage {
         flushed = position
         flushSign.set(false)
         degradations.noteFlush(nil)
+        noticeLowDisk()
         journal.release(upTo: position)
     }
 }

@@ -2,7 +2,7 @@ public import KVProtocols
 
 extension NodeStorage {
     /// The size at which a frame is closed, so that only a large record needs a large segment.
-    private static let frameLimitBytes = 1 << 20
+    private var frameLimitBytes: Int { 4 * reserveUnit }
 
     // MARK: Staging
 
@@ -86,7 +86,7 @@ extension NodeStorage {
         let length: Int = append(frame)
         view.active.journalBytes += length
         stagedBytes += length
-        if frame.count >= NodeStorage.frameLimitBytes { sealFrame() }
+        if frame.count >= frameLimitBytes { sealFrame() }
     }
 
     private func sealFrame() {

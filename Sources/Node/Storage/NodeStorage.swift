@@ -40,8 +40,9 @@ public final class NodeStorage {
         public var scrubBytesPerSecond: Int
         /// The minimum time from the beginning of one scrub pass to the next, in milliseconds.
         public var scrubPassMilliseconds: UInt64
-        /// Free bytes of the disk under the folder below which `isDiskLow` is true. 0: never.
+        /// Free bytes of the disk under the folder below which `isDiskLow` is true. 0: never. See `Reserves.disk`.
         public var reserveBytes: Int
+        package var reserves = Reserves.largest
 
         public init(
             seed: UInt64, segmentBytes: Int = 64 << 20, overlayLimitBytes: Int = 64 << 20,
@@ -81,7 +82,9 @@ public final class NodeStorage {
     var frame: JournalFrame
     /// The size of the entries that were staged since the storage was opened.
     var stagedBytes: Int = 0
-    package internal(set) var unapplied: UnappliedWrites = UnappliedWrites()
+    package internal(set) var unapplied: UnappliedWrites
+    /// A backend with atomic batches keeps its records in a few files. Any other may need an inode for each.
+    let usesFilePerRecord: Bool
 
     /// Position of the last staged entry. Counts entries; only grows over the life of the folder, also across restarts.
     public internal(set) var appended: UInt64
@@ -97,6 +100,8 @@ public final class NodeStorage {
     var degradations: Degradation
     /// The free bytes inside the backend's files, as of the last `statistics`.
     var reusableBytes = 0
+    /// The part of the unflushed writes that was accepted while the disk had space.
+    var backlogWithSpace = 0
     /// The timeout of a batch. It has at most a thousand records, so no working disk takes this long.
     var longestBatch = Duration.seconds(5)
     /// Whether the disk is full or has less free than `Settings.reserveBytes`, while the journal still accepts entries.
@@ -143,6 +148,8 @@ public final class NodeStorage {
         self.settings = settings
         self.folder = folder
         self.backend = backend
+        unapplied = UnappliedWrites(minimumBytes: folder.ballast.pieceBytes)
+        usesFilePerRecord = backend.capabilities.durable && !backend.capabilities.atomicBatches
         degradations = Degradation(path: folder.path)
         schedule = FlushSchedule(flushDelayMilliseconds: settings.flushDelayMilliseconds)
         var opening = try StorageOpening(
@@ -153,8 +160,11 @@ public final class NodeStorage {
         manifest = StorageManifest(opening.view)
         changedPartitions = opening.changed.sorted().map { PartitionID(UInt16($0)) }
         let ballast = folder.ballast
+        ballast.measureFreeSpace()
         let core = try Journal(
-            recovered, segmentBytes: settings.segmentBytes, clock: clock, relieve: { ballast.give() })
+            recovered, segmentBytes: settings.segmentBytes,
+            reserveLengths: settings.reserves.journalLengths(volume: ballast.space?.volume ?? 0),
+            unit: ballast.pieceBytes, clock: clock, relieve: { ballast.give() })
         appended = core.durable
         durable = core.durable
         flushed = opening.applied ?? core.durable

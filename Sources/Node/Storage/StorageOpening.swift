@@ -84,6 +84,8 @@ struct StorageOpening {
                     + "or wipe it so that the node is rebuilt from the other replicas")
         }
         for partition in stale.sorted() { try settleDigest(of: partition) }
+        // The disk still has to find space for them, so they count as any other unflushed writes.
+        view.active.journalBytes = view.active.bytes
         return recovered
     }
 

@@ -24,4 +24,8 @@ public struct StorageStatistics: Hashable, Sendable {
     public var flushed: UInt64
     /// All zero when scrubbing is turned off.
     public var scrub: ScrubFigures
+    /// The space that the node takes besides its backend: the journal with its spare files, and the ballast.
+    package var reservedBytes: UInt64 = 0
+    /// What the journal's reserve and the ballast lack.
+    package var missingReserveBytes: UInt64 = 0
 }

@@ -6,7 +6,7 @@ package import KVProtocols
 /// Not persistent: a restarted node counts only the transaction records that it saves afterwards.
 package struct UnappliedWrites {
     /// Smaller transaction records are not tracked, which keeps the common path free of this work.
-    static let minimumBytes: Int = 256 << 10
+    private let minimumBytes: Int
 
     private struct Listed {
         let leader: NodeID
@@ -15,6 +15,8 @@ package struct UnappliedWrites {
     }
 
     private var partitions: [PartitionID: Listed] = [:]
+
+    init(minimumBytes: Int = Reserves.standardUnit) { self.minimumBytes = minimumBytes }
 
     package func contains(_ version: Version, in partition: PartitionID) -> Bool {
         partitions[partition]?.lengths[version] != nil
@@ -29,7 +31,7 @@ package struct UnappliedWrites {
     ///   - length: the size of the transaction record in the journal.
     ///   - newest: the highest version that the partition has stored.
     mutating func noteSaved(_ register: Register, length: Int, in partition: PartitionID, newest: Version) {
-        guard length >= Self.minimumBytes else { return forget(partition) }
+        guard length >= minimumBytes else { return forget(partition) }
         var listed: Listed = Listed(leader: register.version.ballot.node, lengths: [:], bytes: 0)
         for write in register.entries.lazy.flatMap(\.writes) {
             // A transaction is listed until all its writes are committed, so some may be stored already.

@@ -216,12 +216,14 @@ package struct NodeAssembly: Service {
     }
 
     private var storageSettings: NodeStorage.Settings {
-        NodeStorage.Settings(
+        var storage = NodeStorage.Settings(
             seed: settings.digestSeed, segmentBytes: configuration.limits.journalSegmentBytes,
             overlayLimitBytes: configuration.limits.overlayBytes,
             scrubBytesPerSecond: configuration.limits.scrubBytesPerSecond,
             scrubPassMilliseconds: UInt64(configuration.limits.scrubInterval.milliseconds),
             reserveBytes: configuration.limits.diskReserveBytes)
+        storage.reserves = Reserves(cluster.nodes + [configuration])
+        return storage
     }
 
     // MARK: Heartbeats

@@ -93,22 +93,25 @@ extension NodeDocument {
         return "\(backendName) (\(backend))"
     }
 
-    fileprivate var sizeText: String {
-        bytesOnDisk < 1_024 ? "\(bytesOnDisk) B" : BenchFormat.bytes(Double(min(bytesOnDisk, 1 << 62)))
+    fileprivate func text(ofSize bytes: UInt64?) -> String {
+        // The last report of a node that is down would suggest that the cluster can still use that data.
+        guard let bytes, state != .down else { return "-" }
+        return bytes < 1_024 ? "\(bytes) B" : BenchFormat.bytes(Double(min(bytes, 1 << 62)))
     }
 }
 
 extension NodesDocument {
     var table: Table {
         var table = Table(
-            "node", "state", "address", "backend", "keys", "size", "replicas", "leading", "last seen", "reason")
+            "node", "state", "address", "backend", "keys", "size", "reserved", "replicas", "leading", "last seen",
+            "reason")
         for node in nodes {
             let isDrained = node.state == .draining && node.replicas == 0
-            // Its last report would suggest that the cluster can still use that data.
             let isDown: Bool = node.state == .down
             table.add(
                 node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
-                isDown ? "-" : BenchFormat.thousands(Int64(clamping: node.keys)), isDown ? "-" : node.sizeText,
+                isDown ? "-" : BenchFormat.thousands(Int64(clamping: node.keys)), node.text(ofSize: node.bytesOnDisk),
+                node.text(ofSize: node.bytesReserved),
                 String(node.replicas), String(node.leading),
                 node.lastHeartbeatMsAgo.map { "\(Wording.duration($0)) ago" } ?? "not by this controller",
                 node.reasons.joined(separator: "; "))

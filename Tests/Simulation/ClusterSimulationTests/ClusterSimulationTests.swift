@@ -15,7 +15,8 @@ let isShort = environment["TEST_SHORT"] != nil
     @Test(.enabled(if: !isShort, "`make test-all` runs it")) func fixedSeedsPassAndExerciseEverything() {
         var counts: [String: Int] = [:]
         for (index, profile) in ClusterProfile.allCases.enumerated() {
-            let isLong = profile.hasControlPorts || [.rollback, .zones, .copies, .lax, .laxRedis].contains(profile)
+            let isLong =
+                profile.hasControlPorts || [.rollback, .zones, .copies, .lax, .laxRedis, .fullDisks].contains(profile)
             let count = profile == .policies ? Scenario.policies.count : isLong ? 6 : profile.hasRedis ? 12 : 16
             for seed in 100 * index..<100 * index + count {
                 counts.merge(run(UInt64(seed), profile).counts, uniquingKeysWith: +)
@@ -38,6 +39,17 @@ let isShort = environment["TEST_SHORT"] != nil
     /// A key expired while its write set waited for disk space, so the store never had it and reported no expiry.
     @Test func anExpiryDuringAStalledWriteSetIsNotLostSilently() {
         #expect(run(1_037, .redisEvents).violations.isEmpty)
+    }
+
+    /// A lagging node was elected, and restamped more values than its disk could flush.
+    @Test(.enabled(if: !isShort, "`make test-all` runs it")) func aSyncDoesNotOutrunANearlyFullDisk() {
+        #expect(run(705, .fullDisks).violations.isEmpty)
+    }
+
+    @Test(.enabled(if: !isShort, "`make test-all` runs it")) func aRollingRestartDisconnectsNoSubscriber() {
+        let counts = (0..<12).map { run($0, .redisHandOvers).counts }
+        #expect(counts.compactMap { $0[EventWorkload.cutOff] } == [])
+        #expect(counts.compactMap { $0[Activity.redisKeptSubscribers.rawValue] }.reduce(0, +) > 24)
     }
 
     /// The second process has a different hash seed, so its dictionaries have a different order.

@@ -19,6 +19,8 @@ final class Drive: @unchecked Sendable {
     }
 
     var faults = Faults()
+    /// `nil` if the disk has no size.
+    var volume: Volume?
     /// The cluster has continued without this node, so it may be told to set its data aside.
     var isAbandoned = false
     private(set) var disk = SimulatedDisk()
@@ -32,8 +34,9 @@ final class Drive: @unchecked Sendable {
     private var flushedRecords: [Key: [Record]] = [:]
     private var crashPoints: [DiskImage]?
 
-    init(_ scenario: Scenario, time: Timeline) {
+    init(_ scenario: Scenario, host: String, time: Timeline) {
         (self.scenario, self.time) = (scenario, time)
+        volume = scenario.space.map { Volume(capacity: $0.capacities[host]!, keepsPages: $0.keepsPages) }
         backend = FakeBackend(
             atomic: scenario.hasAtomicBatches, unordered: !scenario.hasAtomicBatches, pageLimit: scenario.pageLimit)
         mount(DiskImage())
@@ -62,7 +65,31 @@ final class Drive: @unchecked Sendable {
     }
 
     /// Call before the storage uses the disk.
-    func updateFreeSpace() { disk.state.withLock { $0.isFull = time.now < faults.fullJournal } }
+    func updateFreeSpace() {
+        disk.state.withLock { state in
+            state.isFull = time.now < faults.fullJournal
+            guard let volume else { return }
+            (state.capacity, state.otherBytes) = (volume.capacity, volume.fileBytes + volume.foreignBytes)
+            state.freeHeaderBytes = SpaceScenario.freeHeaderBytes
+        }
+    }
+
+    var freeBytes: Int {
+        updateFreeSpace()
+        return disk.state.withLock { $0.freeBytes } ?? .max
+    }
+
+    /// Does nothing the second time: docs/disks.md excludes a program that keeps taking what the node frees.
+    func fill(leaving left: Int) {
+        guard volume?.foreignBytes == 0, case let taken = freeBytes - left, taken > 0 else { return }
+        volume?.foreignBytes = taken
+    }
+
+    fileprivate func measureBackend() {
+        guard volume != nil else { return }
+        volume?.measure(backend.state.withLock { $0.content })
+        updateFreeSpace()
+    }
 
     /// Returns how long the backend reads of `body` took.
     func measuring(_ body: () -> Void) -> UInt64 {
@@ -73,6 +100,7 @@ final class Drive: @unchecked Sendable {
 
     /// Keeps the state of a random moment within `lastSteps`, and detaches the dying process from the storage.
     func crash(losesPower: Bool, lastSteps: () -> Void) {
+        if volume != nil { disk.state.withLock { Self.writeBackReserves(in: &$0.image) } }
         crashPoints = [disk.state.withLock { $0.image }]
         backend.state.withLock { $0.operationsLeft = time.random.below(8) }
         lastSteps()
@@ -106,6 +134,14 @@ final class Drive: @unchecked Sendable {
         return isChanged
     }
 
+    /// The node does not sync them, because it creates them long before a disk fills up. Here that takes a second.
+    private static func writeBackReserves(in image: inout DiskImage) {
+        for path in image.names.keys.sorted() where ["piece-", "reserve", "spare-"].contains(where: path.contains) {
+            if let id = image.id(of: path) { image.sync(id) }
+        }
+        for folder in ["", "/ballast", "/journal"] { image.syncFolder("/data/.kv" + folder) }
+    }
+
     private func mount(_ image: DiskImage) {
         disk = SimulatedDisk(image) { [weak self] in self?.crashPoints?.append($0) }
     }
@@ -120,6 +156,7 @@ final class Drive: @unchecked Sendable {
         let isFull = time.now < faults.fullBackend
         // A lax backend leaves the first steps of a batch applied.
         guard !isFull || scenario.profile.hasLaxBackends && time.random.chance(0.5) else { throw SimulatedDisk.full }
+        guard volume.map({ $0.holds(batch, freeBytes: freeBytes) }) != false else { throw SimulatedDisk.full }
         for case .put(_, let key, let record) in batch { flushedRecords[key, default: []].append(record) }
         for case .purge in batch { time.count(.purges) }
     }
@@ -146,6 +183,7 @@ final class DriveBackend: StorageBackend {
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
         try drive.admit(batch)
+        defer { drive.measureBackend() }
         try base.apply(batch)
     }
 
@@ -153,7 +191,14 @@ final class DriveBackend: StorageBackend {
         try base.metadata(scope, name)
     }
 
-    func statistics() throws(StorageError) -> BackendStatistics { try base.statistics() }
+    func statistics() throws(StorageError) -> BackendStatistics {
+        var figures = try base.statistics()
+        if let volume = drive.volume {
+            (figures.bytesOnDisk, figures.bytesReusable) = (UInt64(volume.fileBytes), UInt64(volume.reusableBytes))
+        }
+        return figures
+    }
+
     func close() throws(StorageError) { try base.close() }
     func destroy() throws(StorageError) { try base.destroy() }
 }

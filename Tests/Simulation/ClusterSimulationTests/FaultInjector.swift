@@ -79,6 +79,13 @@ final class FaultInjector {
         case .powerCut: host.crash(losesPower: true, downFor: duration)
         case .blackout: cluster.clients.afterNextWrite = blackOut
         case .gracefulRestart: host.restartGracefully(downFor: duration)
+        case .plannedRestart:
+            guard cluster.isFullyConnected else { return false }
+            host.restartGracefully(downFor: time.duration(20, 400))
+        case .foreignFile:
+            // Another program takes all or nearly all of the free space, once, on this node or on every node.
+            let left = time.random.pick([0, 0, 8, 64]) * SpaceScenario.unit
+            for victim in time.random.chance(0.5) ? [host] : cluster.hosts { victim.drive.fill(leaving: left) }
         case .oneWayPartition: network.cut(from: host.name, to: time.random.pick(others), for: 2 * duration)
         case .isolation:
             for other in others + (time.random.chance(0.5) ? [ControllerHost.name] : []) {

@@ -28,7 +28,7 @@ final class NodeHost: @unchecked Sendable {
         (self.name, self.scenario, self.controller, self.network, self.time) = (
             name, scenario, controller, network, time
         )
-        drive = Drive(scenario, time: time)
+        drive = Drive(scenario, host: name, time: time)
     }
 
     func start() {
@@ -44,6 +44,7 @@ final class NodeHost: @unchecked Sendable {
         if scenario.keys.count > 10 { settings.machine.rangeKeys = 1 }
         // Transactions of three keys then count as large.
         if scenario.keys.count != 10 { settings.machine.claimKeys = 1 }
+        if scenario.space != nil { settings.machine.transactionBytes /= SpaceScenario.scale }
         settings.verifiesReads = scenario.verifiesReads
         settings.isolatesZones = scenario.profile == .zones
         if scenario.controlNames.contains(name) { settings.controlAddress = "\(advertised):3" }
@@ -63,6 +64,7 @@ final class NodeHost: @unchecked Sendable {
             }
             HeartbeatLoop(process: process, controller: controller, network: network, time: time).start()
         } catch let error as StorageError where error.code == .full {
+            time.trace("\(name) cannot start: \(error)")
             time.after(300_000, start)
         } catch {
             time.fail(.durability, "\(name) cannot start: \(error)")
@@ -88,7 +90,7 @@ final class NodeHost: @unchecked Sendable {
 
     func wipe(downFor duration: UInt64) {
         crash(downFor: duration)
-        drive = Drive(scenario, time: time)
+        drive = Drive(scenario, host: name, time: time)
     }
 
     /// Restarts the node on another drive, and returns the previous one.

@@ -42,12 +42,15 @@ final class NodeProcess: @unchecked Sendable {
             wallMilliseconds: { time.wallMilliseconds })
         drive.updateFreeSpace()
         let folder = try DataFolder(
-            path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1)
+            path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1,
+            reserveUnit: scenario.space == nil ? Reserves.standardUnit : SpaceScenario.unit)
+        var storageSettings = NodeStorage.Settings(
+            seed: settings.digestSeed, segmentBytes: 8_192, flushOperations: scenario.flushOperations,
+            scrubBytesPerSecond: 4 << 20, scrubPassMilliseconds: 3_000)
+        scenario.space?.adjust(&storageSettings)
         storage = try NodeStorage(
             folder: folder, backend: drive.open(), partitions: settings.partitions,
-            settings: NodeStorage.Settings(
-                seed: settings.digestSeed, segmentBytes: 8_192, flushOperations: scenario.flushOperations,
-                scrubBytesPerSecond: 4 << 20, scrubPassMilliseconds: 3_000),
+            settings: storageSettings,
             driver: .caller, clock: clock, versionCache: VersionCache(partitions: settings.partitions, places: 2)
         ) { relay.process?.notify($0) }
         let bond = ControllerBond(folder: folder, found: storage.durable)

@@ -10,7 +10,7 @@ enum ClusterFault: String, CaseIterable {
     case slowReads, hungReads, slowWrites, hungWrites, fullDisk, failedSync
     case garbledRecord, droppedRecord, revertedRecord
     case activeCrash, interruptedCommit, stalledCommit, retirement, recovery, controllerLoss
-    case zoneOutage, policyChange
+    case zoneOutage, policyChange, foreignFile, plannedRestart
 
     /// The faults that need no embedded controller.
     static let general = Array(allCases.prefix { $0 != .activeCrash })
@@ -36,12 +36,16 @@ enum ClusterProfile: String, CaseIterable {
     case policies
     /// Mostly subscribers to keyspace events and their writers, under the faults of `redisFailovers` and slow disks.
     case redisEvents
+    /// The same clients, under nothing but a rolling restart.
+    case redisHandOvers
+    /// Disks have a size, and a `DiskFiller` writes large values.
+    case fullDisks
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
             || self == .embeddedCopies || self == .emptyFounders
     }
-    var hasRedis: Bool { [.redis, .redisFailovers, .laxRedis, .redisEvents].contains(self) }
+    var hasRedis: Bool { [.redis, .redisFailovers, .laxRedis, .redisEvents, .redisHandOvers].contains(self) }
     var hasLaxBackends: Bool { self == .lax || self == .laxRedis }
 
     var faults: [ClusterFault] {
@@ -68,6 +72,8 @@ enum ClusterProfile: String, CaseIterable {
         case .zones: [.zoneOutage, .zoneOutage, .crash, .drain, .wipe]
         case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
         case .redisEvents: Self.redisFailovers.faults + [.slowReads, .slowWrites, .hungWrites]
+        case .redisHandOvers: [.plannedRestart]
+        case .fullDisks: [.foreignFile, .crash, .powerCut, .gracefulRestart, .linkReset, .slowWrites]
         case .restarts: [.crashLoop]
         case .network: [.oneWayPartition, .isolation, .linkReset]
         case .controller: [.controllerCrash, .controllerDiskFull, .controllerUnreachable, .drain, .crash, .wipe]
@@ -105,6 +111,7 @@ struct Scenario {
     let flushOperations: Int
     let verifiesReads: Bool
     let redis: RedisScenario?
+    let space: SpaceScenario?
 
     init(_ profile: ClusterProfile, seed: UInt64, random: inout KVSimulator.Random) {
         self.profile = profile
@@ -122,13 +129,16 @@ struct Scenario {
         faultInterval = random.pick([400_000, 900_000])
         networkLatency = random.pick([200, 1_000, 5_000])
         syncLatency = random.pick([500, 4_000, 20_000])
-        readLatency = profile == .prefetch || random.chance(0.3) ? random.pick([3_000, 10_000]) : 5
+        // A transfer does not wait for a slow disk.
+        readLatency =
+            profile == .prefetch || profile != .redisHandOvers && random.chance(0.3) ? random.pick([3_000, 10_000]) : 5
         hasAtomicBatches = random.chance(0.6)
         pageLimit = random.pick([3, 100])
         flushOperations = random.pick([3, 512])
         // Verification can mask a stale read, so it is sometimes off where the fault model allows that.
         verifiesReads = faults.contains(.droppedRecord) || faults.contains(.revertedRecord) || random.chance(0.6)
-        redis = profile.hasRedis ? RedisScenario(random: &random) : nil
+        redis = profile.hasRedis ? RedisScenario(isCalm: profile == .redisHandOvers, random: &random) : nil
+        space = profile == .fullDisks ? SpaceScenario(names: names, random: &random) : nil
     }
 
     /// With two control ports the system partition has one replica, which can be lost without losing any key.

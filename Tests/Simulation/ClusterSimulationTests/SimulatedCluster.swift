@@ -96,12 +96,16 @@ final class SimulatedCluster {
         // The founder first waits for an existing cluster, and the faults are to hit the steps after that.
         if scenario.profile == .founding { time.run(for: 2_200_000) } else { require { problem(draining: nil) } }
 
+        let filler = scenario.space.map { DiskFiller(self, space: $0) }
+        filler?.start()
         let (injector, redis) = runFaults()
+        filler?.check()
         require {
             removeLostNode()
             if scenario.profile.hasControlPorts { injector.embedded.finishCommands(draining: injector.draining) }
             if scenario.profile.hasControlPorts, controller.map?.system == nil { return "there is no system partition" }
-            return missingResponse ?? redis?.unfinishedWork ?? problem(draining: injector.draining)
+            return missingResponse ?? redis?.unfinishedWork ?? filler?.missingReserve
+                ?? problem(draining: injector.draining)
         }
         if let redis, time.violations.isEmpty {
             redis.check()
@@ -171,6 +175,20 @@ final class SimulatedCluster {
         for host in hosts where host.isLost && controller.map?.nodes.contains(where: { $0.name == host.name }) == true {
             controller.call { try $0.remove(host.name) }
         }
+    }
+
+    /// Whether a rolling restart may continue with the next node.
+    var isFullyConnected: Bool {
+        let cores = hosts.compactMap(\.process?.core)
+        return cores.count == hosts.count
+            && cores.allSatisfy {
+                !$0.shutdown.hasBegun && $0.peers.connected.count == hosts.count - 1 && $0.peers.leavers.isEmpty
+            }
+            && scenario.partitionIDs.allSatisfy { partition in
+                cores.contains {
+                    $0.replicas[partition].map { $0.machine.isSynced && $0.machine.lagging.isEmpty } == true
+                }
+            }
     }
 
     private var missingResponse: String? { clients.unanswered.first.map { "#\($0) got no response" } }

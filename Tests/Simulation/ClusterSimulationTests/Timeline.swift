@@ -70,7 +70,8 @@ final class Timeline: @unchecked Sendable {
     }
 
     func count(_ activity: Activity, _ amount: Int = 1) { counts[activity.rawValue, default: 0] += amount }
-    func count(_ fault: ClusterFault) { counts[fault.rawValue, default: 0] += 1 }
+    func count(_ fault: ClusterFault) { count(fault.rawValue) }
+    func count(_ name: String) { counts[name, default: 0] += 1 }
 
     func trace(_ text: @autoclosure () -> String) {
         if isTracing { print(Double(now) / 1_000, text()) }
@@ -81,6 +82,7 @@ final class Timeline: @unchecked Sendable {
 enum Activity: String, CaseIterable {
     case reads, writes, failedConditions, transactions, listings, backups, watchedChanges, refusals, unknownOutcomes
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
+    case fullRejections, deletesOnFullDisks, redisKeptSubscribers
     case rollbacks, rejectedCopies, emptyFounders, splitValues
     case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
     case judgedVerdicts, judgedReplicas, judgedOutages, readOnlyPartitions, plannedLosses, replacements

@@ -39,6 +39,14 @@ struct DiskImage {
     /// Files ever made.
     private(set) var created = 0
 
+    /// How many bytes at the end of each file have no space allocated.
+    var holes: [Int: Int] = [:]
+
+    /// The space of all files.
+    var bytes: Int {
+        names.keys.compactMap(id(of:)).reduce(0) { $0 + (contents[$1]?.cached.count ?? 0) - holes[$1, default: 0] }
+    }
+
     // MARK: What programs do
 
     static func folder(of path: String) -> String {

@@ -20,6 +20,11 @@ final class SimulatedDisk: StorageDisk {
         var rejectedRename: String?
         /// The free space that the disk reports.
         var room = DiskRoom(total: 0, bytes: 0, files: 0)
+        /// Replaces `room`: the files then share this many bytes with `otherBytes`, and are created only if they fit.
+        var capacity: Int?
+        var otherBytes = 0
+        /// How much of each journal file takes no space, so that its header can be scaled like the other sizes.
+        var freeHeaderBytes = 0
         /// Whether allocating the space of an existing file fails.
         var hasUnfillableHoles: Bool = false
         var failsNextSync = false
@@ -30,6 +35,15 @@ final class SimulatedDisk: StorageDisk {
         var failure = SimulatedDisk.broken
         /// One of them was a sync.
         var hasFailedSync = false
+
+        /// `nil` without a capacity.
+        var freeBytes: Int? {
+            capacity.map {
+                max($0 - otherBytes - image.bytes + image.names.keys.reduce(0) { $0 + discount(of: $1) }, 0)
+            }
+        }
+
+        func discount(of path: String) -> Int { DiskImage.folder(of: path).hasSuffix("/journal") ? freeHeaderBytes : 0 }
     }
 
     let state: Mutex<State>
@@ -109,7 +123,10 @@ final class SimulatedDisk: StorageDisk {
 
     func create(_ path: String, length: Int) throws(StorageError) -> any StorageFile {
         let id = try call(.growth) { state throws(StorageError) -> Int in
-            if state.refusesFiles || state.filesLeft == 0 { throw SimulatedDisk.full }
+            if state.refusesFiles || state.filesLeft == 0 || length - state.discount(of: path) > state.freeBytes ?? .max
+            {
+                throw SimulatedDisk.full
+            }
             if let left = state.filesLeft { state.filesLeft = left - 1 }
             guard state.image.names[path] == nil else {
                 throw StorageError(.io, "exists", cause: "EEXIST", path: path)
@@ -143,7 +160,12 @@ final class SimulatedDisk: StorageDisk {
         finish { $0.image.syncFolder(path) }
     }
 
-    func room(in folder: String) throws(StorageError) -> DiskRoom { state.withLock { $0.room } }
+    func room(in folder: String) throws(StorageError) -> DiskRoom {
+        state.withLock { state in
+            guard let capacity = state.capacity, let free = state.freeBytes else { return state.room }
+            return DiskRoom(total: UInt64(capacity), bytes: UInt64(free), files: .max)
+        }
+    }
 
     func lock(_ path: String) throws(StorageError) -> any StorageLock {
         let isNew = try state.withLock { state throws(StorageError) -> Bool in
@@ -232,10 +254,21 @@ private final class SimulatedFile: StorageFile {
     func sync() throws(StorageError) { try disk.sync(id) }
 
     func reserve() throws(StorageError) {
-        if disk.state.withLock({ $0.hasUnfillableHoles }) { throw SimulatedDisk.full }
+        try disk.state.withLock { state throws(StorageError) in
+            guard !state.hasUnfillableHoles, state.image.holes[id, default: 0] <= state.freeBytes ?? .max else {
+                throw SimulatedDisk.full
+            }
+            state.image.holes[id] = nil
+        }
     }
 
-    func free(from offset: Int) -> Bool { false }
+    func free(from offset: Int) -> Bool {
+        disk.state.withLock { state in
+            guard state.capacity != nil, length - offset > state.image.holes[id, default: 0] else { return false }
+            state.image.holes[id] = length - offset
+            return true
+        }
+    }
 
     func close() {}
 }

@@ -181,8 +181,8 @@ struct DiskTests {
         }
         try await Cluster.with(settings, starting: false) { cluster in
             let disk = "\(cluster.folder)/disk"
-            // Too small for a journal reserve. Nodes that probe for theirs concurrently would briefly fill the disk.
-            try await Mount.with("size=192m,mode=755", at: disk, in: cluster.folder) {
+            // Large enough for all nodes to create their reserves at the same time.
+            try await Mount.with("size=256m,mode=755", at: disk, in: cluster.folder) {
                 try await cluster.start()
                 let (log, server) = (WriteLog(), cluster.node("worker2"))
                 for key in ["one", "two", "three"] { #expect(await log.put(key, "before", to: server) == 200) }

@@ -29,9 +29,9 @@ import Testing
         let node = try SteppedCore()
         node.storage.reusableBytes = 8 << 20
         node.setFreeBytes(500 << 10)
-        #expect(!node.storage.hasSpace(for: 600 << 10))
+        #expect(node.storage.freeSpace?.holds(600 << 10) == false)
         node.setFreeBytes(700 << 10)
-        #expect(node.storage.hasSpace(for: 600 << 10))
+        #expect(node.storage.freeSpace?.holds(600 << 10) == true)
     }
 
     @Test func `a follower drops a value that does not fit, and reports its disk`() throws {
@@ -45,7 +45,7 @@ import Testing
         #expect(node.storage.degradation == nil)
     }
 
-    @Test func `a write waits for a flush, and its timeout names the disk`() throws {
+    @Test func `a write waits for a flush, and its timeout does not blame the disk`() throws {
         let node = try SteppedCore()
         node.setFreeBytes(0)
         #expect(node.outcome(of: .put("a", bytes: 150 << 10))?.isApplied == true)
@@ -57,17 +57,27 @@ import Testing
         #expect(node.outcome(of: .delete(try Key("e"), .none))?.isApplied == true)
         #expect(hasty() == nil && fromApplication == nil)
         node.run(for: 1_000)
-        #expect(hasty() == .refused(.full) && fromApplication == .refused(.full) && patient() == nil)
+        #expect(hasty() == .refused(.overloaded) && fromApplication == .refused(.overloaded) && patient() == nil)
         #expect(node.core.checkInvariants() == [])
         node.flush()
         #expect(patient()?.isApplied == true)
         #expect(node.outcome(of: .get(try Key("b"))) == .absent)
     }
 
+    @Test func `the file backend's unflushed keys are limited by the free inodes`() throws {
+        let node = try SteppedCore()
+        node.setFreeBytes(8 << 20)
+        let outcomes = (0..<20).map { node.outcome(of: .put("k\($0)", bytes: 1))?.isApplied == true }
+        // An eighth of 100 inodes, and the write that passes that limit.
+        #expect(outcomes == Array(repeating: true, count: 13) + Array(repeating: false, count: 7))
+        node.flush()
+        #expect(node.outcome(of: .put("again", bytes: 1))?.isApplied == true)
+    }
+
     @Test func `a full write buffer accepts a little for each partition, and again after a flush`() throws {
         var allowance = WriteAllowance(bufferLimit: 40 << 10, partitions: 2)
         let admitted = [(0, 20), (0, 6), (0, 6), (1, 6)].map { partition, kibibytes in
-            allowance.admit(.put("a", bytes: kibibytes << 10), in: PartitionID(UInt16(partition)))
+            allowance.take(.put("a", bytes: kibibytes << 10), in: PartitionID(UInt16(partition)))
         }
         #expect(admitted == [false, true, false, true])
 
@@ -85,7 +95,7 @@ import Testing
     @Test func `large writes leave some of a partition's allowance to small ones`() {
         var allowance = WriteAllowance(bufferLimit: 128 << 10, partitions: 1)
         let admitted = [64, 5, 4, 4, 4, 4, 1].map { kibibytes in
-            allowance.admit(.put("a", bytes: (kibibytes << 10) - 512), in: PartitionID(0))
+            allowance.take(.put("a", bytes: (kibibytes << 10) - 512), in: PartitionID(0))
         }
         #expect(admitted == [true, false, true, true, true, true, false])
     }
@@ -180,6 +190,26 @@ import Testing
         Register(version: write.record.version, entries: [Register.Entry(expected: [], writes: [write])])
     }
 
+    /// Stores transaction records as if they had arrived before the disk was full.
+    private func begun(_ register: Register, in partitions: ClosedRange<UInt16>, on node: SteppedCore) {
+        for partition in partitions { node.storage.save(PartitionID(partition), register) }
+        node.storage.backlogWithSpace = node.storage.view.journalBytes
+        node.run()
+    }
+
+    @Test func `a full disk takes no more values than its reserve holds, whichever file has room`() throws {
+        let node = try fullFollower()
+        for _ in 0..<2 {
+            node.storage.journal.changeSpares(.add)
+            node.run()
+        }
+        let value = try write("a", bytes: 8 << 20)
+        for _ in 0..<2 { node.storage.put(SteppedCore.partition, value.key, value.record, replacing: nil) }
+        node.run()
+        #expect(node.storage.journal.figures.reserveRoom ?? 0 > 55 << 20)
+        #expect(node.storage.freeSpace.map { $0.journalBytesForValues >> 20 } == 39)
+    }
+
     /// The reserve offers 56 MiB less a header to values, so six values of 8 MiB fit and seven do not.
     @Test(arguments: [1, 2] as [UInt32]) func `the reserve goes to begun transactions first`(leader: UInt32) throws {
         let node = try fullFollower()
@@ -194,8 +224,7 @@ import Testing
             node.core.disk.makesException(for: message, in: SteppedCore.partition, membership: membership)
         }
         func begin(_ write: KeyRecord, in partitions: ClosedRange<UInt16>) {
-            for partition in partitions { node.storage.save(PartitionID(partition), register(write)) }
-            node.run()
+            begun(register(write), in: partitions, on: node)
         }
         begin(elsewhere, in: 1...4)
         #expect(accepts(.register(register(large))))
@@ -215,12 +244,10 @@ import Testing
             node.storage.journal.changeSpares(.add)
             node.run()
         }
-        let begun = register(try write("a", bytes: 8 << 20))
-        for partition in 0...2 as ClosedRange<UInt16> { node.storage.save(PartitionID(partition), begun) }
-        node.run()
+        let record = register(try write("a", bytes: 8 << 20))
+        begun(record, in: 0...2, on: node)
         #expect([39 << 20, 40 << 20].map(store.canStoreOnFullDisk) == [true, false], "two others need 16 of 56 MiB")
-        for partition in 3...8 as ClosedRange<UInt16> { node.storage.save(PartitionID(partition), begun) }
-        node.run()
+        begun(record, in: 3...8, on: node)
         #expect([64 << 10, 65 << 10].map(store.canStoreOnFullDisk) == [true, false], "small writes always pass")
     }
 
@@ -234,5 +261,13 @@ import Testing
         leader.setFreeBytes(16 << 20)
         leader.fillUnnoticed()
         #expect(leader.outcome(of: .put("b", bytes: 3 << 20)) == .refused(.full))
+    }
+}
+
+extension WriteAllowance {
+    fileprivate mutating func take(_ operation: Operation, in partition: PartitionID) -> Bool {
+        guard fits(operation, in: partition) else { return false }
+        charge(operation, in: partition)
+        return true
     }
 }

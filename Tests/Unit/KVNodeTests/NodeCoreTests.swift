@@ -205,10 +205,10 @@ import Testing
             let put = Operation.put(key, value: [1], expiresAt: 0, .none)
             for peer in [NodeID(2), NodeID(3)] { _ = core.peers.connect(peer, now: 0) }
             core.disk.noteFull(NodeID(2))
-            #expect(core.disk.refusal(of: put, in: PartitionID(0), membership: members) == nil)
+            #expect(core.disk.admit(put, in: PartitionID(0), membership: members) == .accept)
             core.disk.noteFull(NodeID(3))
-            #expect(core.disk.refusal(of: put, in: PartitionID(0), membership: members) == .full)
-            #expect(core.disk.refusal(of: .delete(key, .none), in: PartitionID(0), membership: members) == nil)
+            #expect(core.disk.admit(put, in: PartitionID(0), membership: members) == .full)
+            #expect(core.disk.admit(.delete(key, .none), in: PartitionID(0), membership: members) == .accept)
         }
     }
 
@@ -230,7 +230,7 @@ import Testing
             let put = Operation.put(key, value: [1], expiresAt: 0, .none)
             core.operations.begin(partition, put, deadline: deadline, from: .listing { _ in })
             for peer in [NodeID(2), NodeID(3)] { core.disk.noteFull(peer) }
-            #expect(core.disk.refusal(of: .delete(key, .none), in: PartitionID(0), membership: members) == nil)
+            #expect(core.disk.admit(.delete(key, .none), in: PartitionID(0), membership: members) == .accept)
             let replies = Mutex<[PeerReply?]>([])
             let request = ListRequest(prefix: [], after: nil, limit: 10, values: false, localOnly: false)
             core.reads.listAsLeader([partition], request, deadline: deadline) { reply in

@@ -105,7 +105,7 @@ import Testing
     }
 
     @Test func aLateAttemptDoesNotUndoASubscriptionOfItsOwnBatch() {
-        let listeners = Listeners(seed: 1)
+        let listeners = Listeners(seed: 1, now: 0)
         for index in [0, 1, 0] { listeners.subscribe(1, [(Self.topic, index)], at: (7, index), now: 0) }
         #expect(listeners.subscriptions == [[Self.topic: 1]])
     }

@@ -139,7 +139,12 @@ final class FakePartition: ApplicationHost, PartitionReader {
     var reader: any PartitionReader { self }
     var areReadsSlow = false
     var droppedExpirations: UInt64 = 0
+    var isClosing = false
+    var end: LeadershipEnd?
+    /// The result of `directlyFollows`.
+    var isDirectSuccessor: Bool? = true
 
+    func directlyFollows(_ end: LeadershipEnd) -> Bool? { isDirectSuccessor }
     func holds(_ key: Key) -> Bool { key.hasPrefix(Self.layout.prefix) }
 
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {

@@ -28,6 +28,17 @@ import Testing
         #expect(garbage == [])
     }
 
+    @Test func aCommandAboveOneTransactionBlamesTheDisk() {
+        let keys = (0..<600).map { "k\($0)" }
+        let set = "MSET " + keys.map { "\($0) 1" }.joined(separator: " ")
+        #expect(listener.run(set) == "+OK")
+        partition.isFull = true
+        #expect(listener.run(set)?.hasPrefix("-OOM the disk is full and the command was not applied") == true)
+        let delete = listener.run("DEL " + keys.joined(separator: " "))
+        #expect(delete?.hasPrefix("-OOM the disk is full, so a command can delete at most 520 records") == true)
+        #expect(listener.run("DEL " + keys[..<500].joined(separator: " ")) == ":500")
+    }
+
     @Test func theTaskIsStoredOnceThereIsSpaceAndThenSurvivesAFailover() {
         partition.isFull = true
         #expect(listener.run("UNLINK list") == ":1")

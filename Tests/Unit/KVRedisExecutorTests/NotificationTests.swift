@@ -53,6 +53,45 @@ import Testing
         #expect(received() == ["0__:set a", "news x", "0__:del a"])
     }
 
+    /// Ends the leadership as planned. The subscriber reaches the next leader only after a write there.
+    private func handOver(lateBy milliseconds: UInt64 = 100) {
+        partition.end = LeadershipEnd(ballot: Ballot(counter: 1, node: NodeID(1)), epoch: 1)
+        partition.run(for: 1_000) { [partition] in !partition.application.delaysHandOver }
+        subscriber.pollFate = .answered(.refused(.electing))
+        partition.failOver()
+        writer.run("SET b 1")
+        partition.run(for: milliseconds)
+        subscriber.pollFate = .delivered
+    }
+
+    @Test func aPlannedTransferLosesNoEvent() {
+        writer.run("SET a 1 PX 50")
+        #expect(received() == ["0__:set a", "0__:expire a"])
+        expireInBackground()
+        handOver()
+        writer.run("SET c 1")
+        #expect(received() == ["0__:expired a", "0__:set b", "0__:set c"])
+        writer.run("SET d 1")
+        #expect(received() == ["0__:set d"])
+    }
+
+    @Test func aTransferWaitsForACommitAndItsEvents() {
+        #expect(!partition.application.delaysHandOver)
+        writer.start("SET a 1")
+        partition.run { [partition] in partition.application.delaysHandOver }
+        partition.run { [partition] in !partition.application.delaysHandOver }
+        #expect(inbox.messages == ["0__:set a"])
+    }
+
+    @Test(arguments: [(false, 100), (nil, 100), (true, 3_100)] as [(Bool?, UInt64)])
+    func aSubscriberIsDisconnectedIfEventsMayBeMissingAfterATransfer(isDirect: Bool?, delay: UInt64) {
+        writer.run("SET a 1")
+        #expect(received() == ["0__:set a"])
+        partition.isDirectSuccessor = isDirect
+        handOver(lateBy: delay)
+        #expect(received(within: 1_000) == ["disconnected"])
+    }
+
     @Test func aRequestThatRollsBackHasNoEvents() {
         let long = String(repeating: "k", count: CommandLimits.keyBytes + 1)
         #expect(writer.run("SET a 1", "MSET b 1 \(long) 2", "SET c 1")?.contains("-ERR") == true)
@@ -159,7 +198,7 @@ import Testing
     /// A group commit and the backlog each hold about 1,090 of these events.
     @Test(arguments: [([1_000], false), ([1_200], true), ([600, 600], true)])
     func eventsThatDoNotFitAreReportedAsAGap(commits: [Int], hasGap: Bool) throws {
-        let (listeners, key) = (Listeners(seed: 1), Bytes(repeating: 107, count: 60 << 10))
+        let (listeners, key) = (Listeners(seed: 1, now: 0), Bytes(repeating: 107, count: 60 << 10))
         listeners.subscribe(1, [(Topic(Array("__keyevent@0__:set".utf8), isPattern: false), 1)], at: (1, 0), now: 0)
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
         for count in commits {
@@ -173,13 +212,13 @@ import Testing
         listeners.receive(Poll(session: 0, received: 0, address: ""), from: 1, isLocal: true, now: 0) {
             if case .response(let bytes) = $0 { response = bytes }
         }
-        listeners.answerPolls(now: 0)
+        listeners.answerPolls(of: partition)
         #expect(try PollReply(decoding: response).events == (hasGap ? [.gap] : []))
     }
 
     /// Together the events exceed what a session may hold.
     @Test func aBurstWaitsForASlowListener() {
-        let (listeners, key) = (Listeners(seed: 1), Bytes(repeating: 107, count: 60 << 10))
+        let (listeners, key) = (Listeners(seed: 1, now: 0), Bytes(repeating: 107, count: 60 << 10))
         listeners.subscribe(1, [(Topic(Array("*".utf8), isPattern: true), 1)], at: (1, 0), now: 0)
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
         let records = RecordSet(source: LeaderSource(partition, scans: .allowed), now: 0, limits: CommandLimits())

@@ -26,7 +26,7 @@ import Testing
         let records = RecordSet(source: source, now: partition.wall, limits: limits)
         var runner = RequestRunner(
             keyspace: Keyspace(records: records, layout: FakePartition.layout, seed: 1),
-            environment: Environment(seed: 1) { nil }, now: 0)
+            environment: Environment(seed: 1, now: 0) { nil }, now: 0)
         let request = Request(.transaction(commands.map { .call(Request.Call(words: $0)) }, watches: []))
         let batch = Batch(mode: .writes, number: 1, sentAt: 0, valueBytes: limits.valueBytes, requests: [request])
         guard case .reply(let reply) = try runner.run(request, from: 1, in: batch).0 else { return ("", 0) }

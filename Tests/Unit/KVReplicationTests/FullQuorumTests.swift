@@ -76,11 +76,16 @@ import Testing
         #expect(script.read(x) == ["1"] && script.record(x, on: 3)?.version == script.record(x, on: 2)?.version)
     }
 
-    @Test func `it does not postpone them if the others could lead`() {
+    @Test func `it resigns instead if the others can lead`() {
         script.ask(.transact(if: [], [(x, "1")]))
         fill([2])
         script.stores[NodeID(2)]?.hasJournalSpace = false
-        script.handOver(to: 2)
-        #expect(script.leader == NodeID(2) && script.read(x) == ["1"])
+        let stored = script.record(x, on: 2)?.version
+        script.step(NodeID(2), .disk(isFull: true))
+        script.step(NodeID(1), .resign)
+        script.step(NodeID(2), .message(from: NodeID(1), script.machines[NodeID(1)]!.replica.header, .handOver))
+        script.run(milliseconds: 3_000)
+        #expect(script.machines[NodeID(2)]?.lastEnd != nil, "it has led")
+        #expect(stored != nil && script.leader != nil && script.leader != NodeID(2) && script.read(x) == ["1"])
     }
 }

@@ -56,6 +56,24 @@ import Testing
         #expect(values(at: 3, after: position) == ["reset"])
     }
 
+    @Test(arguments: [false, true]) func aLeaderKnowsWhetherAnotherCameBetween(isDirect: Bool) throws {
+        _ = try begin()
+        if !isDirect {
+            script.isolate(1)
+            script.handOver(to: 2)
+            script.ask(.put(x, "between"))
+            script.isolate(2)
+        }
+        script.handOver(to: 3)
+        script.step(NodeID(3), .peerLost(NodeID(2)))
+        script.run(milliseconds: 300)
+        let (end, leader) = (
+            try #require(script.machines[NodeID(1)]?.lastEnd), try #require(script.machines[NodeID(3)])
+        )
+        #expect(leader.directlyFollows(end, since: 0) == isDirect)
+        #expect(leader.directlyFollows(end, since: script.now) == false)
+    }
+
     @Test func aLogIsWithheldIfAProposalWasInFlight() throws {
         let position = try begin()
         script.loses = { if case .accepted = $0.outgoing.message { true } else { false } }

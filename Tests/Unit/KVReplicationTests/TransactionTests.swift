@@ -184,7 +184,7 @@ import Testing
         let script = Script()
         script.elect()
         let registers = Registers(of: script)
-        let long = String(repeating: "a", count: Transactions.maximumBytes)
+        let long = String(repeating: "a", count: MachineSettings().transactionBytes)
         let first = script.ask(.transact(if: [], [(x, long)]), at: NodeID(1))
         let second = script.ask(.transact(if: [], [(y, "1")]), at: NodeID(1))
         let read = script.ask(.read([z]), at: NodeID(1))

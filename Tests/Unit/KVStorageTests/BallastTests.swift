@@ -315,7 +315,10 @@ import Testing
         let folder = try DataFolder(path: place.path, backendType: "fake", disk: disk, newIdentity: 7)
         try write(1, to: try journal(folder).0)
         let (second, entries) = try journal(folder)
-        #expect(entries == 1 && second.segmentCount == 2 && second.bytes == 2 << 20)
+        #expect(entries == 1 && second.segmentCount == 2)
+        // All of that room, less a short segment for partly used blocks.
+        let unusedKibibytes = 2_048 - Int(second.bytes >> 10)
+        #expect(128...136 ~= unusedKibibytes)
         try write(2, to: second)
         // Files with holes have all their room again before they are written.
         let (third, found) = try journal(folder)

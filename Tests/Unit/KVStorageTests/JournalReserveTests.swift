@@ -12,7 +12,7 @@ import Testing
 
     private func open(applied: UInt64 = 0) throws -> Journal {
         let recovery = try JournalTests.recover(files, applied: applied).recovery
-        return try Journal(recovery, segmentBytes: JournalTests.segmentBytes, reserveBytes: Self.length)
+        return try Journal(recovery, segmentBytes: JournalTests.segmentBytes, reserveLengths: Self.length...Self.length)
     }
 
     private func reserves() throws -> [String] { try files.journal.names().filter { $0.hasPrefix("reserve") } }
@@ -148,7 +148,9 @@ import Testing
         files.state.withLock { $0.refusesFiles = true }
         #expect(throws: StorageError.self) { try first.empty(applied: 2) }
         let recovery = try JournalTests.recover(files).recovery
-        let journal = try Journal(recovery, segmentBytes: JournalTests.segmentBytes, reserveBytes: Self.length) {
+        let journal = try Journal(
+            recovery, segmentBytes: JournalTests.segmentBytes, reserveLengths: Self.length...Self.length
+        ) {
             files.state.withLock { $0.refusesFiles = false }
             return true
         }
@@ -178,12 +180,36 @@ import Testing
         #expect(try JournalTests.recover(files).values.count == 12)
     }
 
+    @Test func `deleted spare files are reported and created again`() throws {
+        let journal = try openWithReserve()
+        let (names, bytes) = (try files.journal.names(), journal.spareBytes)
+        for name in names where !name.hasPrefix("segment") { try files.journal.remove(name) }
+        journal.checkSpares()
+        #expect(journal.missingReserveBytes == Self.length && journal.reserveRoom == nil && journal.spareBytes == 0)
+        for _ in 0..<2 { try journal.addSpares() }
+        #expect(try files.journal.names() == names && journal.missingReserveBytes == 0 && journal.spareBytes == bytes)
+    }
+
+    @Test func `the reserve grows after a write for which it is too short, and stays so after a restart`() throws {
+        let lengths = Self.length...4 * Self.length
+        var reserve = try JournalReserve(files.journal, lengths: lengths)
+        try reserve.create()
+        reserve.noteFrame(length: Self.length / 2)
+        #expect(!reserve.needsFile)
+        reserve.noteFrame(length: Self.length / 2 + 1)
+        #expect(reserve.needsFile && reserve.isPresent && reserve.length == Self.length)
+        try reserve.create()
+        #expect(try reserves() == ["reserve"] && files.journal.open("reserve").length == lengths.upperBound)
+        let adopted = try JournalReserve(files.journal, lengths: lengths)
+        #expect(adopted.isPresent && !adopted.needsFile && adopted.length == lengths.upperBound)
+    }
+
     @Test func `leftovers, and a copy with holes on a full disk, are deleted`() throws {
         for (name, length) in [("reserve", 0), ("reserve-probe", Self.length)] {
             try files.journal.create(name, length: length).close()
         }
         try openWithReserve().close()
         files.state.withLock { $0.hasUnfillableHoles = true }
-        #expect(try !JournalReserve(files.journal, length: Self.length).isPresent && reserves().isEmpty)
+        #expect(try !JournalReserve(files.journal, lengths: Self.length...Self.length).isPresent && reserves().isEmpty)
     }
 }

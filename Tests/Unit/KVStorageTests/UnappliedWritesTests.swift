@@ -5,7 +5,7 @@ import Testing
 @testable import KVStorage
 
 @Suite struct UnappliedWritesTests {
-    private static let large = UnappliedWrites.minimumBytes
+    private static let large = Reserves.standardUnit
     private let first = PartitionID(0)
     private let second = PartitionID(1)
     private let fixture: StorageFixture

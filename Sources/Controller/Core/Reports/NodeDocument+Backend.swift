@@ -10,6 +10,7 @@ extension NodeDocument {
         let name = heartbeat.backendName ?? heartbeat.backend
         backendName = String(String.UnicodeScalarView(name.unicodeScalars.prefix(Self.longestBackendName)))
         bytesReusable = heartbeat.bytesReusable.map { min($0, heartbeat.bytesOnDisk) }
+        bytesReserved = heartbeat.bytesReserved
         gainsFromMigration = heartbeat.gainsFromMigration
         backendChange = heartbeat.backendChange.map { change in
             var document = BackendChangeDocument(

@@ -123,6 +123,7 @@ export function show(place, { name, signal }) {
         [`Keys${age}`, keysOf(node)],
         [`On disk${age}`, bytes(node.bytes_on_disk)],
         ["Reusable", node.bytes_reusable ? bytes(node.bytes_reusable) : null],
+        ["Reserved", node.bytes_reserved ? bytes(node.bytes_reserved) : null],
         ["Replicas", number(node.replicas)],
         ["Leaders", number(node.leading)],
         ["Backend", backendOf(node)],

@@ -12,11 +12,15 @@ final class ApplicationCalls {
         let deadline: UInt64
         let completion: (ApplicationReply) -> Void
         var onLeaderLoss: () -> Void = {}
+        /// When this node learned of another leader.
+        var supersededAt: UInt64?
     }
 
     /// How many milliseconds a node that can reach the leader is used as a relay.
     private static let relayMilliseconds: UInt64 = 1_000
     private static let relayedTimeout: UInt64 = 30_000
+    /// The news of a leadership transfer can overtake the last responses of the previous leader.
+    private static let lastResponseMilliseconds: UInt64 = 50
 
     private let context: CoreContext
     private let cluster: ClusterState
@@ -94,13 +98,18 @@ final class ApplicationCalls {
     func expireOverdue() {
         relays = relays.filter { context.now < $0.value.until }
         abandon(isLeaderLost: false) { context.now >= $0.deadline }
-        abandon(isLeaderLost: true) { call in
-            guard !call.isRelayed, let leader = operations.leader(of: call.partition) else { return false }
-            return leader != call.node
+        for (id, call) in calls where !call.isRelayed {
+            let isSuperseded = operations.leader(of: call.partition).map { $0 != call.node } ?? false
+            if isSuperseded != (call.supersededAt != nil) { calls[id]?.supersededAt = isSuperseded ? context.now : nil }
         }
+        abandon(isLeaderLost: true) { context.now >= ($0.supersededAt ?? context.now) + Self.lastResponseMilliseconds }
     }
 
-    func lose(_ peer: NodeID, wasLeaving: Bool) { abandon(isLeaderLost: !wasLeaving) { $0.node == peer } }
+    func lose(_ peer: NodeID, wasLeaving: Bool) {
+        relays = relays.filter { $0.value.node != peer }
+        abandon(isLeaderLost: !wasLeaving) { $0.node == peer }
+    }
+
     func end() { abandon(isLeaderLost: false) { _ in true } }
 
     private func send(_ request: [UInt8], _ call: Call) {

@@ -51,6 +51,7 @@ final class Applications {
         for entry in running {
             entry.host.hasNews = false
             entry.application.advance()
+            entry.host.delayHandOver(entry.application.delaysHandOver)
         }
     }
 
@@ -59,7 +60,7 @@ final class Applications {
     private func stop(where hasEnded: (LeadershipHost) -> Bool) {
         while let index = running.firstIndex(where: { hasEnded($0.host) }) {
             let entry = running.remove(at: index)
-            entry.host.end()
+            entry.host.stop()
             entry.application.stop()
         }
     }

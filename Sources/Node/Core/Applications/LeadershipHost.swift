@@ -6,8 +6,8 @@ import Logging
 /// Gives an application its partition, for as long as one ballot leads it.
 final class LeadershipHost: ApplicationHost, PartitionReader {
     private static let operationTimeout: UInt64 = 10_000
-    /// A large transaction gets longer, because it would be repeated although a slow link was still carrying it.
-    private static let bytesPerMillisecond: Int = 500
+    /// How many milliseconds an application can delay a leadership transfer, during which clients wait.
+    private static let longestDelay: UInt64 = 250
 
     let partition: PartitionID
     var hasNews = false
@@ -19,6 +19,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     private let mailbox: ApplicationWorker.Mailbox?
     private var worker: ApplicationWorker?
     private var hasEnded = false
+    private var closingSince: UInt64?
+    private var isDelayingHandOver = false
     private var isWorkerFailureLogged = false
     /// Tests replace it with one that fails.
     var makeWorker: (PartitionID, NodeClock, @escaping ApplicationWorker.Mailbox) throws -> ApplicationWorker = {
@@ -37,7 +39,21 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         !hasEnded && replicas[partition]?.machine.leadingBallot == ballot && context.storage.failure == nil
     }
 
-    func end() {
+    func delayHandOver(_ isWanted: Bool) {
+        guard isWanted || isDelayingHandOver, isCurrent, let replica = replicas[partition] else { return }
+        // The machine would reject them too, but only after a prefetch, for which the transfer would have to wait.
+        if isClosing { operations.rejectQueued(ofApplicationIn: partition) }
+        closingSince = isClosing ? closingSince ?? now : nil
+        let delays = isWanted && now < (closingSince ?? now) + Self.longestDelay
+        guard exchange(&isDelayingHandOver, with: delays) != delays else { return }
+        replica.delayClosing(delays)
+        guard !delays, closingSince.take() != nil else { return }
+        // The application may be busy again by the next regular tick.
+        replicas.step(partition, .tick)
+        hasNews = true
+    }
+
+    func stop() {
         hasEnded = true
         worker.take()?.stop()
     }
@@ -50,7 +66,9 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     var areReadsSlow: Bool { context.prefetcher.isSlow }
     var level: Int { operations.level }
     var acceptsReclaimNotes: Bool { operations.acceptsReclaimNotes }
-    var isFlushingBacklog: Bool { context.storage.isOverLimit && context.storage.degradation == nil }
+    var isFlushingBacklog: Bool {
+        (context.storage.isOverLimit || context.storage.isAheadOfFreeSpace) && context.storage.degradation == nil
+    }
 
     func holds(_ key: Key) -> Bool { key.partition(of: context.settings.partitions) == partition }
 
@@ -64,12 +82,13 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
             })
     }
 
+    /// A large transaction gets longer, because it would be repeated although a slow link was still carrying it.
     static func timeout(of operation: Operation) -> UInt64 {
         var bytes = 0
         if case .transaction(let transaction) = operation {
             for case .put(_, let value, _, _) in transaction.then { bytes += value.count }
         }
-        return operationTimeout + UInt64(bytes / bytesPerMillisecond)
+        return operationTimeout + UInt64(bytes / Operation.slowestBytesPerMillisecond)
     }
 
     func holdExpiry(of prefix: [UInt8]) { replicas.expiries.holds.hold(prefix, at: context.wall) }
@@ -77,6 +96,15 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     func takeExpirations(tagged tag: [UInt8]) -> [Expiration] { replicas.expirations.take(tag) }
     var droppedExpirations: UInt64 { replicas.expirations.dropped }
+
+    var isClosing: Bool { replicas[partition]?.machine.isClosing == true }
+    var end: LeadershipEnd? { replicas[partition]?.machine.lastEnd.flatMap { $0.ballot == ballot ? $0 : nil } }
+
+    func directlyFollows(_ end: LeadershipEnd) -> Bool? {
+        guard isCurrent, let replica = replicas[partition] else { return false }
+        // After that time, the log may have dropped expirations before the application asked for them.
+        return replica.machine.directlyFollows(end, since: now - min(now, ExpirationLog.retention - 1))
+    }
 
     @discardableResult
     func offload(_ work: @escaping (any PartitionReader) -> Void, then completion: @escaping () -> Void) -> () -> Void {

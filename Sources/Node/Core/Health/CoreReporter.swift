@@ -11,6 +11,7 @@ struct CoreReporter {
         let (storage, cluster, all) = (core.context.storage, core.cluster, core.replicas.all)
         let members = all.filter { $0.machine.isMember }
         let statistics = statistics(core.context)
+        core.disk.monitor.noteReserves(missingBytes: statistics?.missingReserveBytes ?? 0)
         return CoreReport(
             identity: cluster.identity, map: cluster.map, fence: cluster.fence, durable: storage.durable,
             failure: storage.failure, degradation: storage.degradationBesidesHang,
@@ -97,7 +98,7 @@ struct CoreReporter {
     private static func storageHealth(_ core: NodeCore) -> StorageHealth {
         let quarantined = core.auditor.quarantined
         return StorageHealth(
-            syncMilliseconds: core.disk.syncMilliseconds,
+            syncMilliseconds: core.disk.monitor.syncMilliseconds,
             flushMilliseconds: core.context.storage.flushStallMilliseconds,
             isBufferFull: core.context.storage.isOverLimit,
             corruption: CorruptionReport(

@@ -1,48 +1,39 @@
 import KVProtocols
 import KVReplication
 import KVStorage
-import Logging
 
-/// Tracks full and stalled disks, here and on peers, and decides which writes there is space for.
+/// Tracks full disks, here and on peers, and applies the `SpacePolicy` to operations and messages.
 final class DiskState {
     /// A full node repeats its notice at this interval in milliseconds, because a busy link may drop one.
     private static let noticeInterval: UInt64 = 250
     private static let noticeLifetime: UInt64 = 1_000
-    /// The ballast covers smaller writes if the disk has filled up since it was last measured.
-    private static let largeWriteBytes: Int = 2 << 20
+    /// In `Reserves.standardUnit`. The ballast covers smaller writes if the disk has filled up since it was measured.
+    private static let largeWriteUnits = 8
 
+    let monitor: DiskMonitor
     private let context: CoreContext
     private let storage: NodeStorage
     private let cluster: ClusterState
     private let peers: Peers
-    private let probe: DiskProbe?
     /// When each peer last reported a full disk. A leader must know: a value that too few replicas can store has no
     /// outcome, and its key can't be read until they can.
     private var fullPeers: [NodeID: UInt64] = [:]
     private var noticeSentAt: UInt64?
     private var allowance: WriteAllowance
-    private var journalWatch = JournalWatch()
-    private var isDegradationLogged = false
-    private var isPoolFailureLogged = false
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, probe: DiskProbe?) {
-        (self.context, storage, self.cluster, self.peers, self.probe) = (
-            context, context.storage, cluster, peers, probe
-        )
+        (self.context, storage, self.cluster, self.peers) = (context, context.storage, cluster, peers)
+        monitor = DiskMonitor(context: context, probe: probe)
         allowance = WriteAllowance(
             bufferLimit: context.storage.overlayLimitBytes, partitions: context.settings.partitions)
     }
 
     /// Whether nothing can be stored at the moment.
-    var refusesWrites: Bool {
-        let code = storage.degradation?.code
-        return code == .full || code == .readOnly || storage.isDamaged
-    }
+    var refusesWrites: Bool { storage.diskCondition != .writable }
 
-    /// How long the journal or the probe has been waiting for a sync.
-    var syncMilliseconds: UInt64 { max(journalWatch.stalledMilliseconds, probe?.pendingMilliseconds ?? 0) }
+    var acceptsNotes: Bool { cluster.level >= ClusterLevel.reclaimNotes }
 
-    // MARK: Space
+    // MARK: Peers
 
     func noteFull(_ peer: NodeID) { fullPeers[peer] = context.now }
 
@@ -69,56 +60,45 @@ final class DiskState {
         return true
     }
 
-    /// Why this node, as the leader, must not propose the write.
+    // MARK: Admission
+
+    /// Whether this node, as the leader, may propose the write.
     /// - Parameter mayStoreNotes: whether the write comes from an application; see `ReclaimNote`.
-    func refusal(
-        of operation: Operation, in partition: PartitionID, membership: @autoclosure () -> Membership,
+    func admit(
+        _ operation: Operation, in partition: PartitionID, membership: @autoclosure () -> Membership,
         mayStoreNotes: @autoclosure () -> Bool = false
-    ) -> Refusal? {
-        var areNotes: Bool { mayStoreNotes() && acceptsNotes && operation.storesOnlyNotes }
-        if storage.isDamaged { return .failed }
-        if refusesWrites, !(storage.isDiskLow && (operation.freesSpace || areNotes)) { return .full }
-        if !fullPeers.isEmpty, lacksSpace(in: membership()), !fullPeersAccept(operation), !areNotes { return .full }
-        if storage.isOverLimit {
-            guard !storage.isFarOverLimit else { return .overloaded }
-            // On a full disk, only deletes can make the space that the write buffer needs for its flush.
-            if refusesWrites { return nil }
-            guard !storage.isStuck, allowance.admit(operation, in: partition) else { return .overloaded }
-        } else {
-            allowance.renew()
-        }
-        if operation.storedBytes > Self.largeWriteBytes { measureSpace() }
-        // The margin keeps a leader from proposing a write that followers with the same free space would drop.
-        return storage.isAheadOfFreeSpace || storage.hasSpace(for: operation.storedBytes * 5 / 4) || areNotes
-            ? nil : .full
+    ) -> SpacePolicy.Decision {
+        let hasNotes = operation.storesOnlyNotes && acceptsNotes && mayStoreNotes()
+        var write = SpacePolicy.Write(
+            operation.freesSpace ? .deletes : hasNotes ? .notes : .values, bytes: operation.storedBytes)
+        write.isBlockedByPeers =
+            !fullPeers.isEmpty && !hasNotes && !fullPeersAccept(operation) && lacksSpace(in: membership())
+        let policy = policy(for: write.bytes)
+        let isRationed = policy.buffer != .below
+        if isRationed { write.fitsAllowance = allowance.fits(operation, in: partition) } else { allowance.renew() }
+        let decision = policy.decide(asLeader: write)
+        if isRationed, decision == .accept { allowance.charge(operation, in: partition) }
+        return decision
     }
 
-    /// Whether a write without a `refusal` has to wait, because the disk may not have space for more unflushed writes.
-    /// On a full disk, such a write frees space.
-    func awaitsFlush(_ operation: Operation) -> Bool {
-        storage.isAheadOfFreeSpace && !operation.freesSpace && !refusesWrites
-    }
-
-    var acceptsNotes: Bool { cluster.level >= ClusterLevel.reclaimNotes }
-
-    /// Whether there is no space for the message, which its sender then resends. All records are dropped while the
-    /// write buffer is far over its limit or the backend is corrupt, and values while they do not fit on the disk.
+    /// Whether there is no space for the message, which its sender then resends.
     func isTooFull(for message: Message) -> Bool {
         guard let bytes = message.storedBytes else { return false }
-        if storage.isFarOverLimit || storage.isDamaged { return true }
-        guard bytes > 0 else { return false }
-        if bytes > Self.largeWriteBytes { measureSpace() }
-        if storage.takesDeletesOnly || storage.isFarAheadOfFreeSpace { return true }
-        if storage.hasSpace(for: bytes) { return false }
+        let decision = policy(for: bytes).decide(asFollower: bytes)
         // No flush will help, so the leader and the operator must know.
-        if !storage.isAheadOfFreeSpace { storage.noteNoSpace(for: bytes) }
-        return true
+        if decision == .full, !storage.takesDeletesOnly { storage.noteNoSpace(for: bytes) }
+        return decision != .accept
     }
 
     /// Whether `isTooFull` is false for each of the records, and for all together.
     func hasRoom(for writes: [KeyRecord]) -> Bool {
-        !storage.isFarOverLimit && !storage.isDamaged && !storage.takesDeletesOnly && !storage.isFarAheadOfFreeSpace
-            && storage.hasSpace(for: writes.reduce(0) { $0 + max(1, $1.record.value?.count ?? 0) })
+        let bytes = writes.reduce(0) { $0 + max(1, $1.record.value?.count ?? 0) }
+        return storage.spacePolicy(for: bytes).decide(asFollower: bytes) == .accept
+    }
+
+    private func policy(for bytes: Int) -> SpacePolicy {
+        if bytes > Self.largeWriteUnits * storage.reserveUnit { measureSpace() }
+        return storage.spacePolicy(for: bytes)
     }
 
     /// Whether to store a message although `isTooFull`, because the nodes with space are no write quorum.
@@ -131,16 +111,15 @@ final class DiskState {
     {
         // No commit waits for a repair.
         if case .copyAll = message { return false }
-        guard refusesWrites, !storage.isDamaged, !storage.isOverLimit, !storage.isJournalRejected,
-            journalWatch.stalledMilliseconds == 0,
+        guard refusesWrites, !storage.isJournalRejected, !monitor.isJournalStalled,
             let bytes = message.storedBytes, let membership = membership(), let policy = cluster.map?.unsizedPolicy
         else { return false }
         forgetOldNotices()
         let withSpace = membership.everyone.filter { peers.connected.contains($0) && fullPeers[$0] == nil }
         guard !membership.isWriteQuorum(withSpace, policy: policy) else { return false }
         measureSpace()
-        return max(bytes, message.bytes) + promisedBytes(before: message, in: partition)
-            <= storage.journalSpaceForValues
+        return storage.spacePolicy(for: .max)
+            .mayUseReserve(bytes: max(bytes, message.bytes) + promisedBytes(before: message, in: partition))
     }
 
     /// The journal space for the writes of begun transactions that take precedence over the message. If there is not
@@ -155,7 +134,7 @@ final class DiskState {
 
     private func measureSpace() {
         // The event loop must not wait for a disk that is slow to respond.
-        if syncMilliseconds < 100, !context.prefetcher.isSlow { storage.measureFreeSpace() }
+        if monitor.syncMilliseconds < 100, !context.prefetcher.isSlow { storage.measureFreeSpace() }
     }
 
     private func forgetOldNotices() { fullPeers = fullPeers.filter { context.now < $0.value + Self.noticeLifetime } }
@@ -175,42 +154,5 @@ final class DiskState {
         // Even with the full disks there may be no quorum: then that is the reason to give.
         return membership.isWriteQuorum(reachable, policy: policy)
             && !membership.isWriteQuorum(reachable.filter { fullPeers[$0] == nil }, policy: policy)
-    }
-
-    // MARK: Logging
-
-    /// The storage retries several times a second, so only the first error of a period is logged.
-    func noteDegraded(_ error: StorageError) {
-        if !isDegradationLogged { context.logger.warning("storage is degraded", metadata: ["error": "\(error)"]) }
-        isDegradationLogged = true
-    }
-
-    func noteRecovery() {
-        guard isDegradationLogged, storage.degradation == nil else { return }
-        context.logger.notice("storage recovered")
-        isDegradationLogged = false
-    }
-
-    /// Tracks and logs stalls, which produce no storage event.
-    func tick() {
-        if let hang = storage.hang { noteDegraded(hang) }
-        if !isPoolFailureLogged, let error = context.prefetcher.failure {
-            isPoolFailureLogged = true
-            context.logger.error(
-                "failed to start reader threads: slow reads will block the event loop until the node is restarted",
-                metadata: ["error": "\(error)"])
-        }
-        probe?.tick(durable: storage.durable, now: context.now)
-        guard storage.failure == nil, !storage.isJournalRejected else { return journalWatch = JournalWatch() }
-        switch journalWatch.look(appended: storage.appended, durable: storage.durable, now: context.now) {
-        case nil:
-            break
-        case .stalled:
-            context.logger.warning(
-                "journal sync stalled for more than a second: this node cannot acknowledge writes",
-                metadata: ["durable": "\(storage.durable)", "appended": "\(storage.appended)"])
-        case .over(let milliseconds):
-            context.logger.notice("journal sync resumed", metadata: ["stalled_ms": "\(milliseconds)"])
-        }
     }
 }

@@ -15,14 +15,18 @@ struct WriteAllowance {
     /// All allowances together are 5/8 of the limit, which stays below the size at which followers drop records.
     init(bufferLimit: Int, partitions: Int) { bytesPerPartition = bufferLimit / 2 / max(partitions, 1) }
 
-    /// Returns whether the write fits, and if so, charges it.
-    mutating func admit(_ operation: Operation, in partition: PartitionID) -> Bool {
-        let bytes: Int = operation.storedBytes + operation.keys.count * Self.recordBytes
-        let total: Int = used[partition, default: 0] + bytes
+    func fits(_ operation: Operation, in partition: PartitionID) -> Bool {
+        let bytes = Self.bytes(of: operation)
         let extra: Int = bytes <= Self.smallWriteBytes ? bytesPerPartition / 4 : 0
-        guard total <= bytesPerPartition + extra else { return false }
-        used[partition] = total
-        return true
+        return used[partition, default: 0] + bytes <= bytesPerPartition + extra
+    }
+
+    mutating func charge(_ operation: Operation, in partition: PartitionID) {
+        used[partition, default: 0] += Self.bytes(of: operation)
+    }
+
+    private static func bytes(of operation: Operation) -> Int {
+        operation.storedBytes + operation.keys.count * recordBytes
     }
 
     /// Call while the buffer is below its limit.

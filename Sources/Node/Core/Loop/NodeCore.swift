@@ -133,7 +133,7 @@ final class NodeCore {
 
     private func tickMachines() {
         lastMachineTick = context.now
-        disk.tick()
+        disk.monitor.tick()
         rollback.tick()
         guard cluster.refusal == nil, rollback.allowsElections else { return }
         operations.deleteExpired()
@@ -268,7 +268,7 @@ final class NodeCore {
         switch event {
         case .durable, .flushed, .spaceReturned: break
         case .prefetched: resumePrefetched()
-        case .journalFull(let error), .flushFailed(let error): disk.noteDegraded(error)
+        case .journalFull(let error), .flushFailed(let error): disk.monitor.noteDegraded(error)
         case .damaged(let partition, let key, let error): auditor.foundDamaged(partition, key, error)
         case .inconsistent(let partition): auditor.audit(partition, isUrgent: true)
         case .unverified(let partition): auditor.audit(partition, isUrgent: false)
@@ -290,7 +290,7 @@ final class NodeCore {
                 "corrupt partition state found: rewriting it from memory",
                 metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
         }
-        disk.noteRecovery()
+        disk.monitor.noteRecovery()
     }
 
     /// Takes the identity that the controller assigned. Records and promises under another identity are wiped, as no

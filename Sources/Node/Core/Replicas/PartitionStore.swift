@@ -6,8 +6,6 @@ import KVStorage
 struct PartitionStore: ReplicaStore {
     /// Scans that requests wait for share the queue with deferrable ones.
     private static let maximumDeferrableScans = 256
-    /// The space that is kept for deletes also covers a write of this size.
-    private static let smallWriteBytes: Int = 64 << 10
 
     let partition: PartitionID
     let storage: NodeStorage
@@ -141,10 +139,13 @@ struct PartitionStore: ReplicaStore {
     var hasTimeForScans: Bool { budget.hasTime && storage.prefetcher.queuedScans < Self.maximumDeferrableScans }
     var hasTimeInTurn: Bool { budget.hasTimeInTurn() }
     var isPrefetching: Bool { storage.prefetcher.hasMisses }
+    var awaitsFlush: Bool { storage.isFarAheadOfFreeSpace }
 
     func canStoreOnFullDisk(bytes: Int) -> Bool {
-        bytes <= Self.smallWriteBytes
-            || bytes + storage.unapplied.bytes { other, _ in other != partition } <= storage.journalSpaceForValues
+        // The ballast covers small writes.
+        bytes <= storage.reserveUnit / 4
+            || bytes + storage.unapplied.bytes { other, _ in other != partition }
+                <= storage.freeSpace?.journalBytesForValues ?? 0
     }
 
     func prefetch(_ key: Key, value: Bool) -> Bool { storage.prefetch(partition, key, value: value, lane: .bulk) }

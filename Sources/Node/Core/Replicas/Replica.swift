@@ -36,6 +36,7 @@ final class Replica {
     func verifyReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
     func sendMarkers(_ isEnabled: Bool) { machine.sendsMarkers = isEnabled }
     func note(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
+    func delayClosing(_ isDelayed: Bool) { machine.delayClosing(isDelayed) }
     func transferLogs(_ isEnabled: Bool) { machine.transfersLogs = isEnabled }
 
     /// Returns whether the finding is new.

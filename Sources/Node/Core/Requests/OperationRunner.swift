@@ -114,17 +114,16 @@ final class OperationRunner {
     private func admitWrite(_ id: UInt64, _ operation: Operation, in partition: PartitionID) -> Bool {
         guard let replica = replicas[partition], replica.machine.isLeading else { return true }
         var isApplication: Bool { if case .application? = router[id]?.origin { true } else { false } }
-        if let refusal = disk.refusal(
-            of: operation, in: partition, membership: replica.machine.state.membership, mayStoreNotes: isApplication)
+        switch disk.admit(
+            operation, in: partition, membership: replica.machine.state.membership, mayStoreNotes: isApplication)
         {
-            finish(id, .refused(refusal))
-            return false
-        }
-        guard disk.awaitsFlush(operation) else { return true }
-        if isApplication, let begunAt = router[id]?.begunAt, now >= begunAt + Self.applicationFlushMilliseconds {
-            finish(id, .refused(.full))
-        } else {
-            router.awaitFlush(id, now: now)
+        case .accept: return true
+        case .full: finish(id, .refused(.full))
+        case .overloaded: finish(id, .refused(.overloaded))
+        case .corrupt: finish(id, .refused(.failed))
+        case .delay where isApplication && now >= (router[id]?.begunAt ?? now) + Self.applicationFlushMilliseconds:
+            finish(id, .refused(.overloaded))
+        case .delay: router.awaitFlush(id, now: now)
         }
         return false
     }
@@ -190,6 +189,15 @@ final class OperationRunner {
 
     /// Ends the operations that have no reachable leader.
     func expireWaiting() { expire(router.waiting) }
+
+    /// Rejects the operations of the partition's application that have not reached its machine.
+    func rejectQueued(ofApplicationIn partition: PartitionID) {
+        let queued = router.ids { pending in
+            guard pending.partition == partition, case .application = pending.origin else { return false }
+            return !pending.stage.mayBeProposed
+        }
+        for id in queued { finish(id, .refused(.electing)) }
+    }
 
     func lose(_ peer: NodeID) {
         for ending in router.lose(peer, in: self) { deliver(ending, by: nil) }

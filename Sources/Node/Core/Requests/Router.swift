@@ -166,7 +166,7 @@ struct Router {
         guard let operation = operations[id] else { return nil }
         switch operation.stage {
         case .waiting where operation.awaitsFlush:
-            return abandon(id, .full, in: view)
+            return abandon(id, .overloaded, in: view)
         case .waiting:
             return abandon(id, Self.missingQuorum(for: operation, in: view) ?? .timeout, in: view)
         case .forwarded where view.now < operation.deadline + Self.graceMilliseconds:

@@ -11,13 +11,15 @@ struct SpaceCheck {
     private let folder: DataFolder
     private let reserveBytes: UInt64
 
-    /// A compaction may use the reserve of a disk that is already low. For a backend that neither shrinks nor reports
-    /// its reusable space, that is the only way in which deletes make the node accept writes again.
-    /// - Parameter reserveBytes: the free space below which the node rejects writes.
+    /// A compaction may use the disk reserve. For a backend that neither shrinks nor reports its reusable space, that
+    /// is the only way in which deletes make the node accept writes again. The margin of `require` keeps it from
+    /// pushing other writes into the ballast or the journal's reserve.
+    /// - Parameter reserveBytes: `limits.disk_reserve_bytes`.
     init(folder: DataFolder, reserveBytes: Int, isCompaction: Bool) throws(StorageError) {
-        let reserve = UInt64(max(0, reserveBytes))
-        let isLow = try folder.disk.room(in: folder.path).bytes < Degradation.resumingBytes(reserve: reserve)
-        (self.folder, self.reserveBytes) = (folder, isCompaction && isLow ? 0 : reserve)
+        let volume = try folder.disk.room(in: folder.path).total
+        (self.folder, self.reserveBytes) = (
+            folder, isCompaction ? 0 : Reserves.disk(configured: reserveBytes, volume: volume)
+        )
     }
 
     /// The least that a copy needs: the size of the keys and values, from a sample, or of the backend's live pages if

@@ -40,6 +40,8 @@ package struct CommandError: Error, Hashable, Sendable {
 /// catch it.
 package struct CommandAbort: Error, Hashable, Sendable {
     package let error: CommandError
+    /// Whether the command has exceeded a limit on writes. Those are lower on a full disk.
+    package private(set) var exceedsWrites = false
 
     package init(_ error: CommandError) { self.error = error }
 
@@ -52,5 +54,12 @@ package struct CommandAbort: Error, Hashable, Sendable {
     /// - Parameter excess: completes "the command ...".
     package static func overLimit(_ excess: String) -> CommandAbort {
         CommandAbort(CommandError("the command \(excess); nothing was changed. Split it into smaller commands"))
+    }
+
+    /// - Parameter limit: with its unit.
+    static func overWriteLimit(_ limit: String) -> CommandAbort {
+        var abort = overLimit("writes more than \(limit)")
+        abort.exceedsWrites = true
+        return abort
     }
 }

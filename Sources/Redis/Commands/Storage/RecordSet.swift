@@ -226,10 +226,10 @@ package final class RecordSet {
         undo.append((index, slots[index].value, slots[index].isWritten))
         set(index, value, isWritten: true)
         guard usage.written - baseline.written <= limits.writtenRecords else {
-            throw CommandAbort.overLimit("writes more than \(limits.writtenRecords) records")
+            throw CommandAbort.overWriteLimit("\(limits.writtenRecords) records")
         }
         guard usage.writtenBytes - baseline.writtenBytes <= limits.writtenBytes else {
-            throw CommandAbort.overLimit("writes more than \(limits.writtenBytes) bytes")
+            throw CommandAbort.overWriteLimit("\(limits.writtenBytes) bytes")
         }
         try budget.keep(usage.writtenBytes - bytesBefore)
         replacedBytes += Footprint.array + (undo[undo.count - 1].value?.bytes.count ?? 0)

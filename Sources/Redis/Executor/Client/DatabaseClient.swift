@@ -58,6 +58,8 @@ package final class DatabaseClient {
     private var receivedEvents: UInt64 = 0
     /// A poll may return to a deposed leader, which still has the events that were never acknowledged to it.
     private var earlierSessions: [(id: UInt64, receivedEvents: UInt64)] = []
+    /// See `Poll.resumesAfter`.
+    private var resumesAfter: LeadershipEnd?
     /// `nil` while a poll is outstanding.
     private var nextPoll: UInt64? = 0
     /// Topics to report after the next successful poll.
@@ -177,7 +179,8 @@ package final class DatabaseClient {
 
     private func poll() {
         nextPoll = nil
-        let poll = Poll(session: session, received: receivedEvents, address: courier.settings.address)
+        let poll = Poll(
+            session: session, received: receivedEvents, address: courier.settings.address, resumesAfter: resumesAfter)
         courier.send(.poll(poll), timeout: 4 * Listeners.pollMilliseconds) { [self] reply in
             defer {
                 courier.host.schedule(after: 0)
@@ -195,19 +198,25 @@ package final class DatabaseClient {
     }
 
     private func receive(_ news: PollReply) {
+        var reportedEnd: LeadershipEnd?
         if news.session != session {
             earlierSessions = earlierSessions.suffix(Self.rememberedSessions - 1) + [(session, receivedEvents)]
             session = news.session
             receivedEvents = earlierSessions.last { $0.id == news.session }?.receivedEvents ?? 0
             blocked.begin(session: session)
             // The last session may have ended with undelivered events, and this one has collected none so far.
-            subscriptions.loseEvents(of: subscriptions.topics)
+            if !news.isResumed { subscriptions.loseEvents(of: subscriptions.topics) }
+            reportedEnd = resumesAfter
             // A new session has no subscribers to remove, and the quotas limit the current ones.
             (unannounced, unannouncedBytes) = (Set(subscriptions.topics), 0)
         }
         let bytes: Int = exchange(&unannouncedBytes, with: 0)
         retriedBytes += bytes
-        announce(Array(exchange(&unannounced, with: []))) { [self] in retriedBytes -= bytes }
+        announce(Array(exchange(&unannounced, with: []))) { [self, reportedEnd] in
+            retriedBytes -= bytes
+            if resumesAfter == reportedEnd { resumesAfter = nil }
+        }
+        if let end = news.end { resumesAfter = end }
         let known = Int(clamping: receivedEvents - min(receivedEvents, news.offset))
         receivedEvents = max(receivedEvents, news.offset + UInt64(news.events.count))
         for event in news.events.dropFirst(known) {

@@ -29,12 +29,8 @@ final class Lane {
         var transferEnd: UInt64 = 0
     }
 
-    private static let batchRequests = 1_000
-    private static let batchBytes = 1 << 20
     /// In milliseconds. Most failures are reported sooner, by a closed link or a new leader.
     private static let attemptTimeout: UInt64 = 5_000
-    /// A large batch gets longer: it crosses two links, which may be as slow as 10 Mbit/s.
-    private static let bytesPerMillisecond: Int = 500
     private static let retryPause: UInt64 = 10
     private static let pingDelay: UInt64 = 500
     /// A read that was sent this long ago is worth cancelling at the leader.
@@ -42,26 +38,13 @@ final class Lane {
     /// The client that ended a batch which took this long has to let the others go first.
     private static let slowBatch: UInt64 = 250
 
-    /// Clients that were just answered usually send again, and the syncs of a small group commit cost more than its
-    /// commands. So after a batch of this size, the next one waits briefly for them.
-    private static let gatheringLoad = 8...128
-    private static let gatheringMilliseconds: UInt64 = 2
-
     private let courier: Courier
     private let progress: LeaderProgress
-    /// The queue length and the time at which that wait ends.
-    private var gathering = (count: 0, until: UInt64(0))
     private let isForWrites: Bool
-    private var queue: [Submission] = []
+    private var queue = SubmissionQueue()
+    private var patience: Patience
     private var flight: Flight?
     private var attempt = Attempt()
-    /// Since when no attempt has been answered; `nil` if the last one was.
-    private var failingSince: UInt64?
-    /// While the leader is overloaded: the time that a write needs for another attempt. With less, it would probably be
-    /// in flight at its deadline, and end with an unknown outcome instead of a rejection.
-    private var margin: UInt64 = 0
-    /// The client that has used up the last batch.
-    private var heavyClient: (client: ClientIdentity, wasSlow: Bool)?
     private var lastNumber: UInt64 = 0
     /// An abandoned batch may still be on its way. It must not take effect after a later one.
     private var hasAbandonedBatch = false
@@ -72,6 +55,7 @@ final class Lane {
 
     init(_ courier: Courier, isForWrites: Bool) {
         (self.courier, progress, self.isForWrites) = (courier, LeaderProgress(courier), isForWrites)
+        patience = Patience(timeout: courier.settings.timeout, isForWrites: isForWrites)
     }
 
     var isIdle: Bool { flight == nil && queue.isEmpty }
@@ -88,8 +72,8 @@ final class Lane {
     func advance(now: UInt64) {
         guard !isIdle else { return }
         if now >= checkedAt + Self.retryPause { expire(now: now) }
-        if flight == nil, queue.count < gathering.count, now < gathering.until {
-            return courier.host.schedule(after: gathering.until - now)
+        if flight == nil, case let delay = queue.delay(now: now), delay > 0 {
+            return courier.host.schedule(after: delay)
         }
         if now >= pausedUntil {
             if flight == nil { flight = makeFlight() }
@@ -101,15 +85,11 @@ final class Lane {
 
     private func expire(now: UInt64) {
         checkedAt = now
-        // Reads keep waiting for their turn at a leader that works.
-        let isPatient = !isForWrites && now < (failingSince ?? now) + courier.settings.timeout
         if let oldest = flight?.submissions.first ?? queue.first { progress.watch(oldest.deadline, now: now) }
-        let transferEnd: UInt64 = flight?.isOutstanding == true && failingSince == nil ? attempt.transferEnd : 0
-        let isOverdue: (Submission) -> Bool = { [margin, progress] in
-            now + margin >= progress.extending(isPatient ? $0.finalDeadline : $0.deadline, transferEnd: transferEnd)
+        let transferEnd: UInt64 = flight?.isOutstanding == true && patience.waitsForTransfer ? attempt.transferEnd : 0
+        let overdue = queue.take { [patience, progress] in
+            now + patience.margin >= progress.extending(patience.deadline(of: $0, now: now), transferEnd: transferEnd)
         }
-        let overdue = queue.filter(isOverdue)
-        queue.removeAll { isOverdue($0) || !$0.isOpen }
         for submission in overdue { submission.finish(.failed(.unavailable)) }
         guard let current = flight else { return }
         for submission in current.submissions
@@ -127,29 +107,8 @@ final class Lane {
         }
     }
 
-    /// Moves the heavy client's token, or else its connection, behind the others.
-    /// Returns how many submissions the next batch may have.
-    private func takeTurns() -> Int {
-        guard let (heavy, wasSlow) = heavyClient.take() else { return queue.count }
-        let hasOtherToken = queue.contains { $0.client.token != heavy.token }
-        let isHeavy: (Submission) -> Bool = { hasOtherToken ? $0.client.token == heavy.token : $0.client == heavy }
-        let others = queue.filter { !isHeavy($0) }
-        queue = others + queue.filter(isHeavy)
-        // Replies leave together, so the others would still wait if the slow client were in their batch.
-        return wasSlow && !others.isEmpty ? others.count : queue.count
-    }
-
     private func makeFlight() -> Flight? {
-        var (count, requests, bytes) = (0, 0, 0)
-        let limit = queue.isEmpty ? 0 : takeTurns()
-        for submission in queue[..<limit] {
-            requests += submission.requests.count
-            bytes += submission.requests.reduce(0) { $0 + $1.bytes }
-            guard count == 0 || requests <= Self.batchRequests && bytes <= Self.batchBytes else { break }
-            count += 1
-        }
-        let submissions = queue[..<count].filter(\.isOpen)
-        queue.removeFirst(count)
+        let submissions = queue.takeBatch()
         return submissions.isEmpty ? nil : flight(of: submissions)
     }
 
@@ -169,7 +128,7 @@ final class Lane {
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt, valueBytes: courier.settings.valueBytes,
             requests: requests)
-        let transfer = UInt64(requests.reduce(0) { $0 + $1.bytes } / Self.bytesPerMillisecond)
+        let transfer = UInt64(requests.reduce(0) { $0 + $1.bytes } / Operation.slowestBytesPerMillisecond)
         let (timeout, startedAt) = (Self.attemptTimeout * min(current.timeouts + 1, 6) + transfer, courier.host.now)
         attempt = Attempt(id: attempt.id + 1, startedAt: startedAt, transferEnd: startedAt + transfer)
         courier.send(.batch(batch), timeout: timeout) { [self, id = attempt.id] in
@@ -191,10 +150,8 @@ final class Lane {
     private func receive(_ reply: ApplicationReply) {
         guard let current = flight.take() else { return }
         defer { courier.host.schedule(after: 0) }
-        let (took, timeout): (UInt64, UInt64) = (courier.host.now - attempt.startedAt, courier.settings.timeout)
-        let isOverloaded: Bool = isForWrites && reply == .refused(.overloaded)
-        margin = isOverloaded ? min(max(margin, 3 * took, timeout / 8), timeout / 2) : 0
-        if case .response = reply { failingSince = nil } else { failingSince = failingSince ?? courier.host.now }
+        let took = courier.host.now - attempt.startedAt
+        patience.note(reply, took: took, now: courier.host.now)
         switch reply {
         case .response(let bytes):
             guard let responses = try? Response.list(from: bytes) else { return retryUnknown(current) }
@@ -217,9 +174,8 @@ final class Lane {
         case .unsupported:
             for submission in current.submissions { submission.finish(.failed(.unsupported)) }
         case .refused:
-            queue.insert(contentsOf: current.submissions, at: 0)
-            // The leader runs a batch before it rejects it, which takes CPU time from the flush that it waits for.
-            pausedUntil = courier.host.now + max(Self.retryPause, isOverloaded ? min(took, margin / 4) : 0)
+            queue.restore(current.submissions)
+            pausedUntil = courier.host.now + max(Self.retryPause, patience.pause(after: took))
         }
     }
 
@@ -258,15 +214,13 @@ final class Lane {
             rest = rest.dropFirst(submissions[reached].requests.count)
             reached += 1
         }
-        queue.insert(contentsOf: submissions[reached...].filter { !$0.isSuspected }, at: 0)
+        queue.restore(submissions[reached...].filter { !$0.isSuspected })
         // The executor stops after the request that fills its group commit.
         let wasSlow = courier.host.now >= attempt.startedAt + Self.slowBatch
         if reached > 0, wasSlow || reached < submissions.count {
-            heavyClient = (submissions[reached - 1].client, wasSlow)
+            queue.noteHeavy(submissions[reached - 1].client, wasSlow: wasSlow)
         }
-        if isForWrites, Self.gatheringLoad.contains(reached), responses.count <= Self.gatheringLoad.upperBound {
-            gathering = ((queue.count + reached) * 7 / 8, courier.host.now + Self.gatheringMilliseconds)
-        }
+        if isForWrites { queue.noteWrites(answered: reached, responses: responses.count, now: courier.host.now) }
         for (submission, result) in zip(submissions, results) {
             let isBlank = submission.isSuspected && result.first == .reply([])
             submission.finish(isBlank ? .failed(.suspected) : .responses(result))

@@ -12,9 +12,9 @@ final class Environment: CommandEnvironment {
     private let makeEngine: () -> (any ScriptEngine)?
     private(set) lazy var scripts: (any ScriptEngine)? = makeEngine()
 
-    init(seed: UInt64, makeEngine: @escaping () -> (any ScriptEngine)?) {
+    init(seed: UInt64, now: UInt64, makeEngine: @escaping () -> (any ScriptEngine)?) {
         var random = SplitMix64(seed: seed)
-        (cursors, listeners) = (CursorTable(seed: random.next()), Listeners(seed: random.next()))
+        (cursors, listeners) = (CursorTable(seed: random.next()), Listeners(seed: random.next(), now: now))
         self.makeEngine = makeEngine
     }
 

@@ -36,7 +36,7 @@ final class GroupCommit {
         (self.batches, self.keyspace, self.source) = (batches, keyspace, source)
         runner = RequestRunner(keyspace: keyspace, environment: environment, now: now)
         keyspace.reclaimsImmediately = batches.contains { $0.batch.mode == .deletes }
-        keyspace.hasSubscribers = environment.listeners.hasSubscriptions
+        keyspace.hasSubscribers = environment.listeners.expectsEvents
     }
 
     /// Whether it repeats a batch after a conflict. Such a batch runs alone.

@@ -22,6 +22,14 @@ final class Listeners {
         var acknowledged: UInt64 = 0
         var eventBytes = 0
         var poll: (due: UInt64, reply: (ApplicationReply) -> Void)?
+        var answeredAt: UInt64?
+        /// The leadership after which the open poll asks to resume, and the one after which the session has resumed.
+        var requestedEnd: LeadershipEnd?
+        var resumedEnd: LeadershipEnd?
+        /// Set from a resumption until the listener has reported its subscriptions.
+        var takesAllEvents = false
+
+        var isSubscribed: Bool { takesAllEvents || !topics.isEmpty }
 
         init(sender: UInt64, id: UInt64, now: UInt64) { (self.sender, self.id, seenAt) = (sender, id, now) }
     }
@@ -29,6 +37,8 @@ final class Listeners {
     /// In milliseconds: how long a poll is held, and after how long a silent listener is forgotten.
     static let pollMilliseconds: UInt64 = 500
     private static let silenceMilliseconds: UInt64 = 3_000
+    /// A listener that works polls again within this time.
+    private static let roundTripMilliseconds: UInt64 = 150
     /// A listener that is further behind loses its session, and with it these events.
     private static let maximumEventBytes = 32 << 20
     private static let replyBytes = 4 << 20
@@ -38,16 +48,29 @@ final class Listeners {
     /// There is one for each node, so a linear search is fast.
     private var sessions: [Session] = []
     private var random: SplitMix64
+    private var early: EarlyEvents
     /// The totals over all sessions. Channels have none, so that ending a session with many of them is fast.
     private(set) var patterns: [Bytes: Int] = [:]
 
-    init(seed: UInt64) { random = SplitMix64(seed: seed) }
+    init(seed: UInt64, now: UInt64) { (random, early) = (SplitMix64(seed: seed), EarlyEvents(now: now)) }
 
     var isEmpty: Bool { sessions.isEmpty }
     var subscriptions: [[Topic: Int]] { sessions.map(\.topics) }
-    var hasSubscriptions: Bool { sessions.contains { !$0.topics.isEmpty } }
+    var hasSubscriptions: Bool { sessions.contains(where: \.isSubscribed) }
+    /// Whether a listener may want keyspace events, even one that has yet to arrive.
+    var expectsEvents: Bool { early.events != nil || hasSubscriptions }
     /// Whether a listener has more events waiting than its next two polls can return.
     var isCongested: Bool { sessions.contains { $0.eventBytes > 2 * Self.replyBytes } }
+
+    /// Whether `stop` could give each listener that has subscribers the rest of its events. One that has not polled
+    /// again for a while is probably gone.
+    func isCaughtUp(now: UInt64) -> Bool {
+        sessions.allSatisfy { session in
+            guard session.isSubscribed else { return true }
+            return session.poll == nil
+                ? now >= (session.answeredAt ?? session.seenAt) + Self.roundTripMilliseconds : session.events.isEmpty
+        }
+    }
 
     /// The ID of the sender's session, which is started if necessary.
     @discardableResult
@@ -91,20 +114,23 @@ final class Listeners {
         var steps = 0
         for (channel, message) in publications {
             let topic = Topic(channel, isPattern: false)
+            let event = Event.message(channel: channel, message)
+            early.add(event)
             for session in sessions {
-                if session.topics[topic] == nil {
+                if session.topics[topic] == nil, !(session.takesAllEvents && event.isKeyspaceEvent) {
                     steps += session.patternBytes * (channel.count + 1)
                     guard session.patterns.values.contains(where: { steps > Self.matchingSteps || $0.matches(channel) })
                     else { continue }
                 }
-                add(.message(channel: channel, message), to: session)
+                add(event, to: session)
             }
         }
     }
 
     /// Tells the listeners that keyspace events are missing.
     func reportGap() {
-        for session in sessions where !session.topics.isEmpty { add(.gap, to: session) }
+        early.add(.gap)
+        for session in sessions where session.isSubscribed { add(.gap, to: session) }
     }
 
     func wake(_ waiters: [WaitList.ID]) {
@@ -125,7 +151,9 @@ final class Listeners {
         let session = session(of: sender, now: now)
         session.poll?.reply(.unknown)
         session.address = ListenerAddress(address: poll.address, isAtLeader: isLocal)
+        session.requestedEnd = poll.session == session.id ? nil : poll.resumesAfter
         guard poll.session == session.id else { return session.poll = (now, reply) }
+        if poll.resumesAfter == nil { session.takesAllEvents = false }
         let count = Int(min(poll.received - min(poll.received, session.acknowledged), UInt64(session.events.count)))
         session.eventBytes -= session.events[..<count].reduce(0) { $0 + $1.bytes }
         session.events.removeFirst(count)
@@ -134,28 +162,52 @@ final class Listeners {
     }
 
     /// Answers the polls that have events or are due.
-    func answerPolls(now: UInt64) {
+    func answerPolls(of host: any ApplicationHost) {
         for session in sessions {
-            guard let poll = session.poll, now >= poll.due || !session.events.isEmpty else { continue }
-            var bytes = 0
-            let events = session.events.prefix { event in
-                defer { bytes += event.bytes }
-                return bytes < Self.replyBytes
+            guard let poll = session.poll, host.now >= poll.due || !session.events.isEmpty else { continue }
+            // The last response of a leadership needs an open poll.
+            if session.events.isEmpty, host.isClosing { continue }
+            if let end = session.requestedEnd, session.answeredAt == nil {
+                let follows = host.directlyFollows(end)
+                if follows == nil, host.now < poll.due + Self.pollMilliseconds { continue }
+                if follows == true { resume(session, after: end) }
             }
-            session.poll = nil
-            let listeners = sessions.compactMap(\.address)
-            let news = PollReply(
-                session: session.id, offset: session.acknowledged, events: Array(events), listeners: listeners)
-            poll.reply(.response(news.encoded))
+            session.answeredAt = host.now
+            answer(session, end: nil)
         }
+    }
+
+    /// The early events include those that a new subscription has brought into the session already.
+    private func resume(_ session: Session, after end: LeadershipEnd) {
+        guard let events = early.events else { return }
+        session.events = events + session.events.filter { !$0.isKeyspaceEvent }
+        session.eventBytes = session.events.reduce(0) { $0 + $1.bytes }
+        (session.resumedEnd, session.takesAllEvents) = (end, true)
+    }
+
+    private func answer(_ session: Session, end: LeadershipEnd?) {
+        var bytes = 0
+        let events = session.events.prefix { event in
+            defer { bytes += event.bytes }
+            return bytes < Self.replyBytes
+        }
+        let news = PollReply(
+            session: session.id, offset: session.acknowledged, events: Array(events),
+            listeners: sessions.compactMap(\.address),
+            isResumed: session.resumedEnd != nil && session.resumedEnd == session.requestedEnd,
+            end: events.count == session.events.count ? end : nil)
+        session.poll.take()?.reply(.response(news.encoded))
     }
 
     /// Ends the sessions of listeners that are silent or too far behind, and returns their senders.
     func expire(now: UInt64) -> Set<UInt64> {
+        early.expire(now: now)
         let ended = sessions.filter {
             now >= $0.seenAt + Self.silenceMilliseconds || $0.eventBytes > Self.maximumEventBytes
         }
         for session in ended {
+            // A new session of the same listener would repeat them.
+            if session.resumedEnd != nil { early.discard() }
             for name in session.patterns.keys { set(Topic(name, isPattern: true), clients: 0, in: session) }
             session.poll?.reply(.unknown)
         }
@@ -163,7 +215,9 @@ final class Listeners {
         return Set(ended.map(\.sender))
     }
 
-    func stop() {
+    /// - Parameter end: set if the sessions have all events of the leadership, so that they can resume at the next.
+    func stop(at end: LeadershipEnd?) {
+        for session in sessions where end != nil { answer(session, end: end) }
         for session in sessions { session.poll.take()?.reply(.refused(.notLeader(leader: nil))) }
     }
 }

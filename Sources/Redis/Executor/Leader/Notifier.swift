@@ -21,11 +21,25 @@ final class Notifier {
     /// A gap only if `expired` events are on.
     private var hasLostExpirations = false
     private var droppedByHost: UInt64 = 0
-    /// The root's record. A subscription is reported in a group commit, so it is known if there are subscribers.
-    var root: Bytes?
+    /// The root's record, which the first group commit reads. Listeners report their subscriptions in one.
+    var root: Bytes? {
+        didSet { isRootKnown = true }
+    }
+    private var isRootKnown = false
 
     init(layout: KeyLayout, listeners: Listeners, now: UInt64) {
         (self.layout, self.listeners, heldUntil) = (layout, listeners, now + Self.holdMilliseconds)
+    }
+
+    var needsRoot: Bool { !isRootKnown && !expirations.isEmpty }
+    /// Whether events are waiting for their turn.
+    var hasBacklog: Bool { !backlog.isEmpty }
+
+    /// Passes on the events that are held back, at the end of the leadership. Returns whether none is left.
+    func flush() -> Bool {
+        publishExpirations(now: .max)
+        deliver()
+        return backlog.isEmpty && expirations.isEmpty
     }
 
     /// The only call that is allowed while the worker thread owns the listeners.
@@ -74,7 +88,7 @@ final class Notifier {
 
     /// Call between group commits.
     func publishExpirations(now: UInt64) {
-        guard !expirations.isEmpty, now >= heldUntil else { return }
+        guard !expirations.isEmpty, now >= heldUntil, isRootKnown || !listeners.expectsEvents else { return }
         let expired: [Expiration] = takeExpirations()
         guard let events = ExpiryEvents(root: root, layout: layout) else { return }
         for expiration in expired { enqueue(expiration, events) }
@@ -82,7 +96,9 @@ final class Notifier {
 
     /// Passes on the next slice. Messages of PUBLISH wait only for the events before them.
     func deliver() {
-        if exchange(&hasLostExpirations, with: false), ExpiryEvents(root: root, layout: layout) != nil { hasGap = true }
+        if exchange(&hasLostExpirations, with: false), !isRootKnown || ExpiryEvents(root: root, layout: layout) != nil {
+            hasGap = true
+        }
         if exchange(&hasGap, with: false) { listeners.reportGap() }
         guard !backlog.isEmpty else { return }
         // In the end a slow listener loses its session, instead of all listeners their events.
@@ -106,7 +122,7 @@ final class Notifier {
     }
 
     private func enqueue(_ expiration: Expiration, _ events: ExpiryEvents) {
-        guard listeners.hasSubscriptions, let event = events.event(for: expiration.key, value: expiration.value) else {
+        guard listeners.expectsEvents, let event = events.event(for: expiration.key, value: expiration.value) else {
             return
         }
         enqueue(event)

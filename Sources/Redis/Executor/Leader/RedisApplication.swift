@@ -65,6 +65,8 @@ package final class RedisApplication: PartitionApplication {
         for entry in executors { entry.executor.advance() }
     }
 
+    package var delaysHandOver: Bool { executors.contains { $0.executor.delaysHandOver } }
+
     package func stop() {
         isStopped = true
         for entry in executors { entry.executor.stop() }

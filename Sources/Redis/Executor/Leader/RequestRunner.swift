@@ -51,6 +51,8 @@ struct RequestRunner {
             let reportsFlushes: Bool =
                 context.scriptFlushes != Flushes() && keyspace.level >= ClusterLevel.scriptFlushes
             return (reportsFlushes ? .flushed(context.scriptFlushes, response) : response, hasEffect)
+        } catch let abort as CommandAbort where abort.exceedsWrites && isDiskFull {
+            failure = storesValues ? .diskFull : .tooManyDeletes(limit: records.limits.writtenRecords)
         } catch let abort as CommandAbort {
             failure = abort == memory.map(CommandAbort.tooMuchMemory) ? .suspected : abort.error
         } catch let error as CommandError {
@@ -65,9 +67,15 @@ struct RequestRunner {
         return (.reply(failure.reply.encoded(as: request.version)), false)
     }
 
+    private var isDiskFull: Bool { keyspace.reclaimsImmediately || keyspace.pendingWriteSet != nil }
+
+    /// Whether the request has written anything that a full disk rejects.
+    private var storesValues: Bool {
+        keyspace.records.hasUnitStoredValues { keyspace.storesTasksOnFullDisk && ReclaimNote.matches($0, $1) }
+    }
+
     private func check(_ response: Response, hasEffect: Bool, mode: Batch.Mode) throws {
-        let fits: (Key, Bytes) -> Bool = { keyspace.storesTasksOnFullDisk && ReclaimNote.matches($0, $1) }
-        if mode == .deletes, keyspace.records.hasUnitStoredValues(except: fits) { throw CommandError.diskFull }
+        if mode == .deletes, storesValues { throw CommandError.diskFull }
         let limit = hasEffect ? keyspace.records.limits.storedReplyBytes : CommandLimits.replyBytes
         guard response.bytes > limit else { return }
         throw CommandAbort.overLimit("\(hasEffect ? "writes and " : "")returns more than \(limit) bytes")
@@ -92,7 +100,7 @@ struct RequestRunner {
                 try keys.map { try keyspace.records.version(of: keyspace.storedKey($0, in: request.database)) })
         case .subscribe(let changes):
             environment.listeners.subscribe(sender, changes, at: (batch.number, index), now: now)
-            keyspace.hasSubscribers = environment.listeners.hasSubscriptions
+            keyspace.hasSubscribers = environment.listeners.expectsEvents
             return .reply([])
         }
     }
@@ -186,6 +194,13 @@ extension CommandError {
         code: "BUSY",
         "the command was not applied, because it needs much memory and a leader failed while running it; check the nodes' logs before repeating it"
     )
+
+    fileprivate static func tooManyDeletes(limit: Int) -> CommandError {
+        CommandError(
+            code: "OOM",
+            "the disk is full, so a command can delete at most \(limit) records; nothing was changed. Split it into smaller commands"
+        )
+    }
 
     package static let diskFull = CommandError(
         code: "OOM", "the disk is full and the command was not applied; delete keys with DEL or add disk space")

@@ -1,3 +1,4 @@
+import KVOperations
 import KVProtocols
 import KVRedisCommands
 
@@ -23,6 +24,10 @@ extension Bytes {
         appendVarint(UInt64(version.ballot.node.rawValue))
         appendVarint(version.sequence)
     }
+
+    fileprivate mutating func append(end: LeadershipEnd?) {
+        append(version: end.map { Version(ballot: $0.ballot, sequence: $0.epoch) })
+    }
 }
 
 extension ByteReader {
@@ -34,6 +39,10 @@ extension ByteReader {
         guard try flag() else { return nil }
         let (counter, node) = (try varint(), NodeID(UInt32(truncatingIfNeeded: try varint())))
         return Version(ballot: Ballot(counter: counter, node: node), sequence: try varint())
+    }
+
+    fileprivate mutating func leadershipEnd() throws -> LeadershipEnd? {
+        try version().map { LeadershipEnd(ballot: $0.ballot, epoch: $0.sequence) }
     }
 
     fileprivate mutating func database() throws -> Int {
@@ -160,6 +169,8 @@ extension ListenerMessage {
             bytes.appendFixed(poll.session)
             bytes.appendVarint(poll.received)
             bytes.appendSized(Array(poll.address.utf8))
+            // Earlier releases ignore the rest.
+            if poll.resumesAfter != nil { bytes.append(end: poll.resumesAfter) }
         case .probe:
             bytes.append(2)
         case .part(let part):
@@ -188,7 +199,10 @@ extension ListenerMessage {
                 batch.requests[index].hasLostLeader = true
             }
             body = .batch(batch)
-        case 1: body = .poll(try Poll(session: reader.fixed(), received: reader.varint(), address: reader.sized().text))
+        case 1:
+            var poll = try Poll(session: reader.fixed(), received: reader.varint(), address: reader.sized().text)
+            if reader.remaining > 0 { poll.resumesAfter = try reader.leadershipEnd() }
+            body = .poll(poll)
         case 2: body = .probe
         case 3:
             let part: MessagePart = try MessagePart(
@@ -279,6 +293,11 @@ extension PollReply {
             bytes.appendSized(Array(listener.address.utf8))
             bytes.append(flag: listener.isAtLeader)
         }
+        // Earlier releases ignore the rest.
+        if isResumed || end != nil {
+            bytes.append(flag: isResumed)
+            bytes.append(end: end)
+        }
         return bytes
     }
 
@@ -289,5 +308,6 @@ extension PollReply {
             try $0.flag() ? .message(channel: $0.sized(), $0.sized()) : .wake(waiter: $0.varint())
         }
         listeners = try reader.list { try ListenerAddress(address: $0.sized().text, isAtLeader: $0.flag()) }
+        if reader.remaining > 0 { (isResumed, end) = (try reader.flag(), try reader.leadershipEnd()) }
     }
 }

@@ -1,3 +1,4 @@
+import KVOperations
 import KVRedisCommands
 
 /// Requests from one listener, which the executor runs in order. It may stop early, and responds to those it ran.
@@ -33,6 +34,9 @@ struct Poll: Sendable {
     var received: UInt64
     /// The `host:port` at which clients reach the listener.
     var address: String
+    /// Asks for all keyspace events after this leadership, whose last reply named it. The listener repeats it until it
+    /// has reported its subscriptions.
+    var resumesAfter: LeadershipEnd?
 }
 
 /// A piece of an encoded `ListenerMessage`. The response to the last one is that of the whole message.
@@ -96,6 +100,10 @@ struct PollReply: Sendable {
     var offset: UInt64
     var events: [Event]
     var listeners: [ListenerAddress]
+    /// Whether the session begins with all keyspace events after the poll's `resumesAfter`.
+    var isResumed = false
+    /// Set in the last reply of a leadership, if the session has now had all its events.
+    var end: LeadershipEnd?
 }
 
 /// A listener that has polled recently.

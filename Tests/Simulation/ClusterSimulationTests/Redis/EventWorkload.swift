@@ -1,6 +1,7 @@
 import KVRedisCommands
 import KVRedisExecutor
 
+@testable import KVNode
 @testable import KVSimulator
 
 /// A subscriber gets the keyspace event of every write and expiry once and in order, until it is disconnected. Each key
@@ -11,6 +12,9 @@ final class EventWorkload: RedisWorkload {
         /// When the client got the confirmation of its subscription.
         var confirmedAt = UInt64.max
         private(set) var events: [String] = []
+        /// Whether it was disconnected after its first event, while its node was serving. Until then, the
+        /// confirmation may have come from a leader that its listener has yet to poll.
+        private(set) var wasCutOff = false
         private var isDisconnected = false
 
         init(_ listener: RedisListener) { self.listener = listener }
@@ -23,7 +27,8 @@ final class EventWorkload: RedisWorkload {
         }
 
         func disconnectAfterLostEvents() {
-            isDisconnected = true
+            (isDisconnected, wasCutOff) = (true, !events.isEmpty && !listener.process.core.shutdown.hasBegun)
+            listener.trace("a subscriber is disconnected\(wasCutOff ? " after its first event" : "")")
             listener.client.subscriptions.remove(self, from: EventWorkload.topic)
             listener.client.announce([EventWorkload.topic])
         }
@@ -37,6 +42,8 @@ final class EventWorkload: RedisWorkload {
         var events: [String] { (expires ? ["set", "expired"] : ["set"]).map { "\($0) \(key)" } }
     }
 
+    /// Counts the subscribers that a planned transfer has disconnected. That is safe, but must be rare.
+    static let cutOff = "redisCutOffSubscribers"
     private static let database = 2
     private static let topic = Topic(Array("__keyevent@2__:*".utf8), isPattern: true)
 
@@ -83,6 +90,8 @@ final class EventWorkload: RedisWorkload {
         time.run(for: 10_000_000) { [inboxes] in inboxes.allSatisfy { missing($0).isEmpty } }
         for inbox in inboxes {
             if let event = missing(inbox).first { fail(inbox, "is still connected, but never got '\(event)'") }
+            if clients.hasOnlyPlannedFaults, inbox.wasCutOff { time.count(Self.cutOff) }
+            if clients.hasOnlyPlannedFaults, inbox.isConnected { time.count(.redisKeptSubscribers) }
             checkOrder(of: inbox)
             time.count(.redisEvents, inbox.events.count)
             if !inbox.isConnected, inbox.listener.process.isAlive { time.count(.redisDisconnectedSubscribers) }

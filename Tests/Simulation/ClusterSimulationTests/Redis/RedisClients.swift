@@ -31,6 +31,8 @@ final class RedisClients {
     /// Listings are not verified (see docs/disks.md), so KEYS and the reclaimer may then miss records.
     var isAnyDriveCorrupted: Bool { cluster.hosts.contains(where: \.drive.wasCorrupted) }
 
+    var hasOnlyPlannedFaults: Bool { cluster.scenario.profile == .redisHandOvers }
+
     /// A string that no other request of the run uses.
     func token() -> String {
         lastToken += 1
@@ -42,7 +44,7 @@ final class RedisClients {
     // MARK: The run
 
     func start() {
-        let events = cluster.scenario.profile == .redisEvents ? [60] : []
+        let events = [.redisEvents, .redisHandOvers].contains(cluster.scenario.profile) ? [60] : []
         let weights = [2, 3, 2, 2, 5, 1, 2, 2].map { $0 * time.random.pick([1, 1, 4]) } + events
         time.every(60_000) { [self] in
             for _ in 0..<(time.isInjectingFaults ? time.random.pick([1, 1, 2, 4]) : 0) {

@@ -31,6 +31,8 @@ final class RedisListener: ClientHost, @unchecked Sendable {
     var wall: UInt64 { time.wallMilliseconds }
     var level: Int { process.core.cluster.level }
 
+    func trace(_ text: String) { time.trace("\(process.name): \(text)") }
+
     func schedule(after milliseconds: UInt64) {
         let delay = 1_000 * min(milliseconds, 60_000) + 50
         guard time.now + delay < nextAdvance else { return }

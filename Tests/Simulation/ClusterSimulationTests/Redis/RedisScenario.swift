@@ -1,8 +1,8 @@
 import KVOperations
 import KVProtocols
-import KVRedisCommands
 import KVRedisExecutor
 
+@testable import KVRedisCommands
 @testable import KVSimulator
 
 /// The Redis settings of a run, drawn from the seed.
@@ -22,13 +22,15 @@ struct RedisScenario {
     /// Tiny limits make ordinary group commits use write sets.
     private(set) var largeCommits = LargeCommitLimits()
 
-    init(random: inout KVSimulator.Random) {
-        timeout = random.pick([100, 400, 1_500])
+    init(isCalm: Bool, random: inout KVSimulator.Random) {
+        timeout = isCalm ? 5_000 : random.pick([100, 400, 1_500])
         pageBytes = random.pick([48, 128])
-        mishapRate = random.pick([0, 0.05, 0.2, 0.2])
+        mishapRate = isCalm ? 0 : random.pick([0, 0.05, 0.2, 0.2])
         hasWorker = random.chance(0.7)
         isHurried = random.chance(0.5)
-        if random.chance(0.5) { (largeCommits.undividedRecords, largeCommits.stepRecords) = (random.pick([6, 12]), 3) }
+        if random.chance(0.5), !isCalm {
+            (largeCommits.undividedRecords, largeCommits.stepRecords) = (random.pick([6, 12]), 3)
+        }
     }
 
     func isMishap(_ time: Timeline) -> Bool { time.isInjectingFaults && time.random.chance(mishapRate) }
@@ -54,6 +56,7 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     private let time: Timeline
     private var extraMilliseconds: UInt64 = 0
     private var isJobCancelled = false
+    private var hasPassedBarrier = false
     private var lastReads: [Key: Record] = [:]
 
     init(_ base: any ApplicationHost, scenario: RedisScenario, process: NodeProcess, time: Timeline) {
@@ -68,7 +71,10 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     var acceptsReclaimNotes: Bool { base.acceptsReclaimNotes }
     var isFlushingBacklog: Bool { base.isFlushingBacklog }
     var droppedExpirations: UInt64 { base.droppedExpirations }
+    var isClosing: Bool { base.isClosing }
+    var end: LeadershipEnd? { base.end }
 
+    func directlyFollows(_ end: LeadershipEnd) -> Bool? { base.directlyFollows(end) }
     func holds(_ key: Key) -> Bool { base.holds(key) }
 
     func submit(_ operation: Operation, completion: @escaping (Outcome) -> Void) {
@@ -77,6 +83,7 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
             return later { completion(.refused(.full)) }
         }
         base.submit(operation) { [self] outcome in
+            if outcome == .passed { hasPassedBarrier = true }
             if case .transacted(false, _) = outcome { time.count(.redisConflicts) }
             if operation.keys.contains(where: { $0.hasPrefix(Self.parts) }) { time.count(.redisWriteSetSteps) }
             let hasTimedOut = operation.isWrite && scenario.isMishap(time) && time.random.chance(0.3)
@@ -134,6 +141,9 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
         if isJobCancelled { throw CancellationError() }
         return zip(keys, try base.reader.read(keys)).map { key, record in
             let previous = exchange(&lastReads[key], with: record)
+            // After a barrier, only corruption can hide a collection from a blind write, which then leaks its pages.
+            let isCollection = { (record: Record?) in record?.value.map(Envelope.isPresent) == true }
+            if hasPassedBarrier, isCollection(record), !isCollection(previous) { return record }
             return previous != record && scenario.isMishap(time) ? previous : record
         }
     }

@@ -9,7 +9,7 @@ enum TreePages {
             return copy
         }
         guard entry.pageCount <= context.limits.writtenRecords else {
-            throw CommandAbort.overLimit("writes more than \(context.limits.writtenRecords) records")
+            throw CommandAbort.overWriteLimit("\(context.limits.writtenRecords) records")
         }
         copy.tree = context.keyspace.newID()
         let source = try TreeCollection(key, entry: entry, context)

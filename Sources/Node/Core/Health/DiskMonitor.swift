@@ -1,0 +1,73 @@
+import KVProtocols
+import KVStorage
+import Logging
+
+/// Notices stalls of the node's disk, and logs when its storage degrades or recovers.
+final class DiskMonitor {
+    /// A reserve may be missing for this many milliseconds, after a start for example, before that is logged.
+    private static let reservePatience: UInt64 = 30_000
+
+    private let context: CoreContext
+    private let storage: NodeStorage
+    private let probe: DiskProbe?
+    private var journalWatch = JournalWatch()
+    private var isDegradationLogged = false
+    private var isPoolFailureLogged = false
+    /// When to log that a reserve is missing; `.max` once that is done.
+    private var reserveDeadline: UInt64?
+
+    init(context: CoreContext, probe: DiskProbe?) {
+        (self.context, storage, self.probe) = (context, context.storage, probe)
+    }
+
+    /// How long the journal or the probe has been waiting for a sync.
+    var syncMilliseconds: UInt64 { max(journalWatch.stalledMilliseconds, probe?.pendingMilliseconds ?? 0) }
+    var isJournalStalled: Bool { journalWatch.stalledMilliseconds > 0 }
+
+    func noteReserves(missingBytes: UInt64) {
+        guard missingBytes > 0 else { return reserveDeadline = nil }
+        reserveDeadline = reserveDeadline ?? context.now + Self.reservePatience
+        guard let deadline = reserveDeadline, context.now >= deadline else { return }
+        reserveDeadline = .max
+        context.logger.warning(
+            """
+            the reserves for a full disk are incomplete: large writes in flight could then delay deletes; free disk \
+            space, or raise the quota and restart the node
+            """, metadata: ["missing_bytes": "\(missingBytes)"])
+    }
+
+    /// The storage retries several times a second, so only the first error of a period is logged.
+    func noteDegraded(_ error: StorageError) {
+        if !isDegradationLogged { context.logger.warning("storage is degraded", metadata: ["error": "\(error)"]) }
+        isDegradationLogged = true
+    }
+
+    func noteRecovery() {
+        guard isDegradationLogged, storage.degradation == nil else { return }
+        context.logger.notice("storage recovered")
+        isDegradationLogged = false
+    }
+
+    /// Tracks and logs stalls, which produce no storage event.
+    func tick() {
+        if let hang = storage.hang { noteDegraded(hang) }
+        if !isPoolFailureLogged, let error = context.prefetcher.failure {
+            isPoolFailureLogged = true
+            context.logger.error(
+                "failed to start reader threads: slow reads will block the event loop until the node is restarted",
+                metadata: ["error": "\(error)"])
+        }
+        probe?.tick(durable: storage.durable, now: context.now)
+        guard storage.failure == nil, !storage.isJournalRejected else { return journalWatch = JournalWatch() }
+        switch journalWatch.look(appended: storage.appended, durable: storage.durable, now: context.now) {
+        case nil:
+            break
+        case .stalled:
+            context.logger.warning(
+                "journal sync stalled for more than a second: this node cannot acknowledge writes",
+                metadata: ["durable": "\(storage.durable)", "appended": "\(storage.appended)"])
+        case .over(let milliseconds):
+            context.logger.notice("journal sync resumed", metadata: ["stalled_ms": "\(milliseconds)"])
+        }
+    }
+}

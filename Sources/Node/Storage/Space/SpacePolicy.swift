@@ -1,0 +1,95 @@
+/// Decides which writes a node has space for. It is a snapshot of the node's disk and write buffer.
+///
+/// The rules that users rely on:
+/// - While the journal works, a full disk accepts writes that free space.
+/// - A write is rejected as `full` only if a disk lacks space. If a flush is merely late, it waits.
+/// - A follower stores every write that a leader in the same state accepts.
+package struct SpacePolicy: Hashable, Sendable {
+    package enum Disk: CaseIterable, Sendable {
+        case writable
+        /// Full, or below the disk reserve, but the journal accepts entries.
+        case low
+        /// Read-only, or so full that the journal has stopped.
+        case blocked
+        case corrupt
+    }
+
+    /// Where an amount stands against its limit. Leaders stop at the limit and followers at twice the limit, so that a
+    /// follower seldom drops what its leader has accepted.
+    package enum Level: CaseIterable, Comparable, Sendable { case below, over, farOver }
+
+    package struct Write: Hashable, Sendable {
+        package enum Kind: CaseIterable, Sendable {
+            case deletes
+            /// Deletes, and an application's `ReclaimNote`s.
+            case notes
+            case values
+        }
+
+        package var kind: Kind
+        /// The space that it takes in the journal.
+        package var bytes: Int
+        /// Whether so many peers would drop it for lack of space that it cannot reach a write quorum.
+        package var isBlockedByPeers = false
+        /// Whether its partition may still add this much to a write buffer that is over its limit.
+        package var fitsAllowance = true
+
+        package init(_ kind: Kind, bytes: Int) { (self.kind, self.bytes) = (kind, bytes) }
+    }
+
+    package enum Decision: Hashable, Sendable {
+        case accept
+        /// To be decided again after a flush.
+        case delay
+        case full
+        case overloaded
+        case corrupt
+    }
+
+    package var disk = Disk.writable
+    /// The write buffer, against `overlay_bytes`.
+    package var buffer = Level.below
+    /// The unflushed writes, against the share of the free space and inodes that they may take.
+    package var backlog = Level.below
+    /// Whether the backend accepts nothing at the moment.
+    package var isFlushBlocked = false
+    /// Whether half of the ballast is used up, so that the rest is for deletes.
+    package var takesDeletesOnly = false
+    /// `nil` if the disk does not report its size, or if the write is too small for that to matter.
+    package var room: FreeSpace?
+
+    /// Whether a leader may propose the write.
+    package func decide(asLeader write: Write) -> Decision {
+        switch disk {
+        case .corrupt: return .corrupt
+        case .blocked: return .full
+        case .low: if write.kind == .values { return .full }
+        case .writable: break
+        }
+        if write.isBlockedByPeers { return .full }
+        // Only this write can make the space that the write buffer needs for its flush. The journal's space bounds it.
+        if disk == .low { return .accept }
+        if buffer == .farOver { return .overloaded }
+        if buffer == .over, isFlushBlocked || !write.fitsAllowance { return .overloaded }
+        if write.kind == .deletes { return .accept }
+        if backlog != .below { return .delay }
+        return write.kind == .notes || room?.admits(write.bytes) != false ? .accept : .full
+    }
+
+    /// Whether a follower may store records. It drops them otherwise, and the leader sends them again.
+    /// - Parameter bytes: the size of their values, apart from `ReclaimNote`s.
+    package func decide(asFollower bytes: Int) -> Decision {
+        if disk == .corrupt { return .corrupt }
+        if buffer == .farOver, disk != .low || bytes > 0 { return .overloaded }
+        guard bytes > 0 else { return .accept }
+        if takesDeletesOnly { return .full }
+        if backlog == .farOver { return .delay }
+        if room?.holds(bytes) != false { return .accept }
+        return backlog == .over ? .delay : .full
+    }
+
+    /// Whether a full node may put this many bytes into its journal's reserve, to finish a write that is in flight.
+    package func mayUseReserve(bytes: Int) -> Bool {
+        (disk == .low || disk == .blocked) && buffer == .below && bytes <= room?.journalBytesForValues ?? 0
+    }
+}

@@ -1,0 +1,32 @@
+import KVOperations
+
+/// Decides how long a lane's submissions wait, from the replies that the lane has had. Times are in milliseconds.
+struct Patience {
+    private let timeout: UInt64
+    private let isForWrites: Bool
+    /// Since when no attempt has been answered; `nil` if the last one was.
+    private var failingSince: UInt64?
+    /// While the leader is overloaded: the time that a write needs for another attempt. With less, it would probably be
+    /// in flight at its deadline, and end with an unknown outcome instead of a rejection.
+    private(set) var margin: UInt64 = 0
+
+    init(timeout: UInt64, isForWrites: Bool) { (self.timeout, self.isForWrites) = (timeout, isForWrites) }
+
+    /// Whether the size of a message can explain the lack of a response.
+    var waitsForTransfer: Bool { failingSince == nil }
+
+    mutating func note(_ reply: ApplicationReply, took: UInt64, now: UInt64) {
+        let isOverloaded = isForWrites && reply == .refused(.overloaded)
+        margin = isOverloaded ? min(max(margin, 3 * took, timeout / 8), timeout / 2) : 0
+        if case .response = reply { failingSince = nil } else { failingSince = failingSince ?? now }
+    }
+
+    /// The deadline of a submission in the queue. Reads keep waiting for their turn at a leader that works.
+    func deadline(of submission: Submission, now: UInt64) -> UInt64 {
+        !isForWrites && now < (failingSince ?? now) + timeout ? submission.finalDeadline : submission.deadline
+    }
+
+    /// The pause after a rejection. An overloaded leader runs a batch before it rejects it, which takes CPU time from
+    /// the flush that it waits for.
+    func pause(after took: UInt64) -> UInt64 { min(took, margin / 4) }
+}

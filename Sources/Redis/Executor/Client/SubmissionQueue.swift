@@ -1,0 +1,67 @@
+/// The submissions that wait for a lane, and the rules by which they form batches. Times are in milliseconds.
+struct SubmissionQueue {
+    private static let batchRequests = 1_000
+    private static let batchBytes = 1 << 20
+    /// Clients that were just answered usually send again, and the syncs of a small group commit cost more than its
+    /// commands. So after a batch of this size, the next one waits briefly for them.
+    private static let gatheringLoad = 8...128
+    private static let gatheringMilliseconds: UInt64 = 2
+
+    private var submissions: [Submission] = []
+    /// The queue length and the time at which that wait ends.
+    private var gathering = (count: 0, until: UInt64(0))
+    /// The client that has used up the last batch.
+    private var heavyClient: (client: ClientIdentity, wasSlow: Bool)?
+
+    var isEmpty: Bool { submissions.isEmpty }
+    var first: Submission? { submissions.first }
+
+    mutating func append(_ submission: Submission) { submissions.append(submission) }
+
+    /// Returns submissions that did not run to the front.
+    mutating func restore(_ unanswered: [Submission]) { submissions.insert(contentsOf: unanswered, at: 0) }
+
+    /// Also drops those that were cancelled.
+    mutating func take(where isOverdue: (Submission) -> Bool) -> [Submission] {
+        let overdue = submissions.filter(isOverdue)
+        submissions.removeAll { isOverdue($0) || !$0.isOpen }
+        return overdue
+    }
+
+    /// How long the next batch still waits for more submissions.
+    func delay(now: UInt64) -> UInt64 { submissions.count < gathering.count ? max(gathering.until, now) - now : 0 }
+
+    mutating func noteWrites(answered count: Int, responses: Int, now: UInt64) {
+        guard Self.gatheringLoad.contains(count), responses <= Self.gatheringLoad.upperBound else { return }
+        gathering = ((submissions.count + count) * 7 / 8, now + Self.gatheringMilliseconds)
+    }
+
+    /// Makes the client let the others go first.
+    mutating func noteHeavy(_ client: ClientIdentity, wasSlow: Bool) { heavyClient = (client, wasSlow) }
+
+    mutating func takeBatch() -> [Submission] {
+        var (count, requests, bytes) = (0, 0, 0)
+        let limit = submissions.isEmpty ? 0 : takeTurns()
+        for submission in submissions[..<limit] {
+            requests += submission.requests.count
+            bytes += submission.requests.reduce(0) { $0 + $1.bytes }
+            guard count == 0 || requests <= Self.batchRequests && bytes <= Self.batchBytes else { break }
+            count += 1
+        }
+        let batch = submissions[..<count].filter(\.isOpen)
+        submissions.removeFirst(count)
+        return batch
+    }
+
+    /// Moves the heavy client's token, or else its connection, behind the others.
+    /// Returns how many submissions the next batch may have.
+    private mutating func takeTurns() -> Int {
+        guard let (heavy, wasSlow) = heavyClient.take() else { return submissions.count }
+        let hasOtherToken = submissions.contains { $0.client.token != heavy.token }
+        let isHeavy: (Submission) -> Bool = { hasOtherToken ? $0.client.token == heavy.token : $0.client == heavy }
+        let others = submissions.filter { !isHeavy($0) }
+        submissions = others + submissions.filter(isHeavy)
+        // Replies leave together, so the others would still wait if the slow client were in their batch.
+        return wasSlow && !others.isEmpty ? others.count : submissions.count
+    }
+}

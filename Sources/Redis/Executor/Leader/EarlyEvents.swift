@@ -1,0 +1,31 @@
+import KVRedisCommands
+
+/// The keyspace events from the start of an executor, for listeners that arrive from the previous leader.
+struct EarlyEvents {
+    /// They are kept for this many milliseconds, and up to this size. A listener that is later loses its subscribers.
+    private static let lifetime: UInt64 = 3_000
+    private static let maximumBytes = 8 << 20
+
+    /// `nil` once they are no longer kept.
+    private(set) var events: [Event]? = []
+    private var bytes = 0
+    private let keptUntil: UInt64
+
+    init(now: UInt64) { keptUntil = now + Self.lifetime }
+
+    mutating func add(_ event: Event) {
+        guard events != nil, event.isKeyspaceEvent else { return }
+        bytes += event.bytes
+        if bytes <= Self.maximumBytes { events?.append(event) } else { events = nil }
+    }
+
+    mutating func expire(now: UInt64) { if now >= keptUntil { discard() } }
+    mutating func discard() { events = nil }
+}
+
+extension Event {
+    /// Including the notice of a gap in them.
+    var isKeyspaceEvent: Bool {
+        if case .message(let channel, _) = self { Publication.namesEvents(channel) } else { self == .gap }
+    }
+}

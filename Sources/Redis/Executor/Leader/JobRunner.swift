@@ -1,0 +1,81 @@
+import KVOperations
+import KVProtocols
+
+/// Runs an executor's jobs, one at a time: work on the worker thread, a transaction, or one after the other. No
+/// completion is called after `stop`.
+final class JobRunner {
+    enum State {
+        case idle
+        /// The worker thread owns the executor's environment and write sets.
+        case offloaded
+        case committing
+    }
+
+    private(set) var state = State.idle
+    private(set) var isStopped = false
+    private let host: any ApplicationHost
+    private var cancelOffloaded: (() -> Void)?
+    private var deferred: [() -> Void] = []
+    private var cleanUp: (() -> Void)?
+
+    init(host: any ApplicationHost) { self.host = host }
+
+    /// Calls `action` once the worker thread is idle, or at `stop`, after which it must not touch the environment.
+    func whenWorkerIsIdle(_ action: @escaping () -> Void) {
+        if state == .offloaded { deferred.append(action) } else { action() }
+    }
+
+    /// Makes the reads of the work on the worker thread throw.
+    func cancelWork() { cancelOffloaded.take()?() }
+
+    /// - Parameter cleanUp: called once the worker thread is idle.
+    func stop(cleanUp: @escaping () -> Void) {
+        isStopped = true
+        cancelWork()
+        if state == .offloaded { self.cleanUp = cleanUp } else { cleanUp() }
+        resumeDeferred()
+    }
+
+    /// Runs `work` on the worker thread, and then `completion` here.
+    func offload(
+        _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
+        completion: @escaping (Result<Transaction?, any Error>) -> Void
+    ) {
+        state = .offloaded
+        var result = Result<Transaction?, any Error>.success(nil)
+        let job: (any PartitionReader) -> Void = { reader in
+            source.continueOnWorker(with: reader)
+            result = Result(catching: work)
+        }
+        let finish: () -> Void = { [self] in
+            (state, cancelOffloaded) = (.idle, nil)
+            guard !isStopped else { return cleanUp.take()?() ?? () }
+            resumeDeferred()
+            completion(result)
+        }
+        let cancel = host.offload(job, then: finish)
+        if state == .offloaded { cancelOffloaded = cancel }
+    }
+
+    func submit(_ transaction: Transaction, completion: @escaping (Outcome) -> Void) {
+        state = .committing
+        host.submit(.transaction(transaction)) { [self] outcome in
+            guard !isStopped else { return }
+            state = .idle
+            completion(outcome)
+        }
+    }
+
+    /// Prepares a transaction on the worker thread, and submits it. The outcome is `nil` if there was none.
+    func commit(
+        _ source: WatchedSource, _ work: @escaping () throws -> Transaction?,
+        completion: @escaping (Result<Outcome?, any Error>) -> Void
+    ) {
+        offload(source, work) { [self] result in
+            guard case .success(let transaction?) = result else { return completion(result.map { _ in nil }) }
+            submit(transaction) { completion(.success($0)) }
+        }
+    }
+
+    private func resumeDeferred() { for action in exchange(&deferred, with: []) { action() } }
+}

@@ -1,0 +1,65 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// The leader's replica, as commands see it. It may lack committed keys until a barrier has passed.
+final class LeaderReplica {
+    /// One job's view of the database, with the writes of a stalled write set on top.
+    struct View {
+        let keyspace: Keyspace
+        let source: WatchedSource
+        let pending: PendingView?
+    }
+
+    /// How many milliseconds scans wait for a new leader to sync before they fail.
+    private static let barrierPatience: UInt64 = 1_000
+
+    private let host: any ApplicationHost
+    private let layout: KeyLayout
+    private let limits: CommandLimits
+    private let writeSets: WriteSetDriver
+    private var random: SplitMix64
+    /// Since when the replica may lack committed keys; `nil` once a barrier has shown that it has all.
+    private var incompleteSince: UInt64?
+    private var isBarrierPending = false
+
+    init(
+        host: any ApplicationHost, layout: KeyLayout, limits: CommandLimits, writeSets: WriteSetDriver,
+        random: SplitMix64
+    ) {
+        (self.host, self.layout, self.limits, self.writeSets, self.random) = (host, layout, limits, writeSets, random)
+        incompleteSince = host.now
+    }
+
+    var isComplete: Bool { incompleteSince == nil }
+
+    func noteUnknownOutcome() { incompleteSince = host.now }
+
+    /// Submits a barrier if one is needed.
+    func tick() {
+        guard let since = incompleteSince, !isBarrierPending else { return }
+        isBarrierPending = true
+        host.submit(.barrier) { [self] outcome in
+            isBarrierPending = false
+            if outcome == .passed, incompleteSince == since { incompleteSince = nil }
+        }
+    }
+
+    func makeView() -> View {
+        let scans: LeaderSource.Scans =
+            incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed
+        let source = WatchedSource(LeaderSource(host.reader, scans: scans))
+        let wall: UInt64 = host.wall
+        let pending: PendingView? = writeSets.pending.map { PendingView($0, over: source, in: layout, wall: wall) }
+        let records = RecordSet(source: pending ?? source, now: wall, limits: limits)
+        records.isVouchedFor = pending?.isPending
+        let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
+        keyspace.allowsBlindWrites = isComplete
+        (keyspace.level, keyspace.pendingWriteSet) = (host.level, writeSets.pending?.id)
+        keyspace.storesTasksOnFullDisk = host.acceptsReclaimNotes
+        return View(keyspace: keyspace, source: source, pending: pending)
+    }
+
+    /// For a job that reads only keys that it names.
+    func makeSourceWithoutScans() -> WatchedSource { WatchedSource(LeaderSource(host.reader, scans: .rejected)) }
+}

@@ -1,0 +1,105 @@
+import KVOperations
+import KVProtocols
+import KVRedisCommands
+
+/// An executor's background jobs: it notices restores, reclaims deleted data and renews the scripts in use.
+final class Maintenance {
+    private let host: any ApplicationHost
+    private let layout: KeyLayout
+    private let replica: LeaderReplica
+    private let jobs: JobRunner
+    private let writeSets: WriteSetDriver
+    private var reclaiming = ReclaimSchedule()
+    private var renewals = ScriptRenewals()
+    private var restores = RestoreWatch()
+
+    init(
+        host: any ApplicationHost, layout: KeyLayout, replica: LeaderReplica, jobs: JobRunner, writeSets: WriteSetDriver
+    ) {
+        (self.host, self.layout, self.replica, self.jobs, self.writeSets) = (host, layout, replica, jobs, writeSets)
+    }
+
+    /// Starts the job that is due. Returns whether there was one.
+    /// - Parameter onRestore: called with the root's record if a restore has changed it.
+    func startDueJob(onRestore: @escaping (Bytes?) -> Void) -> Bool {
+        // Deletes of pending writes change the root, and the driver notices a restore during that time.
+        if restores.isDue(now: host.now), writeSets.pending == nil {
+            checkForRestore(onRestore)
+        } else if replica.isComplete, reclaiming.isDue(now: host.now) {
+            reclaim()
+        } else if renewals.isDue(now: host.now) {
+            renewScripts()
+        } else {
+            return false
+        }
+        return true
+    }
+
+    /// Notes the work that a group commit leaves behind.
+    func note(_ keyspace: Keyspace, after outcome: Outcome, isWrite: Bool) {
+        reclaiming.expectTasks(of: keyspace, after: outcome, now: host.now, wall: host.wall)
+        renewals.add(keyspace.scriptsToRenew)
+        if isWrite, keyspace.records.isWritten(layout.root) { restores.expectOwnChange() }
+    }
+
+    /// Call after changes that may have brought any tasks.
+    func restart() { reclaiming = ReclaimSchedule() }
+
+    private func checkForRestore(_ onRestore: @escaping (Bytes?) -> Void) {
+        let source = replica.makeSourceWithoutScans()
+        var root: Result<Record?, any Error> = .success(nil)
+        let read: () -> Transaction? = { [key = layout.root] in
+            root = Result { try source.read([key]).first ?? nil }
+            return nil
+        }
+        let finish: () -> Void = { [self] in
+            guard restores.hasChanged(root.map { $0?.version }, now: host.now) else { return }
+            onRestore((try? root.get())?.value)
+        }
+        if host.areReadsSlow { return jobs.offload(source, read) { _ in finish() } }
+        _ = read()
+        finish()
+    }
+
+    /// Commits the writes of `step`, if it has any.
+    private func commit(
+        in view: LeaderReplica.View, step: @escaping () throws -> Void,
+        completion: @escaping (_ hasSucceeded: Bool, Outcome?) -> Void
+    ) {
+        jobs.commit(view.source) {
+            if try view.keyspace.loadRoot() != nil { throw LeaderSource.Interruption.needsWriteSet }
+            try step()
+            return view.keyspace.records.writes.isEmpty ? nil : try Transaction(view.keyspace, over: view.pending)
+        } completion: { [self] result in
+            if case .failure(LeaderSource.Interruption.needsWriteSet) = result { writeSets.noteMarker(now: host.now) }
+            guard case .success(let outcome) = result else { return completion(false, nil) }
+            switch outcome {
+            case nil, .transacted(true, _): completion(true, outcome)
+            default: completion(false, outcome)
+            }
+        }
+    }
+
+    private func reclaim() {
+        let view = replica.makeView()
+        var (reclaimer, hasMore) = (reclaiming.begin(in: view.keyspace, now: host.now), false)
+        commit(in: view) {
+            hasMore = try reclaimer.step(in: view.keyspace)
+        } completion: { [self] hasSucceeded, outcome in
+            if let outcome { reclaiming.expectTasks(of: view.keyspace, after: outcome, now: host.now, wall: host.wall) }
+            if outcome == .refused(.full) { reclaiming.retryWithDeletes(now: host.now) }
+            // After a failure the step is repeated, from the position before it.
+            if hasSucceeded { reclaiming.finish(reclaimer, hasMore: hasMore, now: host.now, wall: host.wall) }
+        }
+    }
+
+    private func renewScripts() {
+        let view = replica.makeView()
+        var renewed: [Key] = []
+        commit(in: view) { [renewals] in
+            renewed = try renewals.step(in: view.keyspace)
+        } completion: { [self] hasSucceeded, _ in
+            renewals.finish(hasSucceeded ? renewed : [], now: host.now)
+        }
+    }
+}

@@ -1,0 +1,43 @@
+import KVProtocols
+import KVReplication
+
+@testable import KVSimulator
+@testable import KVStorage
+
+/// The volumes and limits of a run in which disks have a size. They are 1/128 of real ones, but keys and headers keep
+/// their size, so the reserves are tighter than on a server.
+struct SpaceScenario {
+    static let scale = 128
+    static let unit = Reserves.standardUnit / scale
+    static let freeHeaderBytes = SegmentHeader.length - SegmentHeader.length / scale
+
+    let capacities: [String: Int]
+    let valueBytes: Int
+    let transactionValues: Int
+    let diskReserve: Int
+    /// Whether the backend's file never shrinks, as with `lmdb` and `sqlite`.
+    let keepsPages: Bool
+
+    init(names: [String], random: inout KVSimulator.Random) {
+        let isForRedis = random.chance(0.5)
+        // From the smallest supported volume on.
+        let sizes = (isForRedis ? [256, 320, 384] : [96, 128, 256]).map { ($0 << 20) / Self.scale }
+        let common = random.chance(0.6) ? random.pick(sizes) : nil
+        capacities = Dictionary(uniqueKeysWithValues: names.map { ($0, common ?? random.pick(sizes)) })
+        valueBytes = (isForRedis ? ValueLimits.standard.redis : ValueLimits.standard.ordinary) / Self.scale
+        transactionValues = isForRedis ? 2 : 3
+        diskReserve = random.pick([0, 1, 1]) * sizes[0] / 8
+        keepsPages = random.chance(0.5)
+    }
+
+    func adjust(_ settings: inout NodeStorage.Settings) {
+        var reserves = Reserves(
+            valueBytes: valueBytes * Self.scale,
+            transactionBytes: MachineSettings().transactionBytes + transactionValues * valueBytes * Self.scale)
+        reserves.journal /= Self.scale
+        reserves.largestJournal /= Self.scale
+        (settings.reserves, settings.reserveBytes) = (reserves, diskReserve)
+        (settings.segmentBytes, settings.overlayLimitBytes) = ((16 << 20) / Self.scale, (64 << 20) / Self.scale)
+        settings.flushBytes /= Self.scale
+    }
+}

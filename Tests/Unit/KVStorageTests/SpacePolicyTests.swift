@@ -1,0 +1,139 @@
+import KVProtocols
+import Testing
+
+@testable import KVStorage
+
+/// Checks the policy's rules on generated states.
+@Suite struct SpacePolicyTests {
+    private typealias Case = (policy: SpacePolicy, write: SpacePolicy.Write)
+
+    private static let cases: [Case] = {
+        var random = SplitMix64(seed: 1)
+        func pick<Value>(_ values: Value...) -> Value { values[Int(random.below(UInt64(values.count)))] }
+        func size() -> Int { Int(random.below(1 << pick(1, 12, 20, 24, 25, 27, 28))) }
+        return (0..<30_000).map { _ in
+            let room = FreeSpace(
+                free: size(), reusable: pick(0, size()), diskReserve: pick(0, 32 << 20, 128 << 20),
+                unflushed: pick(0, size() / 8), unwritten: pick(0, size() / 8), allocated: pick(0, 16 << 20),
+                journalReserve: pick(nil, 7 << 20, 56 << 20), ballast: pick(1 << 20, 8 << 20), ballastFile: 256 << 10)
+            var policy = SpacePolicy(
+                disk: pick(.writable, .writable, .writable, .low, .low, .blocked, .corrupt),
+                buffer: pick(.below, .below, .below, .over, .farOver), backlog: pick(.below, .below, .over, .farOver),
+                isFlushBlocked: pick(false, false, true), room: pick(room, room, room, nil))
+            // A ballast that is in use makes the disk count as full.
+            policy.takesDeletesOnly = policy.disk != .writable && pick(false, true)
+            var write = pick(
+                .init(.deletes, bytes: 0), .init(.notes, bytes: 200), SpacePolicy.Write(.values, bytes: 1 + size()))
+            (write.isBlockedByPeers, write.fitsAllowance) = (
+                write.kind == .values && pick(false, false, true), pick(true, false)
+            )
+            // Only in this state does a large write reach the arithmetic.
+            guard pick(false, true) else { return (policy, write) }
+            return (SpacePolicy(room: room), SpacePolicy.Write(.values, bytes: 1 + Int(random.below(32 << 20))))
+        }
+    }()
+
+    /// Returns the first state that breaks a rule. The rule must apply to enough of them to mean something.
+    private func counterexample(where applies: (Case) -> Bool, rule: (Case) -> Bool) -> String? {
+        let selected = Self.cases.filter(applies)
+        #expect(selected.count > 100)
+        return selected.first { !rule($0) }.map { "\($0)" }
+    }
+
+    private func decide(_ state: Case) -> SpacePolicy.Decision { state.policy.decide(asLeader: state.write) }
+
+    @Test func `a full disk accepts deletes and notes while its journal works`() {
+        let found = counterexample(
+            where: { $0.policy.disk == .low && $0.write.kind != .values },
+            rule: { decide($0) == .accept && $0.policy.decide(asFollower: 0) == .accept })
+        #expect(found == nil)
+    }
+
+    @Test func `a delete never waits for a flush`() {
+        #expect(counterexample(where: { $0.write.kind == .deletes }, rule: { decide($0) != .delay }) == nil)
+    }
+
+    @Test func `a write is rejected as full only for lack of space`() {
+        let found = counterexample(
+            where: { decide($0) == .full && $0.policy.disk == .writable && !$0.write.isBlockedByPeers },
+            rule: { policy, write in
+                guard let room = policy.room, policy.backlog == .below else { return false }
+                return room.free < 2 * (write.bytes * 5 / 4 + room.unflushed) + room.diskReserve
+            })
+        #expect(found == nil)
+    }
+
+    @Test func `a follower stores what a leader in the same state accepts`() {
+        let found = counterexample(
+            where: { decide($0) == .accept },
+            rule: { $0.policy.decide(asFollower: $0.write.kind == .values ? $0.write.bytes : 0) == .accept })
+        #expect(found == nil)
+    }
+
+    @Test func `a write that the reserves could not finish leaves the disk reserve untouched`() {
+        let found = counterexample(
+            where: {
+                decide($0) == .accept && $0.write.bytes > $0.policy.room.map { $0.journalReserve ?? $0.ballast } ?? .max
+            },
+            rule: { policy, write in policy.room.map { $0.free + $0.reusable - write.bytes >= $0.diskReserve } == true }
+        )
+        #expect(found == nil)
+    }
+
+    /// Nodes of both releases serve one partition during a rolling upgrade.
+    @Test func `the decisions differ from those of release 0_3 for two reasons`() {
+        let differs: (Case) -> Bool = { decide($0) != ReleasedPolicy($0.policy).decide(asLeader: $0.write) }
+        let found = counterexample(where: differs) { policy, write in
+            // The write buffer of a full disk would otherwise never be flushed.
+            if policy.disk == .low, policy.buffer == .farOver { return policy.decide(asLeader: write) == .accept }
+            // The reserves could not finish the write.
+            guard let room = policy.room, write.bytes > room.journalReserve ?? room.ballast * 3 / 4 else {
+                return false
+            }
+            return policy.decide(asLeader: write) == .full && ReleasedPolicy(policy).decide(asLeader: write) == .accept
+        }
+        #expect(found == nil)
+        let asFollower = counterexample(
+            where: {
+                ($0.policy.decide(asFollower: $0.write.bytes) != .accept)
+                    != ReleasedPolicy($0.policy).isTooFull($0.write.bytes)
+            },
+            rule: { $0.policy.disk == .low && $0.policy.buffer == .farOver && $0.write.bytes == 0 })
+        #expect(asFollower == nil)
+    }
+}
+
+/// The decisions of release 0.3.0, in the form that they had there.
+private struct ReleasedPolicy {
+    let state: SpacePolicy
+
+    init(_ state: SpacePolicy) { self.state = state }
+
+    func decide(asLeader write: SpacePolicy.Write) -> SpacePolicy.Decision {
+        let (refusesWrites, isAhead) = (state.disk != .writable, state.backlog != .below)
+        let (freesSpace, areNotes) = (write.kind == .deletes, write.kind != .values)
+        if state.disk == .corrupt { return .corrupt }
+        if refusesWrites, !(state.disk == .low && areNotes) { return .full }
+        if write.isBlockedByPeers { return .full }
+        if state.buffer != .below {
+            guard state.buffer != .farOver else { return .overloaded }
+            if refusesWrites { return .accept }
+            guard !state.isFlushBlocked, write.fitsAllowance else { return .overloaded }
+        }
+        guard isAhead || hasSpace(write.bytes * 5 / 4) || areNotes else { return .full }
+        return isAhead && !freesSpace && !refusesWrites ? .delay : .accept
+    }
+
+    func isTooFull(_ bytes: Int) -> Bool {
+        if state.buffer == .farOver || state.disk == .corrupt { return true }
+        guard bytes > 0 else { return false }
+        return state.takesDeletesOnly || state.backlog == .farOver || !hasSpace(bytes)
+    }
+
+    private func hasSpace(_ bytes: Int) -> Bool {
+        guard bytes > 256 << 10, let room = state.room, bytes > room.ballast / 4 else { return true }
+        let needed = bytes + room.unflushed
+        let forJournal = needed <= room.allocated ? 0 : needed
+        return forJournal <= room.free && needed - room.reusable <= room.free - forJournal
+    }
+}
