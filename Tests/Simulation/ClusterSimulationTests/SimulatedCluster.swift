@@ -115,6 +115,8 @@ final class SimulatedCluster {
             fault()
             require { missingResponse ?? problem(draining: nil) }
         }
+        // A leader remembers a peer's full disk for a second.
+        if filler != nil { settle() }
         probe()
         if time.violations.isEmpty, profile == .policies || time.random.chance(0.25) {
             if profile == .policies { controller.call { try $0.setPolicy(scenario.policy) } }
