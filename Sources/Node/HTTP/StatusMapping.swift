@@ -121,7 +121,9 @@ package enum StatusMapping {
             problem.required = required
         case .timeout:
             problem = .serviceUnavailable(
-                "timeout", "the request timed out before the operation could start; retry, or use a longer timeout")
+                "timeout",
+                "the request timed out before the operation could start; retry, and if it persists, check with `kv status` that enough nodes are up"
+            )
         case .electing:
             problem = .serviceUnavailable("electing", "the key's partition is electing a leader; retry shortly")
         case .notLeader:

@@ -60,7 +60,14 @@ struct Status: AsyncParsableCommand {
 
 /// `kv nodes`
 struct Nodes: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "List the nodes, problems first.", aliases: ["members"])
+    static let configuration = CommandConfiguration(
+        abstract: "List the nodes, problems first.",
+        discussion: """
+            KEYS and SIZE describe the node's backend. They lag by a few seconds, and include recently deleted keys. \
+            RESERVED is the further disk space of the journal and of the reserves for a full disk. REPLICAS counts the \
+            partitions that the node holds, and LEADING those of which it is the leader.
+            """,
+        aliases: ["members"])
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
