@@ -10,6 +10,9 @@ import Testing
 @Suite struct LibraryTests {
     @Test func `TLS, tokens, status, the console and backups work on nodes that were created from values`() async throws
     {
+        // These nodes share their threads with the other tests, so they must count among the running clusters.
+        await ClusterSlots.shared.take()
+        defer { Task { await ClusterSlots.shared.giveBack() } }
         let folder = try TestFolder()
         let members = ["a", "b", "c"].map {
             StoreNode.Member($0, port: Ports.free(), peerPort: Ports.free(), controlPort: Ports.free())
@@ -22,7 +25,7 @@ import Testing
         let nodes = try zip(members, backends).map { member, backend in
             try StoreNode(
                 member.name, backend: backend, members: members, securityDirectory: "\(folder.path)/security",
-                logger: logger)
+                settings: ["cluster.partitions": 8], logger: logger)
         }
         try nodes[0].configurationJSON.write(toFile: "\(folder.path)/cluster.json", atomically: true, encoding: .utf8)
         let command = Command(folder: folder.path, port: members[1].controlPort)
