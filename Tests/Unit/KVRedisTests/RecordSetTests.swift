@@ -1,6 +1,7 @@
 import KVProtocols
-import KVRedisCommands
 import Testing
+
+@testable import KVRedisCommands
 
 struct RecordSetTests {
     private let store = MemoryDatabase()
@@ -79,9 +80,9 @@ struct RecordSetTests {
         _ = try records.get(a)
         #expect(throws: CommandAbort.overLimit("reads more than 1 keys")) { try records.get(b) }
         for _ in 0..<3 { try records.put(a, .init([1, 2])) }
-        #expect(throws: CommandAbort.overLimit("writes more than 1 records")) { try records.put(b, nil) }
+        #expect(throws: CommandAbort.overWriteLimit("1 records")) { try records.put(b, nil) }
         records.rollBackUnit()
-        #expect(throws: CommandAbort.overLimit("writes more than 2 bytes")) { try records.put(a, .init([1, 2, 3])) }
+        #expect(throws: CommandAbort.overWriteLimit("2 bytes")) { try records.put(a, .init([1, 2, 3])) }
         records.rollBackUnit()
         try records.put(a, nil)
         records.beginUnit()
