@@ -92,7 +92,7 @@ let package = Package(
         .default(enabledTraits: ["SQLite", "LMDB", "Redis"]),
     ],
     dependencies: [
-        .package(url: "https://github.com/apple/swift-nio", from: "2.100.0"),
+        .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
         .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.0"),
         // ClusterCertificates and HTTPCodec rely on details of these two that a minor release may change.
         .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),

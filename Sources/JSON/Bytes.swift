@@ -6,9 +6,13 @@ import KVProtocols
 /// array, and cheaper still than with a network buffer.
 @usableFromInline
 package struct ByteSink {
-    /// The allocated bytes; those from `count` on are zero.
+    /// The allocated bytes, of which the first `count` are used.
     @usableFromInline var bytes: [UInt8]
     @usableFromInline package internal(set) var count = 0
+
+    /// Allocates nothing.
+    @inlinable
+    package init() { bytes = [] }
 
     /// - Parameter capacity: the expected length in bytes, which saves reallocations; it is no limit.
     @inlinable
@@ -21,11 +25,22 @@ package struct ByteSink {
         }
     }
 
-    /// Returns the bytes written.
+    /// Removes and returns the bytes written.
     @inlinable
-    package consuming func finish() -> [UInt8] {
-        bytes.removeLast(bytes.count - count)
-        return bytes
+    package mutating func finish() -> [UInt8] {
+        bytes.removeLast(bytes.count - exchange(&count, with: 0))
+        return exchange(&bytes, with: [])
+    }
+
+    /// Starts again, in the same memory if that has this many bytes.
+    @inlinable
+    package mutating func removeAll(reserving capacity: Int) {
+        if bytes.count < capacity { self = ByteSink(capacity: capacity) } else { count = 0 }
+    }
+
+    @inlinable
+    package func withBytes(_ body: (UnsafeRawBufferPointer) -> Void) {
+        bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[..<count])) }
     }
 
     /// Calls `write` with `length` bytes of room at the end.

@@ -10,6 +10,8 @@ package struct JSONScanner {
     private let bytes: UnsafeRawBufferPointer
     package private(set) var offset = 0
     private var depth = 0
+    /// The member names of the open objects, except for the first of each: most have only one, and then need no array.
+    private var names: [String] = []
 
     package init(_ bytes: UnsafeRawBufferPointer) {
         self.bytes = bytes
@@ -20,24 +22,24 @@ package struct JSONScanner {
         _ member: (String, inout JSONScanner) throws(JSONError) -> Void
     ) throws(JSONError) {
         try open(UInt8(ascii: "{"), "an object")
-        // Most objects have one member, for which no array is allocated.
         var first: String?
-        var others: [String] = []
+        let outer: Int = names.count
+        defer { names.removeLast(names.count - outer) }
         if !accept(UInt8(ascii: "}")) {
             repeat {
                 skipSpace()
                 let start = offset
-                let name = String(decoding: try string("a field name"), as: UTF8.self)
+                let name = try text("a field name")
                 if first == nil {
                     first = name
                 } else {
-                    guard first != name, !others.contains(name) else {
+                    guard first != name, !names[outer...].contains(name) else {
                         throw error("the field \"\(name)\" appears twice", at: start)
                     }
-                    guard others.count + 1 < JSONScanner.maximumMembers else {
+                    guard names.count - outer + 1 < JSONScanner.maximumMembers else {
                         throw error("the object has too many fields", at: start)
                     }
-                    others.append(name)
+                    names.append(name)
                 }
                 try expect(UInt8(ascii: ":"), "':'")
                 try member(name, &self)
@@ -60,6 +62,21 @@ package struct JSONScanner {
     /// Reads a string and returns its bytes, which are valid UTF-8. `what` names it in the error.
     package mutating func string(_ what: StaticString = "a string") throws(JSONError) -> [UInt8] {
         try expect(UInt8(ascii: "\""), what)
+        let start: Int = offset
+        guard let plain = try stringWithoutEscapes() else { return try stringWithEscapes(from: start) }
+        return [UInt8](plain)
+    }
+
+    /// Like `string`, but allocates nothing for a short one.
+    package mutating func text(_ what: StaticString = "a string") throws(JSONError) -> String {
+        try expect(UInt8(ascii: "\""), what)
+        let start: Int = offset
+        if let plain = try stringWithoutEscapes() { return String(decoding: plain, as: UTF8.self) }
+        return String(decoding: try stringWithEscapes(from: start), as: UTF8.self)
+    }
+
+    /// Reads the rest of a string; `nil` if it has stopped at a backslash.
+    private mutating func stringWithoutEscapes() throws(JSONError) -> UnsafeRawBufferPointer? {
         let start = offset
         var high: UInt64 = 0
         while offset < bytes.count {
@@ -74,12 +91,12 @@ package struct JSONScanner {
             }
             let byte = bytes[offset]
             if byte == UInt8(ascii: "\"") {
-                let result = [UInt8](UnsafeRawBufferPointer(rebasing: bytes[start..<offset]))
+                let result = UnsafeRawBufferPointer(rebasing: bytes[start..<offset])
                 try checkText(result, isPlain: high == 0, at: start)
                 offset += 1
                 return result
             }
-            if byte == UInt8(ascii: "\\") { return try stringWithEscapes(from: start) }
+            if byte == UInt8(ascii: "\\") { return nil }
             guard byte >= 0x20 else { throw error(.controlCharacter) }
             high |= UInt64(byte & 0x80)
             offset += 1
@@ -220,7 +237,7 @@ package struct JSONScanner {
         }
     }
 
-    private func checkText(_ text: [UInt8], isPlain: Bool, at start: Int) throws(JSONError) {
+    private func checkText(_ text: some Sequence<UInt8>, isPlain: Bool, at start: Int) throws(JSONError) {
         guard !isPlain, String(validating: text, as: UTF8.self) == nil else { return }
         throw error("the string is not valid UTF-8", at: start)
     }

@@ -31,7 +31,7 @@ struct NamedOperation: Sendable {
         try json.object { (member, json) throws(JSONError) in
             switch member {
             case "by": step = try json.integer()
-            case "op": name = String(decoding: try json.string(), as: UTF8.self)
+            case "op": name = try json.text()
             case "key": bytes = try json.string()
             default:
                 guard try members.read(member, &json) else {

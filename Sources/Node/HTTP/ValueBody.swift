@@ -100,7 +100,7 @@ struct ValueMembers {
             text = try json.string("a string (encode other types as strings)")
         case "encoding":
             let start = json.offset
-            switch String(decoding: try json.string(), as: UTF8.self) {
+            switch try json.text() {
             case "base64": isBase64 = true
             case "utf-8": isBase64 = false
             default: throw json.error("encoding must be \"base64\" or \"utf-8\"", at: start)

@@ -68,9 +68,10 @@ package final class BatchRun: Sendable {
 
     private static func chains(of operations: [Operation]) -> (firsts: [Int], successors: [Int?]) {
         var (firsts, successors): ([Int], [Int?]) = ([], Array(repeating: nil, count: operations.count))
-        var last: [Key?: Int] = Dictionary(minimumCapacity: operations.count)
+        firsts.reserveCapacity(operations.count)
+        var last: [Key: Int] = Dictionary(minimumCapacity: operations.count)
         for (index, operation) in operations.enumerated() {
-            if let previous = last.updateValue(index, forKey: operation.key) {
+            if let key = operation.key, let previous = last.updateValue(index, forKey: key) {
                 successors[previous] = index
             } else {
                 firsts.append(index)
@@ -124,6 +125,7 @@ package final class BatchRun: Sendable {
             if let answer, !operations[index].isWrite, case .value = answer.outcome {
                 kept = state.admit(valueOf: answer.outcome.valueBytes) ? lease.admit(answer) : nil
             }
+            if state.results.isEmpty { state.results.reserveCapacity(min(state.unfinished, Self.window)) }
             state.results.append((index, kept))
             state.unfinished -= 1
             if let next = (successors.isEmpty ? nil : successors[index]) ?? state.unstarted.popFirst() {

@@ -25,6 +25,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     private static let tokenTimeout = TimeAmount.seconds(1)
 
     private let common: ServerCommons
+    private var documents: DocumentEncoder
     private var context: ChannelHandlerContext?
     /// The context of the encoder: complete answers are written as bytes and bypass it.
     private var encoder: ChannelHandlerContext?
@@ -45,7 +46,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// The head of the current response was written without `Connection: close`, so another request may follow.
     private var hasPromisedKeepAlive = false
     /// When the client last sent or read something, or was last answered.
-    private var lastActivity = NIODeadline.now()
+    private(set) var lastActivity = NIODeadline.now()
     /// The written bytes that the operating system had not taken at the last check.
     private var unsent = 0
     private var idleCheck: Scheduled<Void>?
@@ -57,6 +58,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     init(_ common: ServerCommons, encoder: ChannelHandlerContext) {
         self.common = common
         self.encoder = encoder
+        documents = DocumentEncoder(dates: common.dates)
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -209,9 +211,9 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     var owesNothing: Bool { answersOwed == 0 && refusal == nil }
 
     /// A complete request arrived that bypasses the parser; `send` answers it.
-    func requestCame() {
+    func requestCame(at time: NIODeadline) {
         answersOwed += 1
-        lastActivity = .now()
+        lastActivity = time
     }
 
     /// Bytes of a request arrived, on whichever path.
@@ -300,7 +302,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Writes a complete answer, and closes the connection after it if `ends` is set.
     func send(_ document: Document, requestID: String, isHead: Bool = false, ends: Bool) {
         guard let context, let encoder else { return }
-        let bytes = common.bytes(of: document, requestID: requestID, isHead: isHead, ends: ends)
+        let bytes: ByteBuffer = documents.encode(document, requestID: requestID, isHead: isHead, ends: ends)
         encoder.writeAndFlush(NIOAny(bytes), promise: charging(bytes.readableBytes, until: nil, context))
         lastActivity = .now()
         answered()

@@ -13,12 +13,12 @@ final class DateField: Sendable {
 
     private let cached = Mutex(Cached())
 
-    var value: String { current.text }
+    var value: String { current { $0.text } }
 
     /// The header lines that all answers within a second share: the date and the security fields.
-    var lines: [UInt8] { current.lines }
+    var lines: [UInt8] { current { $0.lines } }
 
-    private var current: Cached {
+    private func current<Part: Sendable>(_ part: (borrowing Cached) -> Part) -> Part {
         let now = time(nil)
         return cached.locked { cached in
             if cached.second != now {
@@ -26,7 +26,7 @@ final class DateField: Sendable {
                 let security = HTTPField.security.map { "\($0.name.rawName): \($0.value)\r\n" }.joined()
                 cached = Cached(second: now, text: text, lines: Array("\(security)Date: \(text)\r\n".utf8))
             }
-            return cached
+            return part(cached)
         }
     }
 

@@ -50,6 +50,12 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// The last accepted `Host`: the next request usually has the same.
     private var acceptedHost: String?
     private var context: ChannelHandlerContext?
+    /// Cheaper than asking the context each time.
+    private var channel: (any Channel)?
+    /// That of the request in progress.
+    private var requestID: String = ""
+    /// Takes the response to the request in progress. One closure serves all requests, which saves allocations.
+    private var completion: @Sendable (Document) -> Void = { _ in }
 
     /// - Parameter routes: those with a fast path, the most frequent first.
     init(_ routes: [FastRoute], connection: ConnectionGuard, common: ServerCommons) {
@@ -59,11 +65,20 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func handlerAdded(context: ChannelHandlerContext) {
-        self.context = context
+        (self.context, channel) = (context, context.channel)
+        let (loop, handler) = (context.eventLoop, NIOLoopBound(self, eventLoop: context.eventLoop))
+        completion = { document in
+            if loop.inEventLoop {
+                handler.value.finish(document)
+            } else {
+                loop.execute { handler.value.finish(document) }
+            }
+        }
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        self.context = nil
+        (self.context, channel) = (nil, nil)
+        completion = { _ in }
     }
 
     /// The memory in bytes that the waiting requests use.
@@ -99,16 +114,16 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private func step(_ context: ChannelHandlerContext) -> Bool {
         switch state {
         case .open:
-            guard received.readableBytes > 0, context.channel.isWritable else { return false }
+            guard received.readableBytes > 0, channel?.isWritable == true else { return false }
             return begin(context)
         case .receiving(let head):
             connection.somethingCame()
-            guard NIODeadline.now() - started <= TimeAmount(common.limits.bodyTimeout) else {
+            guard connection.lastActivity - started <= TimeAmount(common.limits.bodyTimeout) else {
                 refuseSlowBody(head)
                 return false
             }
             guard let body = received.readSlice(length: head.contentLength) else { return false }
-            answer(head, body, context)
+            answer(head, body, at: connection.lastActivity, context)
             return true
         case .passing(let rest):
             guard received.readableBytes > 0,
@@ -128,18 +143,17 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func begin(_ context: ChannelHandlerContext) -> Bool {
-        var found: RequestHead.Found
+        var whole: RequestHead.Found?
         do throws(RequestHead.Unclear) {
             let limits = common.limits
             let longest = min(Self.longestHead, limits.maximumHeaderFieldLength)
-            let whole = try RequestHead.find(in: received, maximumFields: limits.maximumHeaderCount)
+            whole = try RequestHead.find(in: received, maximumFields: limits.maximumHeaderCount)
             guard whole?.length ?? received.readableBytes <= longest else { throw RequestHead.Unclear() }
-            guard let whole else { return false }
-            found = whole
         } catch {
             state = .general
             return true
         }
+        guard var found = whole.take() else { return false }
         guard found.isPlain, connection.owesNothing,
             found.head.clusterID.map({ common.cluster.recognizes($0) }) ?? true,
             let fast = routes.first(where: { $0.route.takes(found.head.path) }),
@@ -157,7 +171,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             state = .receiving(found.head)
             return true
         }
-        answer(found.head, body, context)
+        answer(found.head, body, at: started, context)
         return true
     }
 
@@ -181,40 +195,34 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         return true
     }
 
-    private func answer(_ head: RequestHead, _ body: ByteBuffer, _ context: ChannelHandlerContext) {
+    private func answer(_ head: RequestHead, _ body: ByteBuffer, at time: NIODeadline, _ context: ChannelHandlerContext)
+    {
         state = .answering(isHead: head.method == .head)
-        connection.requestCame()
+        connection.requestCame(at: time)
         if head.ends { endsWhenAnswered = true }
-        let id = head.requestID ?? common.requestIDs.make()
+        requestID = head.requestID ?? common.requestIDs.make()
         if case let cost = body.readableBytes * BodyReader.costPerByte, cost > MemoryBudget.exemptBytes {
             bodyLease = MemoryLease(common.bodies, reader: head.grant.reader)
             guard bodyLease?.reserve(cost) == true else {
-                return finish(Problem.bodiesFull.document(requestID: id), id)
+                return finish(Problem.bodiesFull.document(requestID: requestID))
             }
         }
-        let loop = context.eventLoop
-        let handler = NIOLoopBound(self, eventLoop: loop)
-        current?.path.answer(head, body: body, requestID: id, on: loop) { document in
-            if loop.inEventLoop {
-                handler.value.finish(document, id)
-            } else {
-                loop.execute { handler.value.finish(document, id) }
-            }
-        }
+        current?.path.answer(head, body: body, requestID: requestID, on: context.eventLoop, completion: completion)
     }
 
     private func refuseSlowBody(_ head: RequestHead) {
         state = .answering(isHead: head.method == .head)
         endsWhenAnswered = true
-        let id = head.requestID ?? common.requestIDs.make()
-        finish(Problem.bodyTooSlow.document(requestID: id), id)
+        requestID = head.requestID ?? common.requestIDs.make()
+        finish(Problem.bodyTooSlow.document(requestID: requestID))
     }
 
     /// The handlers behind this one are not told of a read that brought nothing for them.
     func channelReadComplete(context: ChannelHandlerContext) {
-        guard hasPassedOn else { return }
-        hasPassedOn = false
-        context.fireChannelReadComplete()
+        if exchange(&hasPassedOn, with: false) { return context.fireChannelReadComplete() }
+        // They are idle, so they have no reason to hold the next read back. Asking for it here keeps the channel from
+        // passing its own request through all of them.
+        if case .answering = state, received.readableBytes == 0 { context.read() }
     }
 
     func read(context: ChannelHandlerContext) {
@@ -223,19 +231,19 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     // MARK: - Going out
 
-    private func finish(_ document: Document, _ id: String) {
+    private func finish(_ document: Document) {
         bodyLease = nil
-        guard case .answering(let isHead) = state, let context, context.channel.isActive else { return }
+        guard case .answering(let isHead) = state, channel?.isActive == true else { return }
         // No other request begins while the answer is being written, during which the channel may close.
         let (ends, status) = (endsWhenAnswered || common.windingDown.isUnderWay, document.status.code)
         guard isHead || document.body.count <= BodyPieces.length && document.rest == nil else {
-            return connection.sendInPieces(document, requestID: id, ends: ends) { [self] in
+            return connection.sendInPieces(document, requestID: requestID, ends: ends) { [self] in
                 // The server may have begun to stop after the head was sent.
-                if endsWhenAnswered, !ends { self.context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
+                if endsWhenAnswered, !ends { context?.fireUserInboundEventTriggered(ChannelShouldQuiesceEvent()) }
                 didSend(status: status)
             }
         }
-        connection.send(document, requestID: id, isHead: isHead, ends: ends)
+        connection.send(document, requestID: requestID, isHead: isHead, ends: ends)
         didSend(status: status)
     }
 
@@ -243,7 +251,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if case .answering = state { state = .open }
         common.metrics.count(
             label: current?.label ?? 0, status: status,
-            microseconds: UInt64((NIODeadline.now() - started).nanoseconds / 1_000))
+            microseconds: UInt64((connection.lastActivity - started).nanoseconds / 1_000))
         if !isAdvancing, let context { resume(context) }
     }
 
@@ -274,7 +282,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var isBusy: Bool {
         switch state {
         case .answering: true
-        case .open: received.readableBytes > 0 && context?.channel.isWritable == false
+        case .open: received.readableBytes > 0 && channel?.isWritable == false
         case .receiving, .passing, .general: false
         }
     }

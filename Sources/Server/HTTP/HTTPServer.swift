@@ -42,8 +42,7 @@ package struct HTTPServer: Service {
         common = ServerCommons(
             limits: limits, hosts: hosts,
             metrics: RequestMetrics(labels: routes.labels, security: security, responses: responses, bodies: bodies),
-            security: security, responses: responses, bodies: bodies,
-            readerConnections: ConnectionLimit(limits.maximumConnections), cluster: ClusterGuard(clusterID),
+            security: security, responses: responses, bodies: bodies, cluster: ClusterGuard(clusterID),
             gate: gate, deliverAudit: deliverAudit)
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger

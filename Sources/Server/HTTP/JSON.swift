@@ -33,14 +33,11 @@ extension ByteBuffer {
     package func withJSON<Result>(
         _ body: (inout JSONScanner) throws(JSONError) -> Result
     ) throws(JSONError) -> Result {
-        let result = withUnsafeReadableBytes { bytes in
-            Swift.Result { () throws(JSONError) in
-                var json = JSONScanner(bytes)
-                let result = try body(&json)
-                try json.finish()
-                return result
-            }
+        try withUnsafeReadableBytes { bytes throws(JSONError) in
+            var json = JSONScanner(bytes)
+            let result = try body(&json)
+            try json.finish()
+            return result
         }
-        return try result.get()
     }
 }

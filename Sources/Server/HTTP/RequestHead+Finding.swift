@@ -22,13 +22,10 @@ extension RequestHead {
     /// The head at the beginning of `buffer`; `nil` while it is incomplete. Costs one pass over the head.
     /// - Throws: also when there are more than `maximumFields`, which the general parser answers.
     static func find(in buffer: ByteBuffer, maximumFields: Int) throws(Unclear) -> Found? {
-        let result = buffer.withUnsafeReadableBytes { bytes in
-            Result<Found?, Unclear> { () throws(Unclear) in
-                var reader = HeadReader(bytes: bytes, fieldsLeft: maximumFields)
-                return try reader.read()
-            }
+        try buffer.withUnsafeReadableBytes { bytes throws(Unclear) in
+            var reader = HeadReader(bytes: bytes, fieldsLeft: maximumFields)
+            return try reader.read()
         }
-        return try result.get()
     }
 }
 
@@ -45,7 +42,8 @@ private struct HeadReader {
     }
 
     mutating func read() throws(RequestHead.Unclear) -> RequestHead.Found? {
-        guard var head = try requestLine() else { return nil }
+        var start: RequestHead? = try requestLine()
+        guard var head = start.take() else { return nil }
         while let line = try line() {
             if line.isEmpty {
                 guard head.host != nil else { throw RequestHead.Unclear() }

@@ -98,9 +98,11 @@ package struct Routes: Sendable {
     }
 }
 
-struct FastRoute: Sendable {
+final class FastRoute: Sendable {
     let route: Route
     let path: any FastPath
     /// The index of the route's label in the metrics.
     let label: Int
+
+    init(route: Route, path: any FastPath, label: Int) { (self.route, self.path, self.label) = (route, path, label) }
 }

@@ -5,22 +5,34 @@ internal import KVSecurity
 internal import NIOCore
 
 /// The state that all connections of one server share.
-struct ServerCommons: Sendable {
+final class ServerCommons: Sendable {
     let limits: HTTPServerLimits
     let hosts: AcceptedHosts
     let metrics: RequestMetrics
     let security: ServerSecurity
-    var responses = MemoryBudget()
-    var bodies = MemoryBudget()
+    let responses: MemoryBudget
+    let bodies: MemoryBudget
     /// Separate from `bodies`, so that clients cannot keep heartbeats from arriving.
     let processBodies = MemoryBudget(limit: 16 << 20)
-    var readerConnections = ConnectionLimit(.max)
-    var cluster = ClusterGuard()
-    var gate = CertificateGate()
-    var deliverAudit: @Sendable (AuditRecord) async -> Bool = { _ in false }
+    let readerConnections: ConnectionLimit
+    let cluster: ClusterGuard
+    let gate: CertificateGate
+    let deliverAudit: @Sendable (AuditRecord) async -> Bool
     let requestIDs = RequestIDs()
     let dates = DateField()
     let windingDown = WindingDown()
+
+    init(
+        limits: HTTPServerLimits, hosts: AcceptedHosts, metrics: RequestMetrics, security: ServerSecurity,
+        responses: MemoryBudget = MemoryBudget(), bodies: MemoryBudget = MemoryBudget(),
+        cluster: ClusterGuard = ClusterGuard(), gate: CertificateGate = CertificateGate(),
+        deliverAudit: @escaping @Sendable (AuditRecord) async -> Bool = { _ in false }
+    ) {
+        (self.limits, self.hosts, self.metrics, self.security) = (limits, hosts, metrics, security)
+        (self.responses, self.bodies, self.cluster, self.gate) = (responses, bodies, cluster, gate)
+        self.deliverAudit = deliverAudit
+        readerConnections = ConnectionLimit(limits.maximumConnections)
+    }
 
     /// Adds the fields that every answer has.
     func complete(_ headers: inout HTTPFields, requestID: String) {
@@ -31,8 +43,7 @@ struct ServerCommons: Sendable {
 
     /// A complete answer in its wire format, with the fields that every answer has.
     func bytes(of document: Document, requestID: String, isHead: Bool, ends: Bool) -> ByteBuffer {
-        var bytes = ByteSink(capacity: 512 + (isHead ? 0 : document.body.count))
-        document.write(to: &bytes, lines: dates.lines, requestID: requestID, isHead: isHead, ends: ends)
-        return ByteBuffer(bytes: bytes.finish())
+        var encoder = DocumentEncoder(dates: dates)
+        return encoder.encode(document, requestID: requestID, isHead: isHead, ends: ends)
     }
 }

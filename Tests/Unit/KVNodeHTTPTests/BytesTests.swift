@@ -7,6 +7,19 @@ import Testing
         bytes.withUnsafeBytes { EightBytes($0, at: 0) }
     }
 
+    @Test(arguments: [
+        (#"{"a":1,"b":{"a":1,"b":2,"c":3},"c":[{"a":1,"d":2},{"a":1,"d":2}],"d":4}"#, true),
+        (#"{"a":1,"b":{"x":1,"y":2},"b":3}"#, false), (#"{"a":1,"b":2,"\u0062":3}"#, false),
+        (#"{"a":{"x":1,"y":2,"y":3}}"#, false),
+    ])
+    func `a name is a duplicate only within its own object`(text: String, isValid: Bool) {
+        let isAccepted = Array(text.utf8).withUnsafeBytes { bytes in
+            var json = JSONScanner(bytes)
+            return (try? json.skipValue()) == 0..<bytes.count
+        }
+        #expect(isAccepted == isValid)
+    }
+
     @Test func `no byte and no place among eight is overlooked`() {
         for neighbour in [0x20, 0x21, 0x41, 0x7E] as [UInt8] {
             for byte in UInt8.min...UInt8.max {
@@ -67,7 +80,11 @@ import Testing
         }
         #expect(sink.count == expected.count)
         #expect(sink.finish() == expected)
-        #expect(ByteSink(capacity: 100).finish().isEmpty)
+        #expect(sink.finish().isEmpty)
+        sink.append("earlier")
+        sink.removeAll(reserving: 2)
+        sink.append("next")
+        sink.withBytes { #expect(Array($0) == Array("next".utf8)) }
     }
 
     @Test func `names for requests differ and are valid`() {

@@ -116,6 +116,27 @@ import Testing
         #expect(bodies == ["1", "2", "3"])
     }
 
+    @Test func `each of the requests that wait gets its own ID`() throws {
+        try send(["a", "b", "c"].map { "GET /kv/k HTTP/1.1\r\nHost: x\r\nX-Request-Id: \($0)\r\n\r\n" }.joined())
+        for id in ["a", "b", "c"] {
+            answerer.release(Document(.noContent))
+            guard case .byteBuffer(let buffer)? = try channel.readOutbound(as: IOData.self) else {
+                Issue.record("no response to \(id)")
+                return
+            }
+            #expect(String(buffer: buffer).contains("\r\nX-Request-Id: \(id)\r\n"))
+        }
+    }
+
+    @Test func `a response that has not been sent is not overwritten by the next`() {
+        var encoder = DocumentEncoder(dates: DateField())
+        let bodies = [100, 10, 0, 5_000, 100, 600, 100].enumerated().map { String(repeating: "\($0)", count: $1) }
+        let responses = bodies.map {
+            encoder.encode(Document(.ok, body: Array($0.utf8)), requestID: "r", isHead: false, ends: false)
+        }
+        #expect(responses.map { String(buffer: $0).components(separatedBy: "\r\n\r\n")[1...].joined() } == bodies)
+    }
+
     @Test(arguments: ["worker1\r\nX-Evil: 1", "worker\u{0}", "arbeiter\u{FC}", "\u{7F}"])
     func `a leader's name that no header may hold is left out`(leader: String) {
         func written(_ leader: String) -> String {

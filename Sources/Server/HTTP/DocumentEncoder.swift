@@ -1,0 +1,27 @@
+internal import NIOCore
+
+/// Encodes the responses of one connection. Small ones reuse the memory of the previous one.
+struct DocumentEncoder {
+    private static let headBytes: Int = 512
+    /// An idle connection keeps at most twice this much.
+    private static let reusedBytes: Int = 1 << 10
+
+    private let dates: DateField
+    private var sink = ByteSink()
+    private var buffer = ByteBuffer()
+
+    init(dates: DateField) { self.dates = dates }
+
+    /// The complete response in its wire format, with the fields that every response has.
+    mutating func encode(_ document: Document, requestID: String, isHead: Bool, ends: Bool) -> ByteBuffer {
+        let expected: Int = Self.headBytes + (isHead ? 0 : document.body.count)
+        sink.removeAll(reserving: expected)
+        document.write(to: &sink, lines: dates.lines, requestID: requestID, isHead: isHead, ends: ends)
+        // If the channel has not sent the previous response yet, this allocates new memory.
+        buffer.clear(minimumCapacity: sink.count)
+        sink.withBytes { _ = buffer.writeBytes($0) }
+        guard max(expected, sink.count) > Self.reusedBytes else { return buffer }
+        sink = ByteSink()
+        return exchange(&buffer, with: ByteBuffer())
+    }
+}
