@@ -1,34 +1,36 @@
 /// SipHash-2-4 over whole words.
-struct SipHash {
-    private var v0: UInt64
-    private var v1: UInt64
-    private var v2: UInt64
-    private var v3: UInt64
+@usableFromInline
+package struct SipHash {
+    @usableFromInline var v0: UInt64
+    @usableFromInline var v1: UInt64
+    @usableFromInline var v2: UInt64
+    @usableFromInline var v3: UInt64
 
-    init(key0: UInt64, key1: UInt64) {
+    @inlinable
+    package init(key0: UInt64, key1: UInt64) {
         v0 = key0 ^ 0x736f_6d65_7073_6575
         v1 = key1 ^ 0x646f_7261_6e64_6f6d
         v2 = key0 ^ 0x6c79_6765_6e65_7261
         v3 = key1 ^ 0x7465_6462_7974_6573
     }
 
-    @inline(__always)
-    mutating func absorb(_ word: UInt64) {
+    @inlinable @inline(__always)
+    package mutating func absorb(_ word: UInt64) {
         v3 ^= word
         round()
         round()
         v0 ^= word
     }
 
-    @inline(__always)
-    mutating func finish() -> UInt64 {
+    @inlinable @inline(__always)
+    package mutating func finish() -> UInt64 {
         v2 ^= 0xff
         for _ in 0..<4 { round() }
         return v0 ^ v1 ^ v2 ^ v3
     }
 
-    @inline(__always)
-    private mutating func round() {
+    @inlinable @inline(__always)
+    mutating func round() {
         v0 = v0 &+ v1
         v1 = SipHash.rotate(v1, 13) ^ v0
         v0 = SipHash.rotate(v0, 32)
@@ -41,16 +43,16 @@ struct SipHash {
         v2 = SipHash.rotate(v2, 32)
     }
 
-    @inline(__always)
-    private static func rotate(_ word: UInt64, _ bits: UInt64) -> UInt64 {
+    @inlinable @inline(__always)
+    static func rotate(_ word: UInt64, _ bits: UInt64) -> UInt64 {
         word &<< bits | word &>> (64 &- bits)
     }
 }
 
 extension SipHash {
     /// Absorbs the bytes and their length.
-    @inline(__always)
-    mutating func absorb(_ bytes: [UInt8]) {
+    @inlinable @inline(__always)
+    package mutating func absorb(_ bytes: [UInt8]) {
         bytes.withUnsafeBytes { bytes in
             var offset = 0
             while bytes.count - offset >= 8 {

@@ -1,3 +1,5 @@
+import KVProtocols
+
 /// Reads little-endian numbers and byte runs from untrusted data of a disk: every step may return `nil`, and none
 /// traps.
 struct ByteReader {
@@ -35,6 +37,28 @@ struct ByteWriter {
 
     mutating func bytes(_ more: [UInt8]) { bytes += more }
     mutating func reserve(_ length: Int) { bytes.reserveCapacity(length) }
+}
+
+/// Fills memory of a known length from front to back.
+struct FixedWriter {
+    private let room: UnsafeMutableRawBufferPointer
+    private var offset: Int = 0
+
+    init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
+
+    mutating func integer<Number: FixedWidthInteger>(_ number: Number) {
+        take(MemoryLayout<Number>.size).storeBytes(of: number.littleEndian, as: Number.self)
+    }
+
+    mutating func bytes(_ bytes: [UInt8]) { bytes.withUnsafeBytes { take($0.count).copyMemory(from: $0) } }
+
+    mutating func header(_ header: RecordHeader) { header.write(to: take(RecordHeader.length)) }
+
+    private mutating func take(_ length: Int) -> UnsafeMutableRawBufferPointer {
+        precondition(length <= room.count - offset, "an encoding exceeds its computed length")
+        defer { offset += length }
+        return UnsafeMutableRawBufferPointer(rebasing: room[offset..<offset + length])
+    }
 }
 
 /// `number` as 16 hexadecimal digits.

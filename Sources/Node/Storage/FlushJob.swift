@@ -120,10 +120,10 @@ struct FlushJob: Sendable {
                 try batch.add(part, bytes: part.metadataBytes)
             }
         }
-        let entries = hasDeleted ? changes.sorted().filter { !$0.value.isDelete } : changes.sorted()
-        for (index, item) in entries.enumerated() {
+        var isFirst: Bool = true
+        for item in changes.sorted() where !hasDeleted || !item.value.isDelete {
             let length = item.key.key.bytes.count + item.value.bytes
-            if index > 0, batch.isFull(with: length) {
+            if !exchange(&isFirst, with: false), batch.isFull(with: length) {
                 // The batch ends within the partition: until the flush is complete its digest doesn't match.
                 batch.append(
                     .metadata(.partition(id), StorageCheckpoint.digestName, DigestCodec.encode(nil)), bytes: 0)

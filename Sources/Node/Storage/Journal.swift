@@ -132,6 +132,7 @@ final class Journal {
             let active = segments.count - 1
             let salt = segments[active].header.salt
             var parts: [UnsafeRawBufferPointer] = []
+            parts.reserveCapacity(min(frames.count, Journal.framesPerWrite))
             var length = 0
             for frame in frames.prefix(Journal.framesPerWrite) {
                 guard length + frame.paddedLength <= room else { break }

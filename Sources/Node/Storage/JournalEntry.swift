@@ -91,37 +91,12 @@ enum JournalEntry {
     }
 }
 
-/// Fills the space of one entry from front to back.
-private struct EntryWriter {
-    private let room: UnsafeMutableRawBufferPointer
-    private var offset = 0
-
-    init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
-
-    mutating func integer<Number: FixedWidthInteger>(_ number: Number) {
-        room.storeBytes(of: number.littleEndian, toByteOffset: offset, as: Number.self)
-        offset += MemoryLayout<Number>.size
-    }
-
-    mutating func bytes(_ bytes: [UInt8]) {
-        bytes.withUnsafeBytes { source in
-            UnsafeMutableRawBufferPointer(rebasing: room[offset...]).copyMemory(from: source)
-        }
-        offset += bytes.count
-    }
-
-    mutating func header(_ header: RecordHeader) {
-        header.write(to: UnsafeMutableRawBufferPointer(rebasing: room[offset...]))
-        offset += RecordHeader.length
-    }
-}
-
 extension JournalFrame {
     /// Each `append` returns the number of bytes that the entry takes. O(its length).
     func append(put partition: PartitionID, _ key: Key, _ record: Record) -> Int {
         let valueLength = record.value?.count ?? 0
         let length = 5 + key.bytes.count + RecordHeader.length + valueLength
-        var writer = EntryWriter(appendEntry(length: length))
+        var writer = FixedWriter(appendEntry(length: length))
         writer.integer(JournalEntry.Kind.put)
         writer.integer(partition.rawValue)
         writer.integer(UInt16(key.bytes.count))
@@ -133,7 +108,7 @@ extension JournalFrame {
 
     func append(purge partition: PartitionID, _ key: Key) -> Int {
         let length = 5 + key.bytes.count
-        var writer = EntryWriter(appendEntry(length: length))
+        var writer = FixedWriter(appendEntry(length: length))
         writer.integer(JournalEntry.Kind.purge)
         writer.integer(partition.rawValue)
         writer.integer(UInt16(key.bytes.count))
@@ -142,24 +117,29 @@ extension JournalFrame {
     }
 
     func append(state: PartitionState, of partition: PartitionID) -> Int {
-        append(JournalEntry.Kind.state, partition, PartitionStateCodec.encode(state))
+        let bytes: [UInt8] = PartitionStateCodec.encode(state)
+        return append(JournalEntry.Kind.state, partition, length: bytes.count) { $0.bytes(bytes) }
     }
 
     func append(register: Register, of partition: PartitionID) -> Int {
-        append(JournalEntry.Kind.register, partition, RegisterCodec.encode(register))
+        append(JournalEntry.Kind.register, partition, length: RegisterCodec.length(of: register)) {
+            RegisterCodec.put(register, into: &$0)
+        }
     }
 
-    private func append(_ kind: UInt8, _ partition: PartitionID, _ bytes: [UInt8]) -> Int {
-        var writer = EntryWriter(appendEntry(length: 7 + bytes.count))
+    private func append(_ kind: UInt8, _ partition: PartitionID, length: Int, _ content: (inout FixedWriter) -> Void)
+        -> Int
+    {
+        var writer = FixedWriter(appendEntry(length: 7 + length))
         writer.integer(kind)
         writer.integer(partition.rawValue)
-        writer.integer(UInt32(bytes.count))
-        writer.bytes(bytes)
-        return 7 + bytes.count
+        writer.integer(UInt32(length))
+        content(&writer)
+        return 7 + length
     }
 
     func append(wipe partition: PartitionID) -> Int {
-        var writer = EntryWriter(appendEntry(length: 3))
+        var writer = FixedWriter(appendEntry(length: 3))
         writer.integer(JournalEntry.Kind.wipe)
         writer.integer(partition.rawValue)
         return 3
@@ -168,7 +148,7 @@ extension JournalFrame {
     func append(node name: String, _ bytes: [UInt8]?) -> Int {
         let nameBytes = Array(name.utf8)
         let length = 6 + nameBytes.count + (bytes?.count ?? 0)
-        var writer = EntryWriter(appendEntry(length: length))
+        var writer = FixedWriter(appendEntry(length: length))
         writer.integer(JournalEntry.Kind.node)
         writer.integer(UInt8(nameBytes.count))
         writer.bytes(nameBytes)

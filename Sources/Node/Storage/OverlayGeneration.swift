@@ -84,7 +84,7 @@ struct OverlayPartition: Sendable {
 
     /// The entries in order of keys. It sorts numbers, not references, whose reference counts would cost more than
     /// comparisons. The numbers come from the bytes after the prefix that all keys share, as keys of one kind often do.
-    func sorted() -> [OverlayEntries.Item] {
+    func sorted() -> some RandomAccessCollection<OverlayEntries.Item> {
         let unordered = entries.all
         var order = unordered.indices.map { (number: UInt64(0), index: $0) }
         // Keys of several kinds share a shorter prefix than each kind does, so ties are sorted again by later bytes.
@@ -111,7 +111,8 @@ struct OverlayPartition: Sendable {
                 start = end
             }
         }
-        return order.map { unordered[$0.index] }
+        // A sorted copy would fetch every key and value from memory once more, to count its references.
+        return order.lazy.map { unordered[$0.index] }
     }
 }
 

@@ -59,6 +59,8 @@ struct OverlayIndex: Sendable {
             if order <= 0 { one += 1 }
             if order >= 0 { other += 1 }
         }
-        return merged + left[one...] + right[other...]
+        merged += left[one...]
+        merged += right[other...]
+        return merged
     }
 }

@@ -9,9 +9,15 @@ enum RegisterCodec {
     private static let shortest = 23
 
     static func encode(_ register: Register) -> [UInt8] {
-        var writer = ByteWriter()
-        // Growing by steps would copy a large register several times, on the event loop.
-        writer.reserve(register.entries.reduce(32) { $0 + length(of: $1) })
+        var bytes = [UInt8](repeating: 0, count: length(of: register))
+        bytes.withUnsafeMutableBytes { room in
+            var writer = FixedWriter(room)
+            put(register, into: &writer)
+        }
+        return bytes
+    }
+
+    static func put(_ register: Register, into writer: inout FixedWriter) {
         writer.integer(format)
         put(register.version, into: &writer)
         writer.integer(UInt32(register.entries.count))
@@ -24,12 +30,13 @@ enum RegisterCodec {
             writer.integer(UInt32(entry.writes.count))
             for write in entry.writes {
                 put(write.key, into: &writer)
-                writer.bytes(RecordHeader(write.record).bytes)
-                writer.bytes(write.record.value ?? [])
+                writer.header(RecordHeader(write.record))
+                if let value = write.record.value { writer.bytes(value) }
             }
         }
-        return writer.bytes
     }
+
+    static func length(of register: Register) -> Int { register.entries.reduce(25) { $0 + length(of: $1) } }
 
     private static func length(of entry: Register.Entry) -> Int {
         let expected = entry.expected.reduce(8) { $0 + 22 + $1.key.bytes.count }
@@ -81,7 +88,7 @@ enum RegisterCodec {
         return elements
     }
 
-    private static func put(_ key: Key, into writer: inout ByteWriter) {
+    private static func put(_ key: Key, into writer: inout FixedWriter) {
         writer.integer(UInt16(key.bytes.count))
         writer.bytes(key.bytes)
     }
@@ -93,7 +100,7 @@ enum RegisterCodec {
         return Key(unchecked: Array(bytes))
     }
 
-    private static func put(_ version: Version, into writer: inout ByteWriter) {
+    private static func put(_ version: Version, into writer: inout FixedWriter) {
         writer.integer(version.ballot.counter)
         writer.integer(version.ballot.node.rawValue)
         writer.integer(version.sequence)

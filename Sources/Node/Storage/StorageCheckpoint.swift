@@ -54,6 +54,7 @@ enum DigestCodec {
 
     static func encode(_ digest: PartitionDigest?, newest: Version? = nil) -> [UInt8] {
         var writer = ByteWriter()
+        writer.reserve(22 + 8 * PartitionDigest.bucketCount)
         writer.integer(format)
         writer.integer(UInt8(digest == nil ? 0 : 1))
         for sum in (digest ?? PartitionDigest()).buckets { writer.integer(sum) }

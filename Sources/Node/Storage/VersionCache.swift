@@ -21,6 +21,8 @@ final class VersionCache {
     /// The salts for the tags of each partition. Changing one invalidates all entries of its partition.
     private var salts: [UInt64]
     private var lastSalt: UInt64
+    /// Derived from the process's random hash seed.
+    private let secret = (UInt64(truncatingIfNeeded: 0.hashValue), UInt64(truncatingIfNeeded: 1.hashValue))
 
     /// - Parameter places: a power of two; the default takes 4 MiB. Simulations use 2: all keys then share the same
     ///   places, so evictions are frequent and do not depend on the process's hash seed.
@@ -36,10 +38,10 @@ final class VersionCache {
     deinit { free(entries) }
 
     private func tag(_ partition: Int, _ key: Key) -> UInt64 {
-        var hasher = Hasher()
-        hasher.combine(salts[partition])
-        key.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
-        return max(1, UInt64(bitPattern: Int64(hasher.finalize())))
+        var hash = SipHash(key0: secret.0, key1: secret.1)
+        hash.absorb(salts[partition])
+        hash.absorb(key.bytes)
+        return max(1, hash.finish())
     }
 
     /// The key's entry; `nil` when there is none.
