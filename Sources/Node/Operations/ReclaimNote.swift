@@ -2,12 +2,12 @@ import KVProtocols
 
 /// A small record in which an application notes what it has to delete. A full disk accepts it like a delete, because
 /// the space could not be freed after a failover without it. Its key has `!r` after a leading hash tag.
-package enum ReclaimNote {
+public enum ReclaimNote {
     private static let maximumBytes: Int = 1 << 10
     /// The note named `!root` can have a bit for each of the writes of the largest request.
     private static let maximumRootBytes: Int = 64 << 10
 
-    package static func matches(_ key: Key, _ value: [UInt8]) -> Bool {
+    public static func matches(_ key: Key, _ value: [UInt8]) -> Bool {
         guard key.bytes.first == UInt8(ascii: "{"), value.count <= maximumRootBytes else { return false }
         let name: ArraySlice<UInt8> = key.bytes.drop { $0 != UInt8(ascii: "}") }
         return value.count <= maximumBytes ? name.starts(with: "}!r".utf8) : name.elementsEqual("}!root".utf8)

@@ -55,8 +55,9 @@ public struct Transaction: Hashable, Sendable {
             }
         }
         inputKeys = inputs.sorted()
-        inputs.formUnion(overwritten)
-        keys = inputs.count == inputKeys.count ? inputKeys : inputs.sorted()
+        inputs.reserveCapacity(inputs.count + overwritten.count)
+        let others: [Key] = overwritten.filter { inputs.insert($0).inserted }
+        keys = others.isEmpty ? inputKeys : (inputKeys + others).sorted()
     }
 
     /// Whether either branch writes.

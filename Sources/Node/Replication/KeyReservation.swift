@@ -7,6 +7,8 @@ struct KeyReservation: Sendable {
     private var keys: Set<Key> = []
     private var released: Set<Key> = []
 
+    var hasReleased: Bool { !released.isEmpty }
+
     func contains(_ key: Key) -> Bool { owner != nil && keys.contains(key) }
 
     /// Has no effect while another transaction holds the reservation.
@@ -23,7 +25,7 @@ struct KeyReservation: Sendable {
 
     /// The released keys, whose writes have to be woken, in ascending order.
     mutating func takeReleased() -> [Key] {
-        guard !released.isEmpty else { return [] }
+        guard hasReleased else { return [] }
         defer { released = [] }
         return released.subtracting(keys).sorted()
     }

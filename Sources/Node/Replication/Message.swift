@@ -170,4 +170,10 @@ public struct Outgoing: Hashable, Sendable {
         self.header = header
         self.message = message
     }
+
+    /// Moves the message out, which unlike a copy needs no reference counting. What remains must not be sent.
+    public mutating func takeMessage() -> Message { exchange(&message, with: .preVoteGranted) }
+
+    /// See `takeMessage`.
+    public mutating func take() -> Outgoing { Outgoing(to: to, header: header, message: takeMessage()) }
 }

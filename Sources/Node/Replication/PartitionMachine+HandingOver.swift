@@ -32,7 +32,7 @@ extension PartitionMachine {
     }
 
     /// Whether this leader is about to end as planned.
-    package var isClosing: Bool { leadership?.closing != nil }
+    public var isClosing: Bool { leadership?.closing != nil }
 
     /// Keeps this leader from ending before its deadline. No safety rule depends on it.
     package mutating func delayClosing(_ isDelayed: Bool) { leadership?.isClosingDelayed = isDelayed }

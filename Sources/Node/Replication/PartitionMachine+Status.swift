@@ -6,6 +6,10 @@ extension PartitionMachine {
     public var state: PartitionState { replica.state }
     public var isMember: Bool { replica.isMember }
     public var isLeading: Bool { leadership != nil }
+    /// Whether `Input.turnEnd` would have an effect.
+    public var awaitsTurnEnd: Bool {
+        leadership?.confirmation.isWanted == true || leadership?.reservation.hasReleased == true
+    }
     /// Whether the records were found to differ from the digest. Only a wipe or an accepted loss ends that.
     public var isQuarantined: Bool { replica.integrity.isQuarantined }
     public var auditWork: AuditWork { replica.integrity.work }
@@ -19,10 +23,10 @@ extension PartitionMachine {
     public var isSynced: Bool { leadership.map { $0.isComplete && $0.transactions.isSettled } ?? false }
 
     /// Whether this leader can serve nothing, because it has too few members to learn the keys.
-    package var isStranded: Bool { leadership?.isComplete == false && replica.quorumRefusal(isWrite: true) != nil }
+    public var isStranded: Bool { leadership?.isComplete == false && replica.quorumRefusal(isWrite: true) != nil }
 
     /// Whether this leader is repairing a member that has answered since this time.
-    public func isRepairing(since time: UInt64) -> Bool { leadership?.repair.map { $0.workedAt >= time } ?? false }
+    public func isRepairing(since time: UInt64) -> Bool { (leadership?.repair?.workedAt).map { $0 >= time } ?? false }
 
     /// The number of keys that this leader can't answer for: its record is damaged, and no other member has supplied an
     /// intact one.

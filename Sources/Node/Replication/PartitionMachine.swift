@@ -125,6 +125,7 @@ public struct PartitionMachine: Sendable {
         case .tick:
             tick(in: &turn)
         case .turnEnd:
+            // `awaitsTurnEnd` must cover everything that is done here.
             leadership?.wakeUnreserved(of: &replica, in: &turn)
             leadership?.sendConfirmIfWanted(of: &replica, in: &turn)
         case .resign:

@@ -22,7 +22,7 @@ struct RecentChanges: Sendable {
     /// The average key length that there is room for; with longer keys the list holds fewer changes.
     private static let keyBytes = 64
 
-    /// For this many of the very last changes, the newest version of a key is known whatever the capacity: a late
+    /// For at least this many of the last changes, the newest version of a key is known whatever the capacity: a late
     /// message must not replace a newer record that is damaged.
     static let lastCount = 64
 
@@ -32,9 +32,8 @@ struct RecentChanges: Sendable {
     /// The changes since the mark, or since the last loss; at most twice `capacity`.
     private(set) var newer: [Change] = []
     private var newerKeyBytes = 0
-    /// The very last changes, in a ring buffer.
-    private var last: [RecentVersions.Entry] = []
-    private var oldestOfLast = 0
+    /// The last `lastCount` changes that were dropped from the list.
+    private var dropped: [RecentVersions.Entry]
     /// The marked moment; `nil` when none was marked, or more changes followed it than there is room for.
     private(set) var mark: Mark?
     /// The list contains every record with a higher version than this that this node stored or forgot. `nil` when that
@@ -56,7 +55,7 @@ struct RecentChanges: Sendable {
         self.capacity = max(0, capacity)
         records = RecentRecords(maximumBytes: self.capacity * Self.recordBytes)
         older = last.suffix(self.capacity).map { Change(key: $0.key, before: nil, after: $0.version) }
-        self.last = last.suffix(Self.lastCount)
+        dropped = last.dropLast(self.capacity).suffix(Self.lastCount)
     }
 
     /// Adds one change. O(1) amortised.
@@ -64,16 +63,15 @@ struct RecentChanges: Sendable {
         // Without this the array would grow to twice the capacity that it ever needs, in every partition.
         if newer.count == capacity { newer.reserveCapacity(2 * capacity + 1) }
         newer.append(Change(key: key, before: before, after: after))
-        noteLast(RecentVersions.Entry(key: key, version: after))
         newerKeyBytes += key.bytes.count
         guard newer.count > 2 * capacity || newerKeyBytes > 2 * capacity * Self.keyBytes else { return }
         mark = nil
-        forget(older)
+        forget(older[...])
         older = []
         let kept = min(capacity, newer.count / 2)
         forget(newer.dropLast(kept))
+        newerKeyBytes -= newer.dropLast(kept).reduce(0) { $0 + $1.key.bytes.count }
         newer.removeFirst(newer.count - kept)
-        newerKeyBytes = newer.reduce(0) { $0 + $1.key.bytes.count }
     }
 
     /// Keeps a record that is stored, before or after `record`.
@@ -82,16 +80,14 @@ struct RecentChanges: Sendable {
     }
 
     /// Accounts for changes that are dropped from the list.
-    private mutating func forget(_ changes: some Sequence<Change>) {
+    private mutating func forget(_ changes: ArraySlice<Change>) {
+        for change in changes.suffix(Self.lastCount) {
+            dropped.append(RecentVersions.Entry(key: change.key, version: change.after))
+        }
+        dropped.removeFirst(max(0, dropped.count - Self.lastCount))
         guard var highest = completeAfter else { return }
         for change in changes { highest = max(highest, change.before ?? .zero, change.after ?? .zero) }
         completeAfter = highest
-    }
-
-    private mutating func noteLast(_ change: RecentVersions.Entry) {
-        guard last.count == Self.lastCount else { return last.append(change) }
-        last[oldestOfLast] = change
-        oldestOfLast = (oldestOfLast + 1) % Self.lastCount
     }
 
     /// Marks this moment, in place of any earlier one. O(capacity).
@@ -111,8 +107,8 @@ struct RecentChanges: Sendable {
     /// The newest remembered version of the key; `nil` when there is none. O(capacity).
     func newest(of key: Key) -> Version? {
         let remembered = (older + newer).lazy.filter { $0.key == key }.compactMap(\.after).max()
-        let amongLast = last.lazy.filter { $0.key == key }.compactMap(\.version).max()
-        return [remembered, amongLast].compactMap { $0 }.max()
+        let amongDropped = dropped.lazy.filter { $0.key == key }.compactMap(\.version).max()
+        return [remembered, amongDropped].compactMap { $0 }.max()
     }
 
     /// The keys in these buckets that changed last, each once, with the version that is held now, or was at the mark;

@@ -30,6 +30,7 @@ extension Register {
             if last < sequences.lowerBound { index = middle + 1 } else { end = middle }
         }
         var (found, next): ([KeyRecord], UInt64) = ([], sequences.lowerBound)
+        found.reserveCapacity(Int(min(sequences.upperBound - next, 1_024)))
         for entry in entries[index...] {
             guard next < sequences.upperBound else { break }
             for write in entry.writes where sequences.contains(write.record.version.sequence) {

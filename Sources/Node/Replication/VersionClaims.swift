@@ -120,6 +120,9 @@ struct VersionClaims: Sendable {
 
     /// Forgets the keys that no operation has asked for since `round`.
     mutating func forget(before round: UInt64) {
-        entries = entries.filter { $0.value.wantedIn >= round || $0.value.round > closedRound }
+        // About as many keys will be claimed again before the next call.
+        var kept = [Key: Entry](minimumCapacity: min(entries.count, 128))
+        for (key, entry) in entries where entry.wantedIn >= round || entry.round > closedRound { kept[key] = entry }
+        entries = kept
     }
 }

@@ -30,6 +30,12 @@ public enum PeerCodec {
     public static func frame(
         of messages: [PeerMessage], from position: inout Int, allocator: ByteBufferAllocator
     ) -> (buffer: ByteBuffer, measured: Int)? {
+        var buffer: ByteBuffer = allocator.buffer(capacity: 0)
+        return write(messages, from: &position, to: &buffer).map { (buffer, $0) }
+    }
+
+    /// Like `frame`, but replaces the content of a buffer. Returns `measured`.
+    static func write(_ messages: [PeerMessage], from position: inout Int, to buffer: inout ByteBuffer) -> Int? {
         var end = position
         var sizer = PeerSizer()
         while end < messages.count, 1 + sizer.count < targetFrameLength {
@@ -46,7 +52,7 @@ public enum PeerCodec {
         let range = position..<end
         position = end
         let room = prefixLength + sizer.count
-        var buffer = allocator.buffer(capacity: room)
+        buffer.clear(minimumCapacity: room)
         buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: room) { bytes in
             var writer = PeerWriter(UnsafeMutableRawBufferPointer(rebasing: bytes[..<room]))
             writer.put(0 as UInt32)
@@ -55,7 +61,7 @@ public enum PeerCodec {
             bytes.storeBytes(of: UInt32(writer.count - 4).littleEndian, as: UInt32.self)
             return writer.count
         }
-        return (buffer, sizer.count)
+        return sizer.count
     }
 
     /// Appends the messages of a frame's content, and returns the number of messages left out because their record does

@@ -7,6 +7,8 @@ extension PeerConnection {
     struct Sending {
         fileprivate var waiting: [PeerMessage] = []
         fileprivate var position = 0
+        /// The last frame, whose memory serves for the next one if the channel has sent it.
+        fileprivate var spare = ByteBuffer()
         fileprivate var parcel: PeerParcel?
         /// The number of its parts that were passed to the channel and not yet accepted by the system.
         fileprivate var unsent = 0
@@ -25,6 +27,7 @@ extension PeerConnection {
     private static let maximumUnsent = 2
     /// The maximum number of frames and parts written before other work on the event loop gets its turn.
     private static let partsPerTurn = 16
+    private static let spareBytes: Int = 16 << 10
 
     func say(_ frame: ByteBuffer) {
         guard !isClosed, !sending.isInsideFrame else { return }
@@ -64,20 +67,12 @@ extension PeerConnection {
     private func writeMessages() -> Bool {
         guard let outbox else { return false }
         if sending.position == sending.waiting.count {
-            // The array is swapped back and forth to keep its capacity, unless a burst made it large.
-            if sending.waiting.capacity > 8192 {
-                sending.waiting = []
-            } else {
-                sending.waiting.removeAll(keepingCapacity: true)
-            }
-            sending.position = 0
-            outbox.take(into: &sending.waiting)
+            (sending.waiting, sending.position) = (outbox.take(), 0)
         }
         let start = sending.position
-        guard
-            let (frame, measured) = PeerCodec.frame(
-                of: sending.waiting, from: &sending.position, allocator: channel.allocator)
-        else { return false }
+        var frame: ByteBuffer = exchange(&sending.spare, with: ByteBuffer())
+        defer { if frame.capacity <= Self.spareBytes { sending.spare = frame } }
+        guard let measured = PeerCodec.write(sending.waiting, from: &sending.position, to: &frame) else { return false }
         let messages = sending.position - start
         outbox.release(measured + messages * MemoryLayout<PeerMessage>.stride)
         keepAlive.hasSaid = true

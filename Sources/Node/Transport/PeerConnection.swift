@@ -13,6 +13,8 @@ final class PeerConnection: ChannelInboundHandler {
         case accepted
     }
 
+    private static let keptMessages: Int = 1_024
+
     let role: Role
     let channel: any Channel
     let openedAt = NIODeadline.now()
@@ -30,6 +32,8 @@ final class PeerConnection: ChannelInboundHandler {
 
     private var unread = ByteBuffer()
     private var received: [PeerMessage] = []
+    /// The messages that were delivered last. Their array serves for the next ones if the node is done with it.
+    private var delivered: [PeerMessage] = []
     private var assembly = PeerAssembly()
     /// Complete large contents: as many as the other side may have in transit.
     private var undecoded: [ByteBuffer] = []
@@ -74,10 +78,8 @@ final class PeerConnection: ChannelInboundHandler {
 
     private func deliver() {
         guard !received.isEmpty else { return }
-        let messages = received
-        received = []
-        received.reserveCapacity(min(messages.count, 1024))
-        if !isClosed { hub.received(messages, on: self) }
+        delivered = exchange(&received, with: [])
+        if !isClosed { hub.received(delivered, on: self) }
     }
 
     /// Reads one frame; `false` when it is incomplete.
@@ -109,27 +111,37 @@ final class PeerConnection: ChannelInboundHandler {
             keepAlive.hasCarriedMessages = true
             hub.counted(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, damaged: 0)
             if let whole = try assembly.add(PeerPiece(frame)) { decodeLarge(whole) }
-        case (.ping, _, true): keepAlive.isPeerIdle = frame.readableBytes > 0
+        case (.ping, _, true): (keepAlive.isPeerIdle, delivered) = (frame.readableBytes > 0, [])
         case (.hello, .accepted, false):
-            hub.hello(try frame.withContent { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
+            hub.hello(
+                try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
         case (.welcome, .dialled, false):
-            hub.welcome(try frame.withContent { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
+            hub.welcome(
+                try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in try PeerHello(bytes) }, on: self)
         case (.messages, .dialled, false):
             var messages: [PeerMessage] = []
-            _ = try frame.withContent { bytes throws(PeerCodecError) in try PeerCodec.decode(bytes, into: &messages) }
+            _ = try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
+                try PeerCodec.decode(bytes, into: &messages)
+            }
             guard messages.count == 1, case .journal(.remembered(let mark?)) = messages[0] else {
                 throw .malformed(.hello)
             }
             hub.reminded(of: mark, on: self)
         case (.turnedAway, .dialled, false):
-            hub.refused(try frame.withContent { bytes throws(PeerCodecError) in PeerNotice.reason(bytes) }, on: self)
+            hub.refused(
+                try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in PeerNotice.reason(bytes) }, on: self
+            )
         default: throw .unknownTag(.frame, kind)
         }
     }
 
     private func takeMessages(_ content: ByteBuffer) throws(PeerCodecError) {
+        if received.isEmpty {
+            received = exchange(&delivered, with: [])
+            received.removeAll(keepingCapacity: received.capacity <= Self.keptMessages)
+        }
         let before = received.count
-        let damaged = try content.withContent { bytes throws(PeerCodecError) in
+        let damaged = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
             try PeerCodec.decode(bytes, into: &received)
         }
         hub.counted(
@@ -144,7 +156,7 @@ final class PeerConnection: ChannelInboundHandler {
         hub.inBackground {
             Result { () throws(PeerCodecError) -> ([PeerMessage], Int) in
                 var messages: [PeerMessage] = []
-                let damaged = try content.withContent { bytes throws(PeerCodecError) in
+                let damaged = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
                     try PeerCodec.decode(bytes, into: &messages)
                 }
                 return (messages, damaged)
@@ -186,7 +198,7 @@ final class PeerConnection: ChannelInboundHandler {
         hub.closed(self, dropped: sending.left)
         sending = Sending()
         assembly = PeerAssembly()
-        undecoded = []
+        (undecoded, delivered) = ([], [])
         unread = ByteBuffer()
     }
 
@@ -198,17 +210,5 @@ final class PeerConnection: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         hub.failed(self, error)
         close()
-    }
-}
-
-extension ByteBuffer {
-    /// `withUnsafeReadableBytes` with a typed error.
-    func withContent<Result>(
-        _ body: (UnsafeRawBufferPointer) throws(PeerCodecError) -> Result
-    ) throws(PeerCodecError) -> Result {
-        let result = withUnsafeReadableBytes { bytes in
-            Swift.Result { () throws(PeerCodecError) -> Result in try body(bytes) }
-        }
-        return try result.get()
     }
 }

@@ -143,6 +143,8 @@ final class PeerHub: @unchecked Sendable {
         onEvent(.received(from: node, messages))
     }
 
+    func drain(_ node: NodeID) { links[node]?.outgoing?.drain() }
+
     /// Reports a link whose state has changed since the last report.
     func report(_ link: PeerLink) {
         guard link.isUp != link.isReported else { return }

@@ -89,15 +89,16 @@ public final class PeerNetwork: PeerLinks, Sendable {
 
     public func isCongested(_ node: NodeID) -> Bool { directory.outbox(of: node)?.isHalfFull ?? false }
 
-    /// Sends messages from any thread. Takes one lock and O(messages); the event loop is woken once for all messages
-    /// sent until it runs.
+    /// Sends messages from any thread. On the event loop, they are written immediately if the link has room.
+    /// From another thread, the loop is woken once for all messages sent until it runs.
     public func send(_ messages: [PeerMessage], to node: NodeID) {
         guard let outbox = directory.outbox(of: node) else {
             return directory.count { $0.dropped += UInt64(messages.count) }
         }
         let (wake, dropped) = outbox.append(messages)
         if dropped > 0 { directory.count { $0.dropped += UInt64(dropped) } }
-        if wake { hub.loop.execute { [hub] in hub.links[node]?.outgoing?.drain() } }
+        guard wake else { return }
+        if hub.loop.inEventLoop { hub.drain(node) } else { hub.loop.execute { [hub] in hub.drain(node) } }
     }
 
     /// The peers last reported as connected, ascending.

@@ -96,16 +96,15 @@ final class PeerOutbox: Sendable {
         state.bytes += queued.cost
     }
 
-    /// Swaps the next small messages into `messages`, which must be empty. If none are waiting, the next `append`
-    /// wakes the event loop.
-    func take(into messages: inout [PeerMessage]) {
+    /// Takes the next small messages. If none are waiting, the next `append` wakes the event loop.
+    func take() -> [PeerMessage] {
         state.locked { state in
             let target = state.bytes + Self.turnBytes
             while !state.backlog.isEmpty, state.bytes < target {
                 for queued in state.backlog.takeTurn(limit: target - state.bytes) { makeReady(queued, in: &state) }
             }
-            swap(&state.messages, &messages)
-            if messages.isEmpty, !state.large.hasNext { state.isAwake = false }
+            if state.messages.isEmpty, !state.large.hasNext { state.isAwake = false }
+            return exchange(&state.messages, with: [])
         }
     }
 

@@ -149,7 +149,9 @@ extension PeerReader {
         var isIntact = true
         for _ in 0..<(try count(of: 8)) {
             var expected: [Register.Expectation] = []
-            for _ in 0..<(try count(of: 4)) {
+            let keys: Int = try count(of: 4)
+            expected.reserveCapacity(keys)
+            for _ in 0..<keys {
                 expected.append(Register.Expectation(key: try key(), version: try version()))
             }
             let writes = try records()

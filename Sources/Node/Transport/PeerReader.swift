@@ -95,9 +95,9 @@ struct PeerReader {
 
     /// Joins the first `shared` bytes of the previous key and these.
     private func joined(_ shared: Int, _ rest: UnsafeRawBufferPointer) throws(PeerCodecError) -> Key {
-        let length = shared + rest.count
+        let (length, lastKey) = (shared + rest.count, lastKey.bytes)
         return try withUnsafeTemporaryAllocation(byteCount: length, alignment: 8) { whole throws(PeerCodecError) in
-            lastKey.bytes.withUnsafeBytes { whole.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<shared])) }
+            lastKey.withUnsafeBytes { whole.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<shared])) }
             UnsafeMutableRawBufferPointer(rebasing: whole[shared...]).copyMemory(from: rest)
             return try PeerReader.key(UnsafeRawBufferPointer(whole))
         }

@@ -41,8 +41,7 @@ final class Wire {
     }
 
     private func writeMessages() -> Bool {
-        var messages: [PeerMessage] = []
-        outbox.take(into: &messages)
+        let messages = outbox.take()
         outbox.release(messages.reduce(0) { $0 + PeerOutbox.cost(of: $1) })
         if !messages.isEmpty { write(messages, bytes: messages.reduce(0) { $0 + PeerCodec.length(of: $1) }) }
         return !messages.isEmpty

@@ -16,7 +16,10 @@ import Testing
 
     private mutating func release(upTo durable: UInt64) -> [UInt64] {
         var positions: [UInt64] = []
-        while let held = gate.release(upTo: durable) { positions.append(held.position) }
+        while let held = gate.release(upTo: durable) {
+            #expect(held.outgoing.message == .accepted(sequence: held.position))
+            positions.append(held.position)
+        }
         return positions
     }
 

@@ -52,7 +52,7 @@ private struct NoLinks: PeerLinks {
     let version = Version(ballot: Ballot(counter: 1, node: NodeID(2)), sequence: 1)
     storage.put(partition, key, Record(key: key, version: version, value: nil), replacing: nil)
     try await eventually("the record is flushed") {
-        core.turn(mailbox.take())
+        mailbox.take(core.turn)
         return storage.flushed == storage.appended
     }
     var scrubber = Scrubber(
@@ -60,7 +60,7 @@ private struct NoLinks: PeerLinks {
         isFlushing: { false }, report: { _ = mailbox.put(.storage($0)) })
     #expect(scrubber.step(now: 0) == .worked)
     if isPurged { storage.purge(partition, key, replacing: version) }
-    core.turn(mailbox.take())
+    mailbox.take(core.turn)
     #expect(core.auditor.quarantined == (isPurged ? [] : [partition]))
     try storage.stop()
 }

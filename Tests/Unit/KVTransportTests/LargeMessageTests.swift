@@ -67,8 +67,7 @@ import Testing
         #expect(outbox.append([try Self.accept("k4", bytes: 1 << 20)]).dropped == 1)
         #expect(outbox.append(large).dropped == 0)
         #expect(outbox.append([confirm(1)]).dropped == 0)
-        var small: [PeerMessage] = []
-        outbox.take(into: &small)
+        let small = outbox.take()
         #expect(rounds([small]) == [1])
         for _ in large {
             #expect(outbox.takeLarge() != nil)

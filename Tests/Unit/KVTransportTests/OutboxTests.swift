@@ -32,8 +32,7 @@ import Testing
     }
 
     private func takeFrame() -> [PeerMessage] {
-        var messages: [PeerMessage] = []
-        outbox.take(into: &messages)
+        let messages = outbox.take()
         outbox.release(messages.reduce(0) { $0 + PeerOutbox.cost(of: $1) })
         return messages
     }

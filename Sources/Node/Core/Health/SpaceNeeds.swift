@@ -32,11 +32,15 @@ extension Message {
     var storedBytes: Int? {
         switch self {
         case .accept(let key, let record), .copy(let key, let record): Self.storedBytes(key, record)
-        case .copyAll(_, let records): records.reduce(0) { $0 + Self.storedBytes($1.key, $1.record) }
+        case .copyAll(_, let records): Self.storedBytes(records)
         case .register(let register):
-            2 * register.entries.lazy.flatMap(\.writes).reduce(0) { $0 + Self.storedBytes($1.key, $1.record) }
+            2 * register.entries.reduce(0) { $0 + Self.storedBytes($1.writes) }
         default: nil
         }
+    }
+
+    private static func storedBytes(_ records: [KeyRecord]) -> Int {
+        records.reduce(0) { $0 + storedBytes($1.key, $1.record) }
     }
 
     private static func storedBytes(_ key: Key, _ record: Record) -> Int {

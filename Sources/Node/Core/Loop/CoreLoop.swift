@@ -60,7 +60,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         guard let core, !core.isStopped, !isPaused else { return }
         guard workSincePause < Self.workBetweenPauses else { return pause() }
         let began: NIODeadline = loop.now
-        core.turn(mailbox.take())
+        mailbox.take(core.turn)
         workSincePause += loop.now - began
         guard core.isStopped else { return scheduleTurn(of: core) }
         core.turn(mailbox.close())

@@ -8,13 +8,16 @@ struct DurabilityGate {
     struct Held {
         let position: UInt64
         let partition: PartitionID
-        let outgoing: Outgoing
+        var outgoing: Outgoing
     }
 
     /// With a full disk the journal may stall for hours. A message takes about 200 bytes.
     static let maximumHeld = 65_536
 
-    private var held = CircularBuffer<Held>()
+    /// Unlike a `CircularBuffer`, an array lets `release` look at an element and move it out without copying it.
+    private var held: [Held] = []
+    /// How many at the front of `held` have left. They are removed when no more can.
+    private var released: Int = 0
     private var waiters = CircularBuffer<(position: UInt64, completion: @Sendable (Bool) -> Void)>()
     private var isWaitingCancelled = false
     /// The number of messages dropped at the limit.
@@ -23,17 +26,23 @@ struct DurabilityGate {
     /// - Parameter isDroppable: peers repeat unanswered requests. A node's messages to itself are never repeated, and
     ///   are bounded by its proposals.
     mutating func hold(_ message: consuming Held, isDroppable: Bool) {
-        guard held.count < Self.maximumHeld || !isDroppable else { return dropped += 1 }
+        guard held.count - released < Self.maximumHeld || !isDroppable else { return dropped += 1 }
         held.append(message)
     }
 
     /// The oldest message, if it may leave.
     mutating func release(upTo durable: UInt64) -> Held? {
-        guard !held.isEmpty, held[held.startIndex].position <= durable else { return nil }
-        return held.removeFirst()
+        guard released < held.count, held[released].position <= durable else {
+            if released > 0 { held.removeFirst(exchange(&released, with: 0)) }
+            return nil
+        }
+        defer { released += 1 }
+        return Held(
+            position: held[released].position, partition: held[released].partition,
+            outgoing: held[released].outgoing.take())
     }
 
-    mutating func dropMessages() { held.removeAll() }
+    mutating func dropMessages() { (held, released) = ([], 0) }
 
     /// - Parameter completion: receives `false` if the wait ends before the position is durable.
     mutating func wait(for position: UInt64, completion: @escaping @Sendable (Bool) -> Void) {
@@ -52,7 +61,7 @@ struct DurabilityGate {
 
     /// The violated invariants at the end of a turn.
     func checkInvariants(durable: UInt64, appended: UInt64) -> [String] {
-        [held.map(\.position), waiters.map(\.position)].compactMap { positions in
+        [held[released...].map(\.position), waiters.map(\.position)].compactMap { positions in
             let bounded = [durable + 1] + positions + [appended]
             return positions.isEmpty || zip(bounded, bounded.dropFirst()).allSatisfy(<=)
                 ? nil : "the gate's positions are not ascending between \(durable) and \(appended)"

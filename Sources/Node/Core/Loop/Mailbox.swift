@@ -7,6 +7,8 @@ import Synchronization
 final class Mailbox: Sendable {
     private struct State {
         var commands: [CoreCommand] = []
+        /// Empty.
+        var spare: [CoreCommand] = []
         /// A caller was told to wake the core, which has not taken the commands yet.
         var isAwake = false
         var isClosed = false
@@ -14,6 +16,7 @@ final class Mailbox: Sendable {
 
     /// Peer messages beyond this many commands are dropped: their senders resend them.
     static let limit = 100_000
+    private static let spareCapacity: Int = 2_048
 
     private let state = Mutex(State())
 
@@ -30,15 +33,16 @@ final class Mailbox: Sendable {
         }
     }
 
-    /// Returns all waiting commands, perhaps none.
-    func take() -> [CoreCommand] {
-        state.locked { state in
-            let commands = state.commands
-            state.commands = []
-            state.commands.reserveCapacity(min(commands.count, 1_024))
+    /// Passes all waiting commands, perhaps none, to `body`. Their array is used again afterwards.
+    func take(_ body: ([CoreCommand]) -> Void) {
+        var commands: [CoreCommand] = state.locked { state in
             state.isAwake = false
-            return commands
+            return exchange(&state.commands, with: exchange(&state.spare, with: []))
         }
+        body(commands)
+        guard commands.capacity <= Self.spareCapacity else { return }
+        commands.removeAll(keepingCapacity: true)
+        state.locked { swap(&$0.spare, &commands) }
     }
 
     /// Refuses all further commands and returns those that were left.

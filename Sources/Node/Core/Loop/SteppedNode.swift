@@ -38,7 +38,7 @@ package final class SteppedNode {
 
     /// Takes a turn of the core, and then writes the journal and any flush that is due.
     package func step() {
-        core.turn(mailbox.take())
+        mailbox.take(core.turn)
         core.context.storage.runWorkers()
     }
 

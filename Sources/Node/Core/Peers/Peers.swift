@@ -6,12 +6,11 @@ final class Peers {
     private struct Batch {
         let node: NodeID
         var messages: [PeerMessage] = []
-        /// The next batch will probably be as long as the last one.
-        var expected: Int = 0
     }
 
     /// A peer that disconnected less than this many milliseconds ago may be restarting.
     private static let returnTime: UInt64 = 5_000
+    private static let keptCapacity: Int = 512
 
     let links: any PeerLinks
     private(set) var connected: Set<NodeID> = []
@@ -82,7 +81,6 @@ final class Peers {
     func post(_ message: consuming PeerMessage, to node: NodeID) {
         let index: Int = outbox.firstIndex { $0.node == node } ?? outbox.count
         if index == outbox.count { outbox.append(Batch(node: node)) }
-        if outbox[index].messages.isEmpty { outbox[index].messages.reserveCapacity(outbox[index].expected) }
         outbox[index].messages.append(message)
     }
 
@@ -92,8 +90,9 @@ final class Peers {
 
     func flush() {
         for index in outbox.indices where !outbox[index].messages.isEmpty {
-            outbox[index].expected = max(8, outbox[index].messages.count)
-            links.send(exchange(&outbox[index].messages, with: []), to: outbox[index].node)
+            links.send(outbox[index].messages, to: outbox[index].node)
+            // Usually they have been written by now, so that their memory is free for the next ones.
+            outbox[index].messages.removeAll(keepingCapacity: outbox[index].messages.capacity <= Self.keptCapacity)
         }
     }
 

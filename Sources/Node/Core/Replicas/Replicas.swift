@@ -223,14 +223,15 @@ final class Replicas {
         let before: UInt64 = context.storage.appended
         replica.step(input, now: context.now, into: &output)
         let partition = replica.partition
-        for outgoing in output.now { dispatch(outgoing, of: partition) }
+        for index in output.now.indices { dispatch(output.now[index].take(), of: partition) }
         if !output.afterPersist.isEmpty {
             let position = context.storage.appended
             syncDelay.note(output, stagedAfter: before, upTo: position, now: context.now)
-            for outgoing in output.afterPersist {
+            for index in output.afterPersist.indices {
+                let isDroppable: Bool = output.afterPersist[index].to != cluster.me
                 gate.hold(
-                    .init(position: position, partition: partition, outgoing: outgoing),
-                    isDroppable: outgoing.to != cluster.me)
+                    .init(position: position, partition: partition, outgoing: output.afterPersist[index].take()),
+                    isDroppable: isDroppable)
             }
         }
         if output.hasNews { observers.changes(partition) }
@@ -242,11 +243,11 @@ final class Replicas {
         if output.statusChanged { observers.status(replica) }
     }
 
-    private func dispatch(_ outgoing: Outgoing, of partition: PartitionID) {
+    private func dispatch(_ outgoing: consuming Outgoing, of partition: PartitionID) {
         if outgoing.to == cluster.me {
             loopback.append(Addressed(partition: partition, outgoing: outgoing))
         } else {
-            peers.post(.machine(partition, outgoing.header, outgoing.message), to: outgoing.to)
+            peers.post(.machine(partition, outgoing.header, outgoing.takeMessage()), to: outgoing.to)
         }
     }
 
@@ -262,7 +263,7 @@ final class Replicas {
             delivering.removeAll(keepingCapacity: true)
             for index in touched {
                 isTouched[index] = false
-                guard let replica = slots[index] else { continue }
+                guard let replica = slots[index], replica.machine.awaitsTurnEnd else { continue }
                 run(replica, .turnEnd)
                 if context.prefetcher.hasMisses { continueLater(replica.partition, .turnEnd, attempt: 1) }
             }
@@ -297,7 +298,7 @@ final class Replicas {
 
     private func releaseHeld() {
         let durable = context.storage.durable
-        while let held = gate.release(upTo: durable) { dispatch(held.outgoing, of: held.partition) }
+        while var held = gate.release(upTo: durable) { dispatch(held.outgoing.take(), of: held.partition) }
     }
 
     /// The violated invariants at the end of a turn.

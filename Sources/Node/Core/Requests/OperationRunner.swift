@@ -66,7 +66,7 @@ final class OperationRunner {
             partition: partition, operation: operation, begunAt: now, deadline: deadline, origin: origin,
             stage: .atMachine)
         if let refusal = admission() {
-            return deliver((pending, .refused(refusal)), by: nil)
+            return deliver(Router.Ending(pending, .refused(refusal)), by: nil)
         }
         route(peers.newID(), pending)
     }
@@ -230,26 +230,30 @@ final class OperationRunner {
     }
 
     private func deliver(_ ending: Router.Ending, by leader: NodeID?) {
-        var outcome = ending.outcome
         switch ending.operation.origin {
         case .client(let completion):
             countTraffic(ending)
-            completion(Answer(outcome: outcome, leader: cluster.name(of: leader)))
+            completion(Answer(outcome: ending.outcome, leader: cluster.name(of: leader)))
         case .batch(let completion, let id):
             countTraffic(ending)
-            completion(id, Answer(outcome: outcome, leader: cluster.name(of: leader)))
+            completion(id, Answer(outcome: ending.outcome, leader: cluster.name(of: leader)))
         case .listing(let completion):
             if case .get(let key) = ending.operation.operation, expiring.remove(key) == nil { searched.remove(key) }
-            completion(outcome)
+            completion(ending.outcome)
         case .application(_, let completion):
-            completion(outcome)
+            completion(ending.outcome)
         case .peer(let node, let id), .detour(let node, let id):
-            outcome = ending.operation.deliverable(
-                outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
+            let outcome: Outcome = ending.operation.deliverable(
+                ending.outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
             let reply = PeerMessage.reply(id: id, .outcome(outcome))
             // A large read is queued immediately, so that `isCongested` counts it for the next one of this turn.
             if outcome.isLargeRead { peers.links.send([reply], to: node) } else { peers.post(reply, to: node) }
+            return countFailure(outcome)
         }
+        countFailure(ending.outcome)
+    }
+
+    private func countFailure(_ outcome: Outcome) {
         if case .refused = outcome { counters.refused += 1 }
         if case .unknown = outcome { counters.unknown += 1 }
     }

@@ -28,14 +28,32 @@ struct Router {
         case wait
     }
 
-    typealias Ending = (operation: PendingOperation, outcome: Outcome)
+    /// Not a tuple, because large ones are copied through the runtime.
+    struct Ending {
+        let operation: PendingOperation
+        let outcome: Outcome
+
+        init(_ operation: consuming PendingOperation, _ outcome: consuming Outcome) {
+            self.operation = operation
+            self.outcome = outcome
+        }
+    }
+
+    /// No client chooses these numbers, so they need no expensive hash.
+    private struct ID: Hashable {
+        let number: UInt64
+
+        init(_ number: UInt64) { self.number = number }
+
+        func _rawHashValue(seed: Int) -> Int { tableHash(of: number, seed: seed) }
+    }
 
     /// How long a leader without a quorum may wait for its followers before clients get an error.
     private static let quorumTimeoutMilliseconds: UInt64 = 1_000
     private static let graceMilliseconds: UInt64 = 250
     private static let retryMilliseconds: UInt64 = 10
 
-    private var operations: [UInt64: PendingOperation] = [:]
+    private var operations: [ID: PendingOperation] = [:]
     /// Operations without a reachable leader, in order of arrival. May list some that have ended.
     private(set) var waiting: [UInt64] = []
     /// The last known leader of each partition that has no replica here.
@@ -46,11 +64,11 @@ struct Router {
 
     var count: Int { operations.count }
 
-    subscript(id: UInt64) -> PendingOperation? { operations[id] }
+    subscript(id: UInt64) -> PendingOperation? { operations[ID(id)] }
 
     /// Sorted, so that simulated runs repeat exactly.
     func ids(where isIncluded: (PendingOperation) -> Bool) -> [UInt64] {
-        operations.compactMap { isIncluded($0.value) ? $0.key : nil }.sorted()
+        operations.compactMap { isIncluded($0.value) ? $0.key.number : nil }.sorted()
     }
 
     // MARK: Leaders
@@ -88,7 +106,7 @@ struct Router {
         pending.awaitsFlush = false
         if pending.origin.isForLeader || view.role(in: partition) == .leader {
             pending.stage = .atMachine
-            operations[id] = pending
+            operations[ID(id)] = pending
             return .here
         }
         var relay = detours.isEmpty ? nil : detours.relay(for: pending, hint: hints[Int(partition.rawValue)], in: view)
@@ -96,7 +114,7 @@ struct Router {
         if relay == nil, direct == nil { relay = Detours.candidate(for: pending, in: view) }
         guard let target = relay ?? direct else {
             pending.waitingSince = pending.waitingSince ?? now
-            operations[id] = pending
+            operations[ID(id)] = pending
             wait(id, now: now)
             return .wait
         }
@@ -107,18 +125,18 @@ struct Router {
             ? .operation(partition, pending.operation, timeoutMilliseconds: left)
             : .detour(partition, pending.operation, timeoutMilliseconds: left)
         pending.stage = .forwarded(target)
-        operations[id] = pending
+        operations[ID(id)] = pending
         return .forward(request, to: target)
     }
 
     /// Records whether an operation that runs here still waits for its records.
     mutating func note(_ id: UInt64, isPrefetching: Bool) {
-        operations[id]?.stage = isPrefetching ? .prefetching : .atMachine
+        operations[ID(id)]?.stage = isPrefetching ? .prefetching : .atMachine
     }
 
     /// Delays a write that was routed here, but has not been proposed.
     mutating func awaitFlush(_ id: UInt64, now: UInt64) {
-        operations[id]?.awaitsFlush = true
+        operations[ID(id)]?.awaitsFlush = true
         wait(id, now: now)
     }
 
@@ -128,7 +146,7 @@ struct Router {
         var due: [(UInt64, PendingOperation)] = []
         var left: [UInt64] = []
         for id in waiting {
-            guard let operation = operations[id], case .waiting(let retryAt) = operation.stage else { continue }
+            guard let operation = operations[ID(id)], case .waiting(let retryAt) = operation.stage else { continue }
             if now >= retryAt { due.append((id, operation)) } else { left.append(id) }
         }
         waiting = left
@@ -136,7 +154,7 @@ struct Router {
     }
 
     private mutating func wait(_ id: UInt64, now: UInt64) {
-        operations[id]?.stage = .waiting(retryAt: now + Self.retryMilliseconds)
+        operations[ID(id)]?.stage = .waiting(retryAt: now + Self.retryMilliseconds)
         waiting.append(id)
     }
 
@@ -144,26 +162,26 @@ struct Router {
 
     /// Takes an outcome from a peer, or with `nil` from this node. Returns `nil` if it is stale or will be retried.
     mutating func finish(_ id: UInt64, _ outcome: Outcome, from node: NodeID?, in view: some RoutingView) -> Ending? {
-        guard let index = operations.index(forKey: id) else { return nil }
+        guard let index = operations.index(forKey: ID(id)) else { return nil }
         if let node, operations.values[index].stage != .forwarded(node) { return nil }
         guard case .refused(let refusal) = outcome, !operations.values[index].origin.isForLeader else {
-            return (operations.remove(at: index).value, outcome)
+            return Ending(operations.remove(at: index).value, outcome)
         }
         if mayRetry(id, refusal, from: node, in: view) {
             wait(id, now: view.now)
             return nil
         }
-        guard let operation = operations.removeValue(forKey: id) else { return nil }
+        guard let operation = operations.removeValue(forKey: ID(id)) else { return nil }
         switch refusal {
         case .notLeader, .electing:
-            return (operation, .refused(Self.missingQuorum(for: operation, in: view) ?? refusal))
-        default: return (operation, outcome)
+            return Ending(operation, .refused(Self.missingQuorum(for: operation, in: view) ?? refusal))
+        default: return Ending(operation, outcome)
         }
     }
 
     /// Ends an operation that has run out of time. If a machine has it, cancel it there first.
     mutating func expire(_ id: UInt64, in view: some RoutingView) -> Ending? {
-        guard let operation = operations[id] else { return nil }
+        guard let operation = operations[ID(id)] else { return nil }
         switch operation.stage {
         case .waiting where operation.awaitsFlush:
             return abandon(id, .overloaded, in: view)
@@ -179,16 +197,16 @@ struct Router {
 
     /// Ends an operation without its machine. The outcome of a write that may have been proposed is unknown.
     mutating func abandon(_ id: UInt64, _ refusal: Refusal, in view: some RoutingView) -> Ending? {
-        guard let pending = operations.removeValue(forKey: id) else { return nil }
-        guard pending.operation.isWrite, pending.stage.mayBeProposed else { return (pending, .refused(refusal)) }
-        return (pending, .unknown(acked: 0, required: (view.map?.policy ?? .standard).write))
+        guard let pending = operations.removeValue(forKey: ID(id)) else { return nil }
+        guard pending.operation.isWrite, pending.stage.mayBeProposed else { return Ending(pending, .refused(refusal)) }
+        return Ending(pending, .unknown(acked: 0, required: (view.map?.policy ?? .standard).write))
     }
 
     /// The link to a peer broke. Reads are retried; writes may or may not have been applied.
     mutating func lose(_ node: NodeID, in view: some RoutingView) -> [Ending] {
         var endings: [Ending] = []
         for id in ids(where: { $0.stage == .forwarded(node) }) {
-            if operations[id]?.operation.isWrite == false {
+            if operations[ID(id)]?.operation.isWrite == false {
                 wait(id, now: view.now)
             } else if let ending = abandon(id, .failed, in: view) {
                 endings.append(ending)
@@ -200,8 +218,8 @@ struct Router {
     private mutating func mayRetry(
         _ id: UInt64, _ refusal: Refusal, from node: NodeID?, in view: some RoutingView
     ) -> Bool {
-        guard let operation = operations[id], view.now < operation.deadline else { return false }
-        operations[id]?.lastRefusal = refusal
+        guard let operation = operations[ID(id)], view.now < operation.deadline else { return false }
+        operations[ID(id)]?.lastRefusal = refusal
         switch refusal {
         case .notLeader(let leader):
             let partition = operation.partition
@@ -216,7 +234,7 @@ struct Router {
             return true
         case .noQuorum:
             let since = operation.quorumLostAt ?? view.now
-            operations[id]?.quorumLostAt = since
+            operations[ID(id)]?.quorumLostAt = since
             return view.now < since + Self.quorumTimeoutMilliseconds
         case .overloaded, .timeout, .full, .failed, .tooLarge:
             return false
@@ -238,7 +256,7 @@ struct Router {
     /// The violated invariants at the end of a turn.
     func checkInvariants(in view: some RoutingView) -> [String] {
         ids { _ in true }.compactMap { id in
-            switch operations[id]?.stage {
+            switch operations[ID(id)]?.stage {
             case .waiting where waiting.count(where: { $0 == id }) != 1: "operation \(id) is not queued exactly once"
             case .forwarded(let node) where !view.isConnected(node): "operation \(id) waits for a disconnected peer"
             default: nil

@@ -1,5 +1,5 @@
 /// A row of the command table, which drives dispatch, routing, permissions, `COMMAND` and the documentation.
-package struct Command: Sendable {
+package final class Command: Sendable {
     /// Receives the arguments including the name, in a number that matches the arity. A `CommandError` undoes the
     /// command's writes.
     package typealias Handler = @Sendable (_ arguments: [Bytes], _ context: CommandContext) throws -> Reply

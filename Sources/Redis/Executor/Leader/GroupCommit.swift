@@ -62,7 +62,7 @@ final class GroupCommit {
         let writers = batches.filter { $0.batch.mode != .reads }
         try keyspace.records.prefetch([layout.root] + writers.map { layout.deduplication(sender: $0.sender, part: 0) })
         var keys: [Key] = []
-        for request in batches.lazy.flatMap(\.batch.requests).prefix(Self.targetRecords) {
+        for request in batches.lazy.flatMap({ $0.batch.requests }).prefix(Self.targetRecords) {
             for call in request.calls where keys.count < Self.targetRecords {
                 for key in call.command.keys(in: call.arguments).prefix(256) where key.count <= CommandLimits.keyBytes {
                     keys.append(try keyspace.storedKey(key, in: request.database))

@@ -83,7 +83,7 @@ package struct Request: Sendable {
     /// without uncommitted writes.
     package var travelsAlone: Bool {
         switch body {
-        case .call(let call): !call.command.flags.isDisjoint(with: [.blocking, .incremental])
+        case .call(let call): call.command.flags.contains(.blocking) || call.command.flags.contains(.incremental)
         case .watch, .subscribe: true
         case .transaction, .answered: false
         }
