@@ -37,13 +37,8 @@ PLUGIN_FLAGS := -shared -fPIC -O2 -Wall -Wextra -Werror -fvisibility=hidden -I$(
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-15s %s\n", $$1, $$2 }'
 
-# What the servers are built with. Calls into the standard library cost less when it is part of the program, and code that is
-# generic over other modules' types is specialised. That nobody reads what somebody else is changing is checked where
-# the tests run, in debug builds. docs/maintainers/measurements.md has what it brings; docker/Dockerfile compiles with the same optimisations.
-# Without line numbers, which only debuggers read, it compiles faster and has half the size.
-# The LLVM option prevents a miscompile. Package.swift explains it and sets it for our modules; here it covers dependencies too.
-RELEASE := -c release -debug-info-format none -Xswiftc -cross-module-optimization \
-    -Xswiftc -enforce-exclusivity=unchecked -Xswiftc -Xllvm -Xswiftc -dse-memoryssa-otherbb-cost=1000 --static-swift-stdlib
+# It is expanded only in recipes, because it runs the compiler.
+RELEASE = $(shell Sources/Packaging/release-flags)
 
 .PHONY: build
 build: dependencies ## Build the release binary: .build/release/kv
@@ -182,6 +177,13 @@ bench-library: dependencies ## Measure restarts and calls of nodes inside a prog
 	SWIFTNIO_STRICT=1 .build/release/kv-library-bench restarts
 	.build/release/kv-library-bench calls
 
+.PHONY: profile
+profile: dependencies ## Record a new profile for release builds, and build with it
+	@.ci/install-dependencies certificates
+	$(BUILD) $(shell Sources/Packaging/release-flags instrumented) --product kv
+	KV_EXECUTABLE=.build/release/kv Tests/Bench/run profile
+	$(MAKE) build
+
 .PHONY: cost
 cost: cost-program ## Count instructions, cache misses, allocations and retains per operation
 	Tests/Bench/Cost/run
@@ -263,7 +265,8 @@ RELEASED_KV ?= $(RELEASED:%=.build/releases/%/kv)
 	mkdir -p $(@D) .build/releases/source
 	git archive $* | tar -x -C .build/releases/source
 	if [ -f Package.resolved ]; then cp Package.resolved .build/releases/source; fi
-	KV_COMMIT=$* $(BUILD) $(RELEASE) --product kv --package-path .build/releases/source --scratch-path .build/releases/build
+	KV_COMMIT=$* $(BUILD) $$(Sources/Packaging/release-flags plain) --product kv \
+	    --package-path .build/releases/source --scratch-path .build/releases/build
 	cp .build/releases/build/release/kv $@
 
 .PHONY: upgrade-test

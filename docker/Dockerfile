@@ -17,12 +17,9 @@ COPY Sources Sources
 COPY Tests Tests
 # The build context has no .git, so the commit for `kv --version` is passed in.
 ARG KV_COMMIT
-# Keep the flags equal to RELEASE in the Makefile.
 RUN --mount=type=cache,id=kvstore-build,target=/build,sharing=locked \
-    SWIFT_DETERMINISTIC_HASHING=1 swift build --product kv --scratch-path /build \
-        -c release -debug-info-format none --static-swift-stdlib \
-        -Xswiftc -cross-module-optimization -Xswiftc -enforce-exclusivity=unchecked \
-        -Xswiftc -Xllvm -Xswiftc -dse-memoryssa-otherbb-cost=1000 \
+    flags=$(Sources/Packaging/release-flags) \
+    && SWIFT_DETERMINISTIC_HASHING=1 swift build --product kv --scratch-path /build $flags \
     && install -D -m 0755 /build/release/kv /result/kv \
     && strip --strip-debug /result/kv
 

@@ -1,8 +1,12 @@
-"""Every optimized build must compile dropped_store.swift correctly."""
+"""Every optimized build must compile dropped_store.swift correctly, with any profile or none."""
 
+import gzip
 import json
 import pathlib
 import re
+import shlex
+import shutil
+import subprocess
 import tempfile
 import unittest
 
@@ -10,6 +14,7 @@ from harness.processes import output
 from harness.program import ROOT
 
 SAMPLE = pathlib.Path(__file__).with_name("dropped_store.swift")
+FLAGS, PROFILE = "Sources/Packaging/release-flags", "Sources/Packaging/kv.profdata.gz"
 SUM = str(sum(range(1, 101)))
 
 
@@ -44,7 +49,34 @@ class OptimizerTests(unittest.TestCase):
         self.assertEqual([self.result(options) for options in flags], [SUM])
 
     def test_the_image_has_the_release_options(self):
-        self.assertEqual(compiler_options(pathlib.Path(ROOT, "docker/Dockerfile").read_text()), release_options())
+        dockerfile = pathlib.Path(ROOT, "docker/Dockerfile").read_text()
+        self.assertIn(f"flags=$({FLAGS})", dockerfile)
+        self.assertEqual(compiler_options(dockerfile), [])
+        self.assertEqual(compiler_options(output([f"{ROOT}/{FLAGS}"])), release_options())
+
+    def flags_with(self, profile):
+        """The script's options and warning in a checkout whose path needs quoting."""
+        root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "my checkout")
+        (root / FLAGS).parent.mkdir(parents=True)
+        shutil.copy(f"{ROOT}/{FLAGS}", root / FLAGS)
+        if profile is not None:
+            (root / PROFILE).write_bytes(profile)
+        done = subprocess.run([root / FLAGS], capture_output=True, text=True, check=True)
+        return shlex.split(done.stdout), done.stderr
+
+    def test_the_committed_profile_is_used(self):
+        packed = pathlib.Path(ROOT, PROFILE).read_bytes()
+        flags, warning = self.flags_with(packed)
+        self.assertEqual(warning, "")
+        self.assertEqual(pathlib.Path(flags[-1].removeprefix("-ir-profile-use=")).read_bytes(), gzip.decompress(packed))
+
+    def test_a_missing_or_unreadable_profile_is_left_out(self):
+        plain = output([f"{ROOT}/{FLAGS}", "plain"]).split()
+        for profile in (None, b"", b"not compressed", gzip.compress(b"not a profile")):
+            with self.subTest(profile):
+                flags, warning = self.flags_with(profile)
+                self.assertEqual(flags, plain)
+                self.assertIn(f"{PROFILE} is missing, or this compiler cannot read it", warning)
 
     def test_optimized_mutants_keep_the_store(self):
         lists = pathlib.Path(ROOT, "Tests/Simulation/Mutants").glob("*.toml")
