@@ -1,7 +1,8 @@
 """Records the profile with which release builds are optimized. `make profile` builds its binary and runs it.
 
-KV_EXECUTABLE must be built with `Sources/Packaging/release-flags instrumented`. The compiler takes branches that never
-ran for rare, so the loads cover every backend, TLS, transactions, watches, Redis's data types, a backup and a repair."""
+KV_EXECUTABLE must be built with `Sources/Packaging/release-flags instrumented`. The compiler treats a branch that never
+ran as rare, so the loads cover every backend, TLS, transactions, watches, Redis's data types, a backup and a repair.
+They take about two minutes."""
 
 import argparse
 import contextlib
