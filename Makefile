@@ -42,7 +42,7 @@ RELEASE = $(shell Sources/Packaging/release-flags)
 
 .PHONY: build
 build: dependencies ## Build the release binary: .build/release/kv
-	@if [ ! -e .build/release/kv ]; then echo "The first build takes about 10 minutes on two cores."; fi
+	@if [ ! -e .build/release/kv ]; then echo "The first build takes up to 20 minutes on two cores."; fi
 	$(BUILD) $(RELEASE) --product kv
 
 .PHONY: up
