@@ -203,7 +203,7 @@ import Testing
         let node = try site.node(backend: .init(faults.factory(), path: site.path))
         try await node.withStore { store in
             try await store.put("key", "value")
-            faults.blocksReads.store(true, ordering: .relaxed)
+            try await faults.blockReads(of: store)
             defer { faults.blocksReads.store(false, ordering: .relaxed) }
             let hasty = try store.withTimeout(.milliseconds(500))
             #expect(try await storeError { _ = try await hasty.get("unread") }.kind == .unavailable)

@@ -17,7 +17,7 @@ private let receivedSignals = Atomic(0)
         let (site, faults) = (try Site(), FaultyBackend.Faults())
         try await site.node(backend: .init(faults.factory(), path: site.path)).withStore { store in
             try await store.put("key", "value")
-            faults.blocksReads.store(true, ordering: .relaxed)
+            try await faults.blockReads(of: store)
             defer { faults.blocksReads.store(false, ordering: .relaxed) }
             let caller = try store.withTimeout(.seconds(isCancelled ? 3_600 : 1))
             let write = Task { try await storeError { try await caller.increment("count") } }

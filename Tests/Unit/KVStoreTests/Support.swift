@@ -12,6 +12,7 @@ import Testing
 
 /// One node's directory and ports, for tests that run the node themselves.
 final class Site: Sendable {
+    static let partitions = 4
     let folder: TestFolder
     let log = LogRecorder()
     private let ports: [ReservedPort]
@@ -28,9 +29,12 @@ final class Site: Sendable {
         _ name: String = "node1", backend: StoreNode.Backend? = nil, members: [StoreNode.Member]? = nil,
         settings: [String: OptionValue] = [:]
     ) throws -> StoreNode {
+        let defaults: [String: OptionValue] = [
+            "cluster.heartbeat_ms": 100, "cluster.partitions": .integer(Int64(Self.partitions)),
+        ]
         let description = NodeDescription(
             name: name, backend: backend ?? .lmdb(path), policy: .standard, members: members ?? [member(name)],
-            settings: settings.merging(["cluster.heartbeat_ms": 100, "cluster.partitions": 4]) { given, _ in given })
+            settings: settings.merging(defaults) { given, _ in given })
         return try StoreNode(
             description, hasNoPredecessor: true,
             logger: Logger(label: "test") { _ in LogRecorder.Handler(recorder: log) })
@@ -67,6 +71,20 @@ final class FaultyBackend: StorageBackend {
         let blockedReads = Atomic(0)
         let opened = Atomic(0)
         let closed = Atomic(0)
+        let readPartitions = Mutex<Set<PartitionID>>([])
+
+        /// Makes the next read of an absent key block. A node answers such reads from memory until it has flushed the
+        /// creation of their partition, so this first waits until reads of every partition reach the backend.
+        func blockReads(of store: StoreClient) async throws {
+            readPartitions.withLock { $0 = [] }
+            var probes = 0
+            try await eventually("reads reach the backend") {
+                probes += 1
+                _ = try await store.get("probe-\(probes)")
+                return readPartitions.withLock { $0.count } == Site.partitions
+            }
+            blocksReads.store(true, ordering: .relaxed)
+        }
 
         func factory(durable: Bool = true) -> BackendFactory {
             BackendFactory(type: "faulty", summary: "for tests") { context throws(StorageError) in
@@ -88,6 +106,7 @@ final class FaultyBackend: StorageBackend {
     }
 
     func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
+        faults.readPartitions.withLock { _ = $0.insert(partition) }
         if faults.blocksReads.load(ordering: .relaxed) { faults.blockedReads.add(1, ordering: .relaxed) }
         while faults.blocksReads.load(ordering: .relaxed) { usleep(1_000) }
         return try base.read(partition, key)
