@@ -36,7 +36,6 @@ struct ByteWriter {
     }
 
     mutating func bytes(_ more: [UInt8]) { bytes += more }
-    mutating func reserve(_ length: Int) { bytes.reserveCapacity(length) }
 }
 
 /// Fills memory of a known length from front to back.
@@ -44,7 +43,22 @@ struct FixedWriter {
     private let room: UnsafeMutableRawBufferPointer
     private var offset: Int = 0
 
-    init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
+    /// Stops the process unless `write` fills the memory exactly, because a gap would make the encoding unreadable.
+    @inline(__always)
+    static func fill(_ room: UnsafeMutableRawBufferPointer, _ write: (inout FixedWriter) -> Void) {
+        var writer = FixedWriter(room)
+        write(&writer)
+        precondition(writer.offset == room.count, "an encoding is shorter than its computed length")
+    }
+
+    /// Like `fill`, into a new array.
+    static func bytes(_ length: Int, _ write: (inout FixedWriter) -> Void) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: length)
+        bytes.withUnsafeMutableBytes { fill($0, write) }
+        return bytes
+    }
+
+    private init(_ room: UnsafeMutableRawBufferPointer) { self.room = room }
 
     mutating func integer<Number: FixedWidthInteger>(_ number: Number) {
         take(MemoryLayout<Number>.size).storeBytes(of: number.littleEndian, as: Number.self)

@@ -96,23 +96,25 @@ extension JournalFrame {
     func append(put partition: PartitionID, _ key: Key, _ record: Record) -> Int {
         let valueLength = record.value?.count ?? 0
         let length = 5 + key.bytes.count + RecordHeader.length + valueLength
-        var writer = FixedWriter(appendEntry(length: length))
-        writer.integer(JournalEntry.Kind.put)
-        writer.integer(partition.rawValue)
-        writer.integer(UInt16(key.bytes.count))
-        writer.bytes(key.bytes)
-        writer.header(RecordHeader(record))
-        if let value = record.value { writer.bytes(value) }
+        FixedWriter.fill(appendEntry(length: length)) { writer in
+            writer.integer(JournalEntry.Kind.put)
+            writer.integer(partition.rawValue)
+            writer.integer(UInt16(key.bytes.count))
+            writer.bytes(key.bytes)
+            writer.header(RecordHeader(record))
+            if let value = record.value { writer.bytes(value) }
+        }
         return length
     }
 
     func append(purge partition: PartitionID, _ key: Key) -> Int {
         let length = 5 + key.bytes.count
-        var writer = FixedWriter(appendEntry(length: length))
-        writer.integer(JournalEntry.Kind.purge)
-        writer.integer(partition.rawValue)
-        writer.integer(UInt16(key.bytes.count))
-        writer.bytes(key.bytes)
+        FixedWriter.fill(appendEntry(length: length)) { writer in
+            writer.integer(JournalEntry.Kind.purge)
+            writer.integer(partition.rawValue)
+            writer.integer(UInt16(key.bytes.count))
+            writer.bytes(key.bytes)
+        }
         return length
     }
 
@@ -130,30 +132,33 @@ extension JournalFrame {
     private func append(_ kind: UInt8, _ partition: PartitionID, length: Int, _ content: (inout FixedWriter) -> Void)
         -> Int
     {
-        var writer = FixedWriter(appendEntry(length: 7 + length))
-        writer.integer(kind)
-        writer.integer(partition.rawValue)
-        writer.integer(UInt32(length))
-        content(&writer)
+        FixedWriter.fill(appendEntry(length: 7 + length)) { writer in
+            writer.integer(kind)
+            writer.integer(partition.rawValue)
+            writer.integer(UInt32(length))
+            content(&writer)
+        }
         return 7 + length
     }
 
     func append(wipe partition: PartitionID) -> Int {
-        var writer = FixedWriter(appendEntry(length: 3))
-        writer.integer(JournalEntry.Kind.wipe)
-        writer.integer(partition.rawValue)
+        FixedWriter.fill(appendEntry(length: 3)) { writer in
+            writer.integer(JournalEntry.Kind.wipe)
+            writer.integer(partition.rawValue)
+        }
         return 3
     }
 
     func append(node name: String, _ bytes: [UInt8]?) -> Int {
         let nameBytes = Array(name.utf8)
         let length = 6 + nameBytes.count + (bytes?.count ?? 0)
-        var writer = FixedWriter(appendEntry(length: length))
-        writer.integer(JournalEntry.Kind.node)
-        writer.integer(UInt8(nameBytes.count))
-        writer.bytes(nameBytes)
-        writer.integer(bytes.map { UInt32($0.count) } ?? JournalEntry.Kind.absent)
-        if let bytes { writer.bytes(bytes) }
+        FixedWriter.fill(appendEntry(length: length)) { writer in
+            writer.integer(JournalEntry.Kind.node)
+            writer.integer(UInt8(nameBytes.count))
+            writer.bytes(nameBytes)
+            writer.integer(bytes.map { UInt32($0.count) } ?? JournalEntry.Kind.absent)
+            if let bytes { writer.bytes(bytes) }
+        }
         return length
     }
 }

@@ -9,12 +9,7 @@ enum RegisterCodec {
     private static let shortest = 23
 
     static func encode(_ register: Register) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: length(of: register))
-        bytes.withUnsafeMutableBytes { room in
-            var writer = FixedWriter(room)
-            put(register, into: &writer)
-        }
-        return bytes
+        FixedWriter.bytes(length(of: register)) { put(register, into: &$0) }
     }
 
     static func put(_ register: Register, into writer: inout FixedWriter) {

@@ -53,17 +53,17 @@ enum DigestCodec {
     private static let format: UInt8 = 1
 
     static func encode(_ digest: PartitionDigest?, newest: Version? = nil) -> [UInt8] {
-        var writer = ByteWriter()
-        writer.reserve(22 + 8 * PartitionDigest.bucketCount)
-        writer.integer(format)
-        writer.integer(UInt8(digest == nil ? 0 : 1))
-        for sum in (digest ?? PartitionDigest()).buckets { writer.integer(sum) }
-        if let newest {
-            writer.integer(newest.ballot.counter)
-            writer.integer(newest.ballot.node.rawValue)
-            writer.integer(newest.sequence)
+        let sums: [UInt64] = (digest ?? PartitionDigest()).buckets
+        return FixedWriter.bytes(2 + 8 * sums.count + (newest == nil ? 0 : 20)) { writer in
+            writer.integer(format)
+            writer.integer(UInt8(digest == nil ? 0 : 1))
+            for sum in sums { writer.integer(sum) }
+            if let newest {
+                writer.integer(newest.ballot.counter)
+                writer.integer(newest.ballot.node.rawValue)
+                writer.integer(newest.sequence)
+            }
         }
-        return writer.bytes
     }
 
     /// `nil`: invalid bytes. `.some(nil)`: a digest marked as not matching.
