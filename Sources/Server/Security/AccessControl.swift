@@ -133,8 +133,8 @@ public final class AccessControl: Sendable {
         AccessToken.presented(field).flatMap { grant(of: $0) }
     }
 
-    private func grant(of token: Substring) -> Grant? {
-        let name = String(token.prefix { $0 != "." })
+    private func grant(of token: ArraySlice<UInt8>) -> Grant? {
+        let name = String(decoding: token.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
         guard let known = state.locked({ $0.tokens[name] }) else { return nil }
         let digest = AccessToken.hash(token)
         return known.first { AccessControl.areEqual(digest, $0.digest) }?.grant

@@ -32,23 +32,24 @@ public struct AccessToken: Sendable {
 
     /// The token in an `Authorization` field: `Bearer TOKEN` or, as browsers and `curl -u :TOKEN` send it, `Basic` with
     /// the token as the password. `nil` when there is none.
-    static func presented(_ field: String) -> Substring? {
-        guard let space = field.utf8.firstIndex(of: UInt8(ascii: " ")) else { return nil }
-        let rest = field[field.utf8.index(after: space)...].drop { $0 == " " }
-        switch field[..<space].lowercased() {
-        case "bearer": return rest
-        case "basic":
-            guard let bytes = Data(base64Encoded: String(rest)), let text = String(validating: bytes, as: UTF8.self),
-                let colon = text.utf8.firstIndex(of: UInt8(ascii: ":"))
-            else { return nil }
-            return text[text.utf8.index(after: colon)...]
-        default: return nil
+    static func presented(_ field: String) -> ArraySlice<UInt8>? {
+        // Every request comes through here, and bytes are much cheaper than characters.
+        let bytes = Array(field.utf8)
+        guard let space = bytes.firstIndex(of: UInt8(ascii: " ")) else { return nil }
+        let rest: ArraySlice<UInt8> = bytes[space...].drop { $0 == UInt8(ascii: " ") }
+        func hasScheme(_ lowercase: String) -> Bool {
+            bytes[..<space].elementsEqual(lowercase.utf8) { $0 | 0x20 == $1 }
         }
+        if hasScheme("bearer") { return rest }
+        guard hasScheme("basic"), let decoded = Data(base64Encoded: Data(rest)).map({ Array($0) }), isUTF8(decoded),
+            let colon = decoded.firstIndex(of: UInt8(ascii: ":"))
+        else { return nil }
+        return decoded[(colon + 1)...]
     }
 
     /// The hash by which servers recognise a token. A plain hash is enough: tokens have 256 random bits, so nobody can
     /// guess one.
-    static func hash(_ token: some StringProtocol) -> [UInt8] { SHA256.digest(Array(token.utf8)) }
+    static func hash(_ token: ArraySlice<UInt8>) -> [UInt8] { SHA256.digest(Array(token)) }
 
     static func hexadecimalHash(_ token: String) -> String { SHA256.hexadecimal(Array(token.utf8)) }
 

@@ -31,7 +31,9 @@ import Testing
             #expect(grant.covers("jobs/1".utf8) && !grant.covers("job".utf8) && !grant.isProcess)
             let password = Data("anybody:\(admin)".utf8).base64EncodedString()
             #expect(try access.grant(authorization: "basic \(password)").rights == .admin)
-            #expect(access.grantIfRight(authorization: "Bearer \(app)") == grant)
+            for scheme in ["Bearer ", "bearer ", "BEARER   "] {
+                #expect(access.grantIfRight(authorization: scheme + app) == grant)
+            }
         }
     }
 
@@ -39,7 +41,8 @@ import Testing
         try await Self.withTokens([("app", .write, nil), ("admin", .admin, nil)]) { folder, texts in
             let access = try AccessControl(path: folder.tokens)
             let app = try #require(texts["app"])
-            for field in [nil, "", "Bearer ", "Bearer", "Basic !", "Basic YQ==", "Digest \(app)"] {
+            let others = ["Digest ", "Bearers ", "Beare ", " Bearer ", "Bearer\t", "Basic "].map { $0 + app }
+            for field in [nil, "", "Bearer ", "Bearer", "Basic !", "Basic YQ==", "Basic /zph"] + others {
                 #expect(throws: AccessControl.Refusal.missing) { try access.grant(authorization: field) }
             }
             let secret = app.dropFirst("app".count)
