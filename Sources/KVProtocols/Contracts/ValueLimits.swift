@@ -16,7 +16,7 @@ package struct ValueLimits: Hashable, Sendable {
     }
 
     /// The highest limit of any of the keys.
-    package func limit(forAnyOf keys: some Sequence<Key>) -> Int {
+    package func limit(forAnyOf keys: [Key]) -> Int {
         keys.contains { limit(for: $0.bytes) > ordinary } ? redis : ordinary
     }
 

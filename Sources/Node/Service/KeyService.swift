@@ -165,7 +165,7 @@ public final class KeyService: Sendable {
         // Where values can be very large, fewer are in flight. An unordered batch stands for separate requests.
         var window: Int = BatchRun.window
         if isOrdered {
-            let longest: Int = operations.reduce(0) { max($0, valueLimits.limit(for: $1.key?.bytes ?? [])) }
+            let longest: Int = valueLimits.limit(forAnyOf: operations.compactMap { $0.key })
             window = min(max(1, (64 << 20) / max(1, longest)), window)
         }
         readerBatches.admit(operations.count, as: grant) { [node, window] admission in
