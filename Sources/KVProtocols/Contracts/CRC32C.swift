@@ -68,28 +68,25 @@ public struct CRC32C: Sendable {
     /// The running state after more bytes, in lanes if the processor has the instruction for it.
     static func inLanes(_ state: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
         #if arch(x86_64)
-        if CRC32C.hasInstruction {
+        if let tables = CRC32C.laneTables {
             guard let start = bytes.baseAddress else { return state }
             let pointer = start.assumingMemoryBound(to: UInt8.self)
-            return CRC32C.laneTables.withUnsafeBufferPointer {
-                kv_crc32c(state, pointer, bytes.count, $0.baseAddress)
-            }
+            return tables.withUnsafeBufferPointer { kv_crc32c(state, pointer, bytes.count, $0.baseAddress) }
         }
         #endif
         return bySoftware(state, bytes)
     }
 
     #if arch(x86_64)
-    private static let hasInstruction = kv_crc32c_exists() != 0
     private static let folds = kv_crc32c_folds() != 0
     /// The minimum length for folding, as shorter input is as fast in lanes. At least 64, which `kv_crc32c_fold`
     /// demands.
     private static let foldedFrom = 128
 
     /// Four tables of 256 entries for long lanes, then four for short ones. Table k maps byte k of a state to its value
-    /// after a lane of zeros.
-    private static let laneTables: [UInt32] =
-        tables(lane: Int(KV_CRC32C_LONG_LANE)) + tables(lane: Int(KV_CRC32C_SHORT_LANE))
+    /// after a lane of zeros. `nil` if the processor lacks the instruction.
+    private static let laneTables: [UInt32]? =
+        kv_crc32c_exists() == 0 ? nil : tables(lane: Int(KV_CRC32C_LONG_LANE)) + tables(lane: Int(KV_CRC32C_SHORT_LANE))
 
     private static func tables(lane: Int) -> [UInt32] {
         let zeros = [UInt8](repeating: 0, count: lane)

@@ -47,13 +47,16 @@ public struct Transaction: Hashable, Sendable {
     public init(tests: [Test], then: [Operation], otherwise: [Operation]) {
         (self.tests, self.then, self.otherwise) = (tests, then, otherwise)
         var (inputs, overwritten): (Set<Key>, [Key]) = (Set(tests.lazy.map(\.key)), [])
-        for operation in [then, otherwise].joined() {
+        func note(_ operation: Operation) {
             if case .put(let key, _, _, .none) = operation {
+                if overwritten.isEmpty { overwritten.reserveCapacity(then.count + otherwise.count) }
                 overwritten.append(key)
             } else if let key = operation.key {
                 inputs.insert(key)
             }
         }
+        for operation in then { note(operation) }
+        for operation in otherwise { note(operation) }
         inputKeys = inputs.sorted()
         inputs.reserveCapacity(inputs.count + overwritten.count)
         let others: [Key] = overwritten.filter { inputs.insert($0).inserted }

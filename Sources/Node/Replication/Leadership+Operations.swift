@@ -38,13 +38,13 @@ extension Leadership {
 
     /// Advances a waiting operation as far as possible: decides it, or lets it wait for its key or a confirmation.
     mutating func proceed(
-        _ waiting: Waiting, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
+        _ taken: consuming Waiting, of replica: inout Replica, in turn: inout Turn<some ReplicaStore>
     ) {
+        var waiting: Waiting = taken
         if case .transaction(let transaction) = waiting.operation {
             return proceed(waiting, transaction, of: &replica, in: &turn)
         }
         guard let key = waiting.operation.key else { return }
-        var waiting = waiting
         let isWrite = waiting.operation.isWrite
         guard isWrite ? !mustYield(key) : !isLocked(key) || transactions.isSettled && isKnown(key) else {
             return waiters.park(waiting, on: key)

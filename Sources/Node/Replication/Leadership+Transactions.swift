@@ -83,14 +83,17 @@ extension Leadership {
         let holds = transaction.tests.allSatisfy { test in
             test.holds(for: records[test.key].flatMap { $0.isTombstone ? nil : $0 })
         }
+        let operations: [Operation] = holds ? transaction.then : transaction.otherwise
         var outcomes: [Outcome] = []
         var writes: [KeyRecord] = []
-        for operation in holds ? transaction.then : transaction.otherwise {
+        outcomes.reserveCapacity(operations.count)
+        for operation in operations {
             guard let key = operation.key else { continue }
             switch Decision(operation, current: records[key], wall: waiting.wall) {
             case .write(let value, let expiresAt, let number):
                 let version = Version(ballot: ballot, sequence: proposals.next + UInt64(writes.count))
                 let record = Record(key: key, version: version, value: value, expiresAt: expiresAt)
+                if writes.isEmpty { writes.reserveCapacity(operations.count) }
                 writes.append(KeyRecord(key: key, record: record))
                 outcomes.append(.written(version, acks: 0, required: 0, value: number))
             case .answer(.notANumber(let current)):

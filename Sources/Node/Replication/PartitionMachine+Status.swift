@@ -6,10 +6,8 @@ extension PartitionMachine {
     public var state: PartitionState { replica.state }
     public var isMember: Bool { replica.isMember }
     public var isLeading: Bool { leadership != nil }
-    /// Whether `Input.turnEnd` would have an effect.
-    public var awaitsTurnEnd: Bool {
-        leadership?.confirmation.isWanted == true || leadership?.reservation.hasReleased == true
-    }
+    /// Whether `Input.turnEnd` would have an effect. An ordinary getter would copy the machine, which has kilobytes.
+    public var awaitsTurnEnd: Bool { mutating get { leadership?.awaitsTurnEnd == true } }
     /// Whether the records were found to differ from the digest. Only a wipe or an accepted loss ends that.
     public var isQuarantined: Bool { replica.integrity.isQuarantined }
     public var auditWork: AuditWork { replica.integrity.work }
@@ -93,4 +91,8 @@ public struct WalkPosition: Hashable, Sendable {
         self.after = after
         self.isOver = isOver
     }
+}
+
+extension Leadership {
+    fileprivate var awaitsTurnEnd: Bool { mutating get { confirmation.isWanted || reservation.hasReleased } }
 }

@@ -147,7 +147,9 @@ extension PeerReader {
     private mutating func register() throws(PeerCodecError) -> Register? {
         var register = Register(version: try version(), entries: [])
         var isIntact = true
-        for _ in 0..<(try count(of: 8)) {
+        let entries: Int = try count(of: 8)
+        register.entries.reserveCapacity(min(entries, 1_024))
+        for _ in 0..<entries {
             var expected: [Register.Expectation] = []
             let keys: Int = try count(of: 4)
             expected.reserveCapacity(keys)

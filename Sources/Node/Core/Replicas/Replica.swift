@@ -12,6 +12,7 @@ final class Replica {
     }
 
     var store: PartitionStore { turn.store }
+    var awaitsTurnEnd: Bool { machine.awaitsTurnEnd }
 
     /// Inlining this into a comparison crashes Swift 6.3's optimizer.
     @inline(never) var leadingBallot: Ballot? { machine.leadingBallot }

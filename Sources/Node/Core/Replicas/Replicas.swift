@@ -263,7 +263,7 @@ final class Replicas {
             delivering.removeAll(keepingCapacity: true)
             for index in touched {
                 isTouched[index] = false
-                guard let replica = slots[index], replica.machine.awaitsTurnEnd else { continue }
+                guard let replica = slots[index], replica.awaitsTurnEnd else { continue }
                 run(replica, .turnEnd)
                 if context.prefetcher.hasMisses { continueLater(replica.partition, .turnEnd, attempt: 1) }
             }
