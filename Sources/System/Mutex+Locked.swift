@@ -5,7 +5,7 @@ extension Mutex where Value: ~Copyable {
     ///
     /// On Linux, `withLock` reads the thread's ID from a thread-local variable. Swift 6.3's optimizer reuses that
     /// variable's address after an `await`, on another thread, and the unlock then traps.
-    @inline(never)
+    @inlinable @inline(never)
     package borrowing func locked<Result: ~Copyable, Failure: Error>(
         _ body: (inout sending Value) throws(Failure) -> sending Result
     ) throws(Failure) -> sending Result {
