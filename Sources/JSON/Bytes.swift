@@ -17,12 +17,9 @@ package struct ByteSink {
     /// - Parameter capacity: the expected length in bytes, which saves reallocations; it is no limit.
     @inlinable
     package init(capacity: Int) {
-        let room = max(32, capacity)
-        // Does the same as `repeating:`, which looks up the array's type at run time in each call.
-        bytes = [UInt8](unsafeUninitializedCapacity: room) { bytes, count in
-            bytes.initialize(repeating: 0)
-            count = bytes.count
-        }
+        // The array's initializers with a count look up its type at run time in each call.
+        self.init()
+        grow(by: max(32, capacity))
     }
 
     /// Removes and returns the bytes written.
