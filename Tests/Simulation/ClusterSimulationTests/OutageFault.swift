@@ -152,18 +152,31 @@ final class OutageFault {
         if health.recoveryNeeded != true, (health.verdict == .failed) != writes.contains(false) {
             time.fail(.health, "writes work: \(writes), but the verdict is \(health.verdict): \(health.reasons)")
         }
-        if let tolerated, victims.count <= tolerated, writes.contains(false) {
+        guard let tolerated, victims.count <= tolerated else { return }
+        // Such a controller hears only the victims, so no request has been sent to the nodes that should still work.
+        if isOnlyControllerIsolated {
+            let survivors = cluster.hosts.filter { host in !victims.contains { $0 === host } }
+            writes = attempt("probe", writing: true, at: survivors)
+        }
+        if writes.contains(false) {
             time.fail(.health, "\(tolerated) failures were to be tolerated, but \(victims.count) stop writes")
         }
     }
 
+    /// Whether a victim has the active controller, and no other node has a replica of its state to take over with.
+    private var isOnlyControllerIsolated: Bool {
+        kind == .isolation && cluster.controller.map?.system?.members.count == 1
+            && victims.contains { $0.name == cluster.controller.leader?.process.name }
+    }
+
     /// Sends one request per partition to every node that the controller can hear, outside the clients' history.
+    /// - Parameter chosen: the nodes to send to instead.
     /// - Returns: whether any of them succeeded, by partition.
-    func attempt(_ name: String, writing: Bool) -> [Bool] {
+    func attempt(_ name: String, writing: Bool, at chosen: [NodeHost]? = nil) -> [Bool] {
         let partitions = cluster.scenario.partitionIDs
         nonisolated(unsafe) var (successes, pending) = (partitions.map { _ in false }, 0)
         let controller = cluster.controller.leader?.process.name ?? ControllerHost.name
-        let hosts = cluster.hosts.filter { !cluster.network.isCut(from: $0.name, to: controller) }
+        let hosts = chosen ?? cluster.hosts.filter { !cluster.network.isCut(from: $0.name, to: controller) }
         for (index, partition) in partitions.enumerated() {
             let key = (0...).lazy.map { Key(unchecked: Array("{\($0)}\(name)".utf8)) }
                 .first { $0.partition(of: partitions.count) == partition }!
