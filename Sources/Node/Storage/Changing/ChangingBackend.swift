@@ -52,7 +52,6 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
 
     private var current: any StorageBackend { served.locked { $0 }.backend }
 
-    @inline(__always)
     private func reading<Value>(_ body: (any StorageBackend) throws(StorageError) -> Value) throws(StorageError)
         -> Value
     {
