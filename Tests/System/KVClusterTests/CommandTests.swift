@@ -83,9 +83,14 @@ import Testing
         #expect(map.status == 0, "\(map.errors)")
         for member in try await cluster.members(of: "greeting") { #expect(map.output.contains(member)) }
         #expect(try await cluster.command("map").output.split(separator: "\n").count == 17)
-        let status = try await cluster.command("status")
-        #expect(status.status == 0 && status.output.contains("partitions: 16, ok 16"), "\(status.output)")
-        for node in cluster.nodes { #expect(status.output.contains(node)) }
+        // A node that was slow gets its partitions back a little later. They count as moving during the handover.
+        try await eventually("the status lists every node and 16 healthy partitions") {
+            let status = try await cluster.command("status")
+            guard status.status == 0, status.output.contains("partitions: 16, ok 16") else {
+                throw TestFailure(what: "ok 16, but got exit code \(status.status) and \(status.output)")
+            }
+            return cluster.nodes.allSatisfy { status.output.contains($0) }
+        }
         let replicas = try await cluster.command("replicas", "greeting")
         #expect(replicas.status == 0, "\(replicas.errors)")
     }
