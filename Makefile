@@ -255,7 +255,7 @@ availability: fault-dependencies ## Measure failover time and compare it with et
 
 # The releases to upgrade from, newest first. Each binary is built once and kept, unless RELEASED_KV names an existing one.
 # For one release: make upgrade-test RELEASED=f6fa3a7
-RELEASED := 06ab406 64eeeae 7e3bfc3 f6fa3a7
+RELEASED := 1d1fc10 06ab406 64eeeae 7e3bfc3 f6fa3a7
 RELEASED_KV ?= $(RELEASED:%=.build/releases/%/kv)
 
 # All releases share one build directory, so that their dependencies are compiled once.

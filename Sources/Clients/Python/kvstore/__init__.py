@@ -30,7 +30,7 @@ from ._validation import LONGEST_VALUE as LONGEST_VALUE
 from ._validation import version_key
 from ._watch import Watch
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 __all__ = [
     "AsyncClient",
