@@ -4,11 +4,11 @@ import contextlib
 import io
 import json
 import pathlib
+import random
 import subprocess
 import tempfile
 import types
 import unittest
-from unittest import mock
 
 import baselines
 import interfaces
@@ -113,31 +113,55 @@ class CompatibilityTests(unittest.TestCase):
         )
 
 
+def random_interface(draw):
+    facts = set()
+    for subject in "abcd":
+        if draw.random() < 0.8:
+            facts |= {subject, f"{subject} requires maximum {draw.choice([1, 2, 2, 2, 3])}"}
+            facts |= {f"{subject} requires {detail}" for detail in "xy" if draw.random() < 0.15}
+    return facts
+
+
 class BaselineTests(unittest.TestCase):
     def setUp(self):
-        directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.first, self.second = directory / "first", directory / "second"
-        baselines.record(self.first, {"cli": lambda: ["get", "del"]})
-        baselines.record(self.second, {"cli": lambda: ["get"], "http": lambda: ["GET /kv"]})
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.output = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
+        self.first, self.second = self.directory / "first", self.directory / "second"
+        baselines.record(self.first, [], {"cli": {"get", "del"}})
 
-    def compare(self, *commands):
-        self.cli = mock.Mock(return_value=commands)
-        with contextlib.redirect_stdout(io.StringIO()) as output:
-            is_broken = baselines.compare([self.first, self.second], {"cli": self.cli, "http": lambda: ["GET /kv"]})
-        return is_broken, output.getvalue().splitlines()
+    def test_a_release_that_breaks_an_older_one_is_not_recorded(self):
+        self.assertTrue(baselines.record(self.second, [self.first], {"cli": {"get"}}))
+        self.assertIn("removed or changed: del", self.output.getvalue().splitlines())
+        self.assertFalse(self.second.exists())
+        self.assertEqual((self.first / "cli.txt").read_text(), "del\nget\n")
 
-    def test_a_missing_interface_is_reported_and_facts_are_extracted_once(self):
-        is_broken, lines = self.compare("get", "del")
-        self.assertFalse(is_broken)
-        self.assertIn("first http: not compared, because the baseline lacks this interface", lines)
-        self.assertIn("second http: 1 facts compared, breaking changes: 0", lines)
-        self.cli.assert_called_once()
+    def test_an_older_baseline_keeps_only_its_differences(self):
+        (self.first / "accepted.txt").write_text("removed or changed: del")
+        self.assertFalse(baselines.record(self.second, [self.first], {"cli": {"get", "put"}}))
+        self.assertEqual((self.first / "cli.txt").read_text(), "del\n")
+        self.assertEqual((self.second / "cli.txt").read_text(), "get\nput\n")
+        self.assertFalse(baselines.compare([self.first, self.second], {"cli": {"get", "put"}}))
+        self.assertTrue(baselines.compare([self.first, self.second], {"cli": {"put"}}))
 
-    def test_a_break_of_one_release_fails_unless_its_baseline_accepts_it(self):
-        change = "removed or changed: del"
-        (self.second / "accepted.txt").write_text(change)
-        is_broken, lines = self.compare("get")
-        self.assertTrue(is_broken)
-        self.assertIn(change, lines)
-        (self.first / "accepted.txt").write_text(change)
-        self.assertFalse(self.compare("get")[0])
+    def test_the_differences_give_the_verdict_of_complete_baselines(self):
+        verdicts = set()
+        for seed in range(60):
+            draw, complete = random.Random(seed), {}
+            for number in range(draw.randint(2, 4)):
+                facts = random_interface(draw)
+                for directory, released in complete.items():
+                    with (directory / "accepted.txt").open("a") as reviewed:
+                        reviewed.writelines(f"{change}\n" for change in breaking_changes(released, facts))
+                newest = self.directory / f"{seed}-{number}"
+                newest.mkdir()
+                self.assertFalse(baselines.record(newest, list(complete), {"cli": facts}), seed)
+                complete[newest] = facts
+            for _ in range(20):
+                current = facts | random_interface(draw) if draw.random() < 0.5 else random_interface(draw)
+                expected = any(
+                    set(breaking_changes(released, current)) - baselines.read(directory / "accepted.txt")
+                    for directory, released in complete.items()
+                )
+                self.assertEqual(baselines.compare(list(complete), {"cli": current}), expected, seed)
+                verdicts.add(expected)
+        self.assertEqual(verdicts, {False, True})
