@@ -437,9 +437,14 @@ if isFuzzing {
     ]
 }
 
-// Examples/Embedding is a package of its own. `make examples` adds its programs here, which saves a second build.
+// The examples are packages of their own. `make examples` adds their products here, which saves further builds.
 if Context.environment["WITH_EXAMPLES"] != nil {
+    package.products.append(.library(name: "kv_example", type: .dynamic, targets: ["LMDBStore"]))
     package.targets += [
+        .systemLibrary(name: "LibLMDB", path: "Examples/LMDBStore/Sources/LibLMDB"),
+        .target(
+            name: "LMDBStore", dependencies: ["LibLMDB", "KVByteStore", "KVBackendExport"],
+            path: "Examples/LMDBStore/Sources/LMDBStore", packageAccess: false),
         .executableTarget(
             name: "kv-example-hello", dependencies: ["KVStore"], path: "Examples/Embedding/Sources/hello",
             packageAccess: false),

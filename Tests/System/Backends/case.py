@@ -29,6 +29,10 @@ class BackendCase(unittest.TestCase):
         self.values, self.random = {}, random.Random(1)
 
     def start(self, *backends):
+        self.prepare(*backends)
+        self.enterContext(self.cluster)
+
+    def prepare(self, *backends):
         """One node for each value of `backend`. Each node has all keys."""
         settings = {"partitions": 4, "heartbeat_ms": 200, "fail_after_ms": 2000}
         limits = {"limits": {"max_value_bytes": 4 * MIB}}
@@ -41,7 +45,6 @@ class BackendCase(unittest.TestCase):
         )
         for name, backend in zip(self.cluster.nodes, backends, strict=True):
             self.configure(name, backend)
-        self.enterContext(self.cluster)
 
     def configure(self, name, backend):
         content = json.loads(pathlib.Path(self.cluster.path).read_text())
