@@ -117,6 +117,8 @@ let package = Package(
 
         // Files, locks, threads, clocks and the terminal
         room("KVSystem", "System", ["KVProtocols", "CFileSystem"]),
+        // What we need beyond FoundationEssentials. All of Foundation would add ICU to the binary.
+        room("KVEssentials", "Essentials", ["KVSystem"]),
 
         // Backends
         .systemLibrary(
@@ -159,10 +161,10 @@ let package = Package(
                 .target(name: "CSQLite", condition: .when(traits: ["SQLite"])),
                 .target(name: "CLMDB", condition: .when(traits: ["LMDB"])),
             ]),
-        room("KVLoad", "Bench/Load", ["KVProtocols", "KVMeasure", nioCore, nioPosix]),
+        room("KVLoad", "Bench/Load", ["KVProtocols", "KVSystem", "KVMeasure", nioCore, nioPosix]),
 
         // What both kinds of server share
-        room("KVSecurity", "Server/Security", ["KVProtocols", "KVSystem", logging, nioCore, nioSSL]),
+        room("KVSecurity", "Server/Security", ["KVProtocols", "KVSystem", "KVEssentials", logging, nioCore, nioSSL]),
         room(
             "KVLimits", "Server/Limits", ["KVSecurity", "KVSystem"]),
         room(
@@ -246,7 +248,7 @@ let package = Package(
                 "KVTransport",
                 "KVNode", "KVSecurity", "KVHTTP", "KVNodeHTTP", "KVController", "KVControllerHTTP", asyncHTTPClient,
                 lifecycle, unixSignals, logging, nioCore, nioHTTP1, nioPosix, nioSSL, "CFaults", "KVService",
-                "KVOperations",
+                "KVOperations", "KVEssentials",
             ] + ["KVRedisCommands", "KVRedisExecutor", "KVRedisLua", "KVRedisServer"].map(withRedis)),
 
         // A node inside another program
@@ -256,7 +258,7 @@ let package = Package(
                 "KVProtocols", "KVSystem", "KVConfiguration", "KVClient", "KVServer", "KVNode", "KVOperations",
                 "KVService", "KVNodeHTTP", "KVHTTP", "KVLimits", "KVSecurity", httpTypes, lifecycle, logging,
             ]),
-        room("KVStoreTesting", "Library/Testing", ["KVStore", "KVClient", "KVProtocols", logging]),
+        room("KVStoreTesting", "Library/Testing", ["KVStore", "KVClient", "KVProtocols", "KVSystem", logging]),
 
         // The command
         room("KVSnapshot", "kv/Snapshot", ["KVProtocols"]),
@@ -271,7 +273,7 @@ let package = Package(
                 "CArguments",
                 "CCommit",
                 "CWatchdog",
-                "KVSystem",
+                "KVSystem", "KVEssentials",
                 "KVProtocols", "KVConfiguration", "KVConformance", "KVBackends", "KVBackendBench", "KVBackendBaselines",
                 "KVLoad", "KVClient", "KVDocuments", "KVServer", "KVReplication", "KVStorage", "KVSnapshot",
                 "KVTransport",

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVMeasure
 
 /// Curves over one axis as SVG text.

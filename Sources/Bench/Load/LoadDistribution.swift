@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVMeasure
 
 /// The distribution of the requested records.

@@ -1,5 +1,6 @@
-package import Foundation
+package import FoundationEssentials
 import KVMeasure
+import KVSystem
 
 /// Formats a result for people and for programs.
 package struct LoadReport {
@@ -76,7 +77,7 @@ package struct LoadReport {
     }
 
     package var text: String {
-        var lines = facts.map { $0.0.padding(toLength: 13, withPad: " ", startingAt: 0) + $0.1 }
+        var lines = facts.map { $0.0 + String(repeating: " ", count: max(1, 13 - $0.0.count)) + $0.1 }
         lines += [""] + BenchFormat.aligned([LoadReport.columns] + rows) + doubts.map { "! \($0)" }
         return lines.joined(separator: "\n") + "\n"
     }

@@ -1,4 +1,4 @@
-internal import Foundation
+internal import FoundationEssentials
 internal import KVProtocols
 
 /// A call's request to the store, independent of the server that gets it.

@@ -1,4 +1,5 @@
-internal import Foundation
+internal import FoundationEssentials
+import Glibc
 
 /// The address of a server, as people type or paste it.
 package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
@@ -38,7 +39,7 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
         guard let host = URLComponents(string: url)?.host?.lowercased() else { return false }
         if host == "localhost" || host == "[::1]" || host == "::1" { return true }
         // A name such as 127.example.org can resolve to any machine.
-        var address = in_addr()
-        return inet_pton(AF_INET, host, &address) == 1 && UInt32(bigEndian: address.s_addr) >> 24 == 127
+        var address = [UInt8](repeating: 0, count: 4)
+        return inet_pton(AF_INET, host, &address) == 1 && address[0] == 127
     }
 }

@@ -1,4 +1,4 @@
-internal import Foundation
+internal import FoundationEssentials
 
 /// The fields that clients need from the `/health` of a node or a controller.
 package struct ServerHealth: Decodable, Sendable {

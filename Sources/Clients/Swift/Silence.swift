@@ -1,5 +1,6 @@
 internal import AsyncHTTPClient
-internal import Foundation
+internal import FoundationEssentials
+import Glibc
 internal import NIOCore
 internal import NIOPosix
 internal import NIOSSL

@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import KVSystem
 
 /// The controller's source of time; tests pass their own.

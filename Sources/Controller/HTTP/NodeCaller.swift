@@ -1,5 +1,5 @@
 internal import AsyncHTTPClient
-internal import Foundation
+internal import FoundationEssentials
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVClient

@@ -1,4 +1,4 @@
-public import Foundation
+public import FoundationEssentials
 public import KVClient
 import KVConfiguration
 public import KVProtocols

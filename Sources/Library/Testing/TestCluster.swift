@@ -1,7 +1,8 @@
-import Foundation
+import FoundationEssentials
 public import KVClient
 public import KVProtocols
 @_exported public import KVStore
+import KVSystem
 public import Logging
 
 /// Runs `body` with a temporary cluster in this process, and then stops it and deletes its data, even after an error.
@@ -77,7 +78,9 @@ public actor TestCluster {
         logger: Logger
     ) throws {
         guard 1...16 ~= count else { throw StoreNode.Failure("a test cluster has 1 to 16 nodes, not \(count)") }
-        let ports = try (0..<3 * count).map { _ in try ReservedPort() }
+        let ports = try (0..<3 * count).map { _ in
+            do throws(StorageError) { return try ReservedPort() } catch { throw StoreNode.Failure(error.message) }
+        }
         let members = (0..<count).map { index in
             StoreNode.Member(
                 "node\(index + 1)", port: ports[3 * index].number, peerPort: ports[3 * index + 1].number,

@@ -1,4 +1,4 @@
-internal import Foundation
+internal import FoundationEssentials
 package import HTTPTypes
 package import HummingbirdCore
 package import NIOCore

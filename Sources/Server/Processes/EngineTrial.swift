@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import KVProtocols
 
 /// Opens an engine without risk to existing data: problems with its options, its library or the file system show up

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import KVEssentials
 package import KVProtocols
 
 /// The record of `kv node --join` in a data directory. It stays in place when the node's data is moved aside.
@@ -23,7 +24,7 @@ package struct Enrollment: Hashable, Sendable, Codable {
         } catch {
             throw StorageError(
                 .io, "cannot read the node's enrollment; check the file's permissions, or restore it",
-                cause: error.localizedDescription, path: path)
+                cause: error.reason, path: path)
         }
     }
 }

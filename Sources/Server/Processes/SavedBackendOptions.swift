@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import KVEssentials
 import KVProtocols
 import KVStorage
 import KVSystem
@@ -30,7 +31,7 @@ struct SavedBackendOptions {
     private static func key(_ type: String, _ marker: String) -> String { type == "plugin" ? marker : type }
 
     private func all() -> [String: [String: Value]] {
-        guard let data = try? FileHandle(forReadingAtPath: path)?.read(upToCount: Self.maximumBytes) else { return [:] }
+        guard let data = try? Data(contentsOfFile: path, limit: Self.maximumBytes) else { return [:] }
         return (try? JSONDecoder().decode([String: [String: Value]].self, from: data)) ?? [:]
     }
 

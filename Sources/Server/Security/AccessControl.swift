@@ -1,4 +1,4 @@
-internal import Foundation
+internal import FoundationEssentials
 package import KVProtocols
 internal import KVSystem
 public import Logging

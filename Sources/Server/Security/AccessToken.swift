@@ -1,10 +1,6 @@
 internal import KVProtocols
 
-#if canImport(FoundationEssentials)
 internal import FoundationEssentials
-#else
-internal import Foundation
-#endif
 
 /// A token as clients send it: `name.secret`, where the secret is 32 random bytes.
 public struct AccessToken: Sendable {

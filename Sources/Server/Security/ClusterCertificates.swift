@@ -1,4 +1,4 @@
-public import Foundation
+public import FoundationEssentials
 package import KVProtocols
 internal import KVSystem
 public import Logging

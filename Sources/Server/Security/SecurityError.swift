@@ -1,4 +1,4 @@
-internal import Foundation
+internal import FoundationEssentials
 
 /// What is wrong with the security folder; `description` says what to do.
 public struct SecurityError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,4 +1,8 @@
-public import Foundation
+public import FoundationEssentials
+import Glibc
+import KVEssentials
+import KVProtocols
+import KVSystem
 
 /// Creates the folder with the certificates and tokens of a cluster, using `openssl` for the certificates.
 ///
@@ -38,7 +42,7 @@ public struct SecurityFolder: Sendable {
             try FileManager.default.createDirectory(
                 atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         } catch {
-            throw SecurityError(path: path, "cannot be created: \(error.localizedDescription)")
+            throw SecurityError(path: path, "cannot be created: \(error.reason)")
         }
     }
 
@@ -155,7 +159,7 @@ public struct SecurityFolder: Sendable {
         do {
             return try String(contentsOfFile: file, encoding: .utf8)
         } catch {
-            throw SecurityError(path: file, "cannot be read: \(error.localizedDescription)")
+            throw SecurityError(path: file, "cannot be read: \(error.reason)")
         }
     }
 
@@ -207,20 +211,13 @@ public struct SecurityFolder: Sendable {
 
     /// Runs `openssl` in the folder, and returns its standard error.
     private func run(_ arguments: [String]) throws(SecurityError) -> (status: Int32, output: String) {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments = ["openssl"] + arguments
-        process.currentDirectoryURL = URL(fileURLWithPath: path)
-        let errors = Pipe()
-        process.standardOutput = FileHandle.nullDevice
-        process.standardError = errors
+        // The shell exits with 127 if it finds no openssl.
+        let script = ["-c", #"cd "$0" && exec openssl "$@" >/dev/null"#, URL(fileURLWithPath: path).path]
         do {
-            try process.run()
+            let environment = ProcessInfo.processInfo.environment
+            return try SpawnedProcess("/bin/sh", script + arguments, environment: environment).finish()
         } catch {
-            throw SecurityError(path: path, "cannot run openssl in this directory: \(error.localizedDescription)")
+            throw SecurityError(path: path, "cannot run openssl in this directory: \(error.message)")
         }
-        let output = errors.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        return (process.terminationStatus, String(decoding: output, as: UTF8.self))
     }
 }

@@ -1,4 +1,5 @@
-internal import Foundation
+internal import FoundationEssentials
+import KVEssentials
 package import KVProtocols
 
 /// `tokens.json` in the security folder: the tokens' rights. It holds hashes, from which no token can be derived.
@@ -42,7 +43,7 @@ public struct TokenFile: Sendable {
         } catch let error as DecodingError {
             throw SecurityError(path: path, "is not a valid token file: \(TokenFile.reason(of: error))")
         } catch {
-            throw SecurityError(path: path, "cannot be read: \(error.localizedDescription)")
+            throw SecurityError(path: path, "cannot be read: \(error.reason)")
         }
         entries = content.tokens
         (revoked, changed) = (content.revoked ?? [], content.changed)

@@ -1,4 +1,5 @@
-internal import Foundation
+internal import FoundationEssentials
+import Glibc
 package import KVProtocols
 
 /// One process's replica of the cluster's tokens. It converts edits of the local token file into ledger changes.

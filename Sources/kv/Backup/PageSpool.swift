@@ -1,4 +1,4 @@
-import Foundation
+import KVEssentials
 import KVProtocols
 import KVSnapshot
 
@@ -11,7 +11,7 @@ final class PageSpool {
     private let directory: String
     private var pages: [[UInt8]] = []
     private var bytes = 0
-    private var file: FileHandle?
+    private var file: FileDescriptor?
     private var lengthsInFile: [Int] = []
 
     init(directory: String) { self.directory = directory }
@@ -19,9 +19,12 @@ final class PageSpool {
     func append(_ page: [UInt8]) throws {
         bytes += page.count
         guard bytes > Self.memoryLimit else { return pages.append(page) }
-        let file = try file ?? createFile()
-        self.file = file
-        do { try file.write(contentsOf: page) } catch { throw failure(error.localizedDescription) }
+        do {
+            file = try file ?? FileDescriptor(temporaryIn: directory)
+            try file?.write(page)
+        } catch {
+            throw failure(error.reason)
+        }
         lengthsInFile.append(page.count)
     }
 
@@ -42,21 +45,13 @@ final class PageSpool {
     func replay(_ body: ([UInt8]) throws -> Void) throws {
         for page in pages { try body(page) }
         guard let file else { return }
-        try file.seek(toOffset: 0)
+        do { try file.rewind() } catch { throw failure(error.reason) }
         for length in lengthsInFile {
-            guard let page = try file.read(upToCount: length), page.count == length else {
-                throw failure("the file is truncated")
-            }
-            try body(Array(page))
+            let page: [UInt8]
+            do { page = try file.read(upTo: length) } catch { throw failure(error.reason) }
+            guard page.count == length else { throw failure("the file is truncated") }
+            try body(page)
         }
-    }
-
-    /// Only the owner can read the file. It is unlinked immediately, so that it disappears with the process.
-    private func createFile() throws -> FileHandle {
-        var path = Array("\(directory)/.kv-snapshot-XXXXXX".utf8CString)
-        let descriptor = mkstemp(&path)
-        guard descriptor >= 0, unlink(path) == 0 else { throw failure(String(cString: strerror(errno))) }
-        return FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
     }
 
     private func failure(_ cause: String) -> CommandFailure {

@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import KVEssentials
 import NIOCore
 import NIOPosix
 import NIOSSL
@@ -34,7 +35,7 @@ enum CertificateDates {
     /// Rejects the handshake as soon as it has the certificate, so nothing is sent to a server that is not trusted.
     private static func certificate(at url: String) async throws -> NIOSSLCertificate? {
         guard let parts = URLComponents(string: url), let name = parts.host else { return nil }
-        let host: String = name.trimmingCharacters(in: ["[", "]"])
+        let host: String = name.trimming(where: "[]".contains)
         let serverName: String? = (try? SocketAddress(ipAddress: host, port: 0)) == nil ? host : nil
         var configuration: TLSConfiguration = .makeClientConfiguration()
         configuration.trustRoots = .certificates([])

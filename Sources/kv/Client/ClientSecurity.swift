@@ -1,5 +1,6 @@
-import Foundation
+import FoundationEssentials
 import KVClient
+import KVEssentials
 import KVHTTP
 import KVSecurity
 
@@ -10,7 +11,7 @@ enum ClientSecurity {
     static let environment = Result<Transport, CommandFailure> { () throws(CommandFailure) in
         // A secret from a file often ends with the file's newline.
         func value(_ name: String) -> String? {
-            TargetOptions.variable(name).map { $0.trimmingCharacters(in: .newlines) }.flatMap { $0.isEmpty ? nil : $0 }
+            TargetOptions.variable(name).map { $0.trimming(where: \.isNewline) }.flatMap { $0.isEmpty ? nil : $0 }
         }
         do throws(StoreError) {
             return Transport(try Access(token: value("KV_TOKEN"), authority: value("KV_CA")), traces: false)

@@ -1,8 +1,9 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import KVBackendBaselines
 import KVBackendBench
 import KVBackends
+import KVEssentials
 import KVProtocols
 import KVServer
 
@@ -16,7 +17,7 @@ struct Bench: AsyncParsableCommand {
         do {
             try content.write(to: URL(filePath: file), options: .atomic)
         } catch {
-            throw CommandFailure(.error, "cannot write \(file): \(error.localizedDescription)")
+            throw CommandFailure(.error, "cannot write \(file): \(error.reason)")
         }
     }
 }

@@ -1,7 +1,8 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import KVLoad
 import KVServer
+import Synchronization
 
 /// `kv bench cluster`
 struct BenchCluster: AsyncParsableCommand {
@@ -100,24 +101,20 @@ struct BenchCluster: AsyncParsableCommand {
     }
 
     /// Shows a separate bar for each stage, so that its rate is the stage's.
-    ///
-    /// `@unchecked Sendable`: reports come from one task at a time; the lock is for the compiler and the end.
-    private final class StageBars: @unchecked Sendable {
-        private let lock = NSLock()
-        private var stage = ""
-        private var bar = ProgressBar()
+    private final class StageBars: Sendable {
+        private let current = Mutex((stage: "", bar: ProgressBar()))
 
         func show(_ progress: LoadRun.Progress) {
-            lock.withLock {
-                if progress.stage != stage {
-                    bar.end()
-                    (stage, bar) = (progress.stage, ProgressBar())
+            current.locked { current in
+                if progress.stage != current.stage {
+                    current.bar.end()
+                    current = (progress.stage, ProgressBar())
                 }
-                bar.show(stage, UInt64(progress.done), of: UInt64(progress.total))
+                current.bar.show(current.stage, UInt64(progress.done), of: UInt64(progress.total))
             }
         }
 
-        func end() { lock.withLock { bar.end() } }
+        func end() { current.locked { $0.bar.end() } }
     }
 }
 

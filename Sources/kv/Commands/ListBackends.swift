@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import KVBackends
 import KVProtocols
 import KVServer
@@ -71,33 +71,55 @@ struct ListBackends: AsyncParsableCommand {
     }
 
     static func json(_ entries: [Entry]) throws -> [UInt8] {
-        let backends = entries.map { entry -> [String: Any] in
+        let backends = entries.map { entry in
             let options = entry.options.map { name in
-                entry.declarations.first { $0.name == name }.map(fields) ?? ["name": name]
+                OptionDocument(name, entry.declarations.first { $0.name == name })
             }
-            return ["type": entry.type, "summary": entry.summary, "installed": entry.isInstalled, "options": options]
+            return BackendDocument(
+                type: entry.type, summary: entry.summary, installed: entry.isInstalled, options: options)
         }
-        let style: JSONSerialization.WritingOptions = [.sortedKeys, .withoutEscapingSlashes]
-        return Array(try JSONSerialization.data(withJSONObject: ["backends": backends], options: style))
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return Array(try encoder.encode(["backends": backends]))
     }
+}
 
-    private static func fields(_ option: OptionDeclaration) -> [String: Any] {
-        var fields: [String: Any] =
-            switch option.kind {
-            case .integer(let range): ["type": "integer", "minimum": range.lowerBound, "maximum": range.upperBound]
-            case .number(let range): ["type": "number", "minimum": range.lowerBound, "maximum": range.upperBound]
-            case .boolean: ["type": "boolean"]
-            case .string: ["type": "string"]
-            case .choice(let words): ["type": "string", "choices": words]
-            }
-        fields["name"] = option.name
-        fields["summary"] = option.summary
-        switch option.defaultValue {
-        case .string(let value): fields["default"] = value
-        case .integer(let value): fields["default"] = value
-        case .number(let value): fields["default"] = value
-        case .boolean(let value): fields["default"] = value
+private struct BackendDocument: Encodable {
+    let type: String
+    let summary: String
+    let installed: Bool
+    let options: [OptionDocument]
+}
+
+/// An option without a declaration has only its name.
+private struct OptionDocument: Encodable {
+    let name: String
+    var summary: String?
+    var type: String?
+    var minimum: EncodedOption?
+    var maximum: EncodedOption?
+    var choices: [String]?
+    var `default`: EncodedOption?
+
+    init(_ name: String, _ declaration: OptionDeclaration?) {
+        self.name = name
+        guard let declaration else { return }
+        summary = declaration.summary
+        self.default = EncodedOption(declaration.defaultValue)
+        switch declaration.kind {
+        case .integer(let range):
+            type = "integer"
+            minimum = EncodedOption(.integer(range.lowerBound))
+            maximum = EncodedOption(.integer(range.upperBound))
+        case .number(let range):
+            type = "number"
+            minimum = EncodedOption(.number(range.lowerBound))
+            maximum = EncodedOption(.number(range.upperBound))
+        case .boolean: type = "boolean"
+        case .string: type = "string"
+        case .choice(let words):
+            type = "string"
+            choices = words
         }
-        return fields
     }
 }

@@ -1,7 +1,8 @@
 import ArgumentParser
 import AsyncHTTPClient
 import CWatchdog
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVClient
 import KVHTTP
 import KVSystem

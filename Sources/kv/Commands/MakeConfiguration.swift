@@ -1,7 +1,8 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import KVBackends
 import KVConfiguration
+import KVEssentials
 import KVProtocols
 
 /// `kv init`
@@ -81,7 +82,7 @@ struct MakeConfiguration: AsyncParsableCommand {
                 .error,
                 """
                 cannot write \(file): \
-                \(exists ? "it already exists; choose another name or pass --force" : error.localizedDescription)
+                \(exists ? "it already exists; choose another name or pass --force" : error.reason)
                 """
             )
         }

@@ -1,8 +1,10 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVClient
 import KVController
 import KVDocuments
+import KVEssentials
 import KVProtocols
 import KVServer
 
@@ -104,7 +106,7 @@ struct Policy: AsyncParsableCommand {
     private func confirm() throws(CommandFailure) {
         guard isatty(STDIN_FILENO) == 1, Terminal.Stream.error.isTerminal else { return }
         Terminal.write(Array("Delete these replicas? [y/N] ".utf8), to: .error)
-        guard ["y", "yes"].contains(readLine()?.trimmingCharacters(in: .whitespaces).lowercased()) else {
+        guard ["y", "yes"].contains(readLine()?.trimming(where: \.isWhitespace).lowercased()) else {
             throw CommandFailure(.error, "nothing was changed; to delete the replicas, answer y or add --yes")
         }
     }

@@ -1,5 +1,6 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import KVEssentials
 import KVProtocols
 import KVSecurity
 import KVServer
@@ -55,7 +56,7 @@ extension Security {
             } catch is DecodingError {
                 problem = "it is not a file of `kv security save`"
             } catch {
-                problem = error.localizedDescription
+                problem = error.reason
             }
             throw CommandFailure(.error, "cannot restore tokens from \(file): \(problem)")
         }

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import KVClient
 import KVProtocols
 
@@ -52,7 +52,7 @@ struct TimeToLive: AsyncParsableCommand {
             duration != nil ? .put : remove ? .delete : .get, path, headers: headers,
             body: duration.map { Array("{\"ttl\":\($0.seconds)}".utf8) })
         let document = try client.decode(TTLDocument.self, from: answer)
-        let seconds = document.ttl.map { String(format: "%.0f", $0.rounded(.up)) } ?? "none"
+        let seconds = document.ttl.map { String(Int64(exactly: $0.rounded(.up)) ?? .max) } ?? "none"
         switch output.output ?? .raw {
         case .raw: Output.line(seconds)
         case .json: answer.printJSON()

@@ -1,5 +1,6 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVConfiguration
 import KVHTTP
 import KVProtocols
@@ -67,7 +68,7 @@ struct Up: AsyncParsableCommand {
 
     /// The path of this program.
     private static func executable() throws(CommandFailure) -> String {
-        guard let path = Bundle.main.executablePath else {
+        guard let path = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe") else {
             throw CommandFailure(.error, "cannot start the cluster: the path of the kv binary is unknown")
         }
         return path

@@ -1,7 +1,9 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVBackends
 import KVConformance
+import KVEssentials
 import KVProtocols
 import KVServer
 
@@ -101,7 +103,7 @@ struct VerifyBackend: AsyncParsableCommand {
         } catch let failure as ConformanceFailure {
             throw CommandFailure(.error, failure.message)
         } catch {
-            throw CommandFailure(.error, "cannot read \(file): \(error.localizedDescription)")
+            throw CommandFailure(.error, "cannot read \(file): \(error.reason)")
         }
     }
 
@@ -132,7 +134,7 @@ struct VerifyBackend: AsyncParsableCommand {
             try FileManager.default.createDirectory(
                 atPath: folder, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
         } catch {
-            throw CommandFailure(.error, "cannot create a directory in \(path): \(error.localizedDescription)")
+            throw CommandFailure(.error, "cannot create a directory in \(path): \(error.reason)")
         }
         return folder
     }
@@ -141,7 +143,7 @@ struct VerifyBackend: AsyncParsableCommand {
         do {
             try FileManager.default.removeItem(atPath: folder)
         } catch {
-            Terminal.complain("cannot remove \(folder): \(error.localizedDescription)")
+            Terminal.complain("cannot remove \(folder): \(error.reason)")
         }
     }
 }

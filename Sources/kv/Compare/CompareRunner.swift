@@ -1,6 +1,8 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVBackendBench
+import KVEssentials
 import KVProtocols
 import KVServer
 import Synchronization
@@ -50,7 +52,7 @@ struct CompareRunner: Sendable {
                     attributes: [.posixPermissions: 0o700])
             }
         } catch {
-            throw CommandFailure(.error, "cannot write to \(workspace): \(error.localizedDescription)")
+            throw CommandFailure(.error, "cannot write to \(workspace): \(error.reason)")
         }
         for index in backends.indices {
             if backends[index].library != nil {

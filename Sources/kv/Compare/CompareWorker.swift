@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVBackendBench
 import KVBackends
 import KVProtocols

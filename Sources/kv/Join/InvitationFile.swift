@@ -1,5 +1,6 @@
-import Foundation
+import FoundationEssentials
 import KVDocuments
+import KVEssentials
 import KVProtocols
 
 /// The file that `kv invite` writes and `kv node --join` reads.
@@ -20,12 +21,11 @@ struct InvitationFile: Codable {
 
     static func read(_ path: String) throws(CommandFailure) -> InvitationFile {
         do {
-            let bytes = try FileHandle(forReadingFrom: URL(fileURLWithPath: path)).read(upToCount: maximumLength)
-            return try JSONDecoder().decode(InvitationFile.self, from: bytes ?? Data())
+            return try JSONDecoder().decode(InvitationFile.self, from: Data(contentsOfFile: path, limit: maximumLength))
         } catch {
-            let cause = error is DecodingError ? "It is not a valid invitation." : error.localizedDescription
+            let cause = error is DecodingError ? "It is not a valid invitation" : error.reason
             throw CommandFailure(
-                .error, "cannot read \(path): \(cause) --join takes a file from `kv invite`, or an http:// URL")
+                .error, "cannot read \(path): \(cause). --join takes a file from `kv invite`, or an http:// URL")
         }
     }
 }

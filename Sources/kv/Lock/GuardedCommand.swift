@@ -1,5 +1,6 @@
 import CWatchdog
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVClient
 import KVProtocols
 import KVSystem

@@ -1,4 +1,4 @@
-internal import Foundation
+internal import FoundationEssentials
 internal import KVProtocols
 
 /// Reads a snapshot from the bytes that `read` returns, and verifies everything: every frame, every record, and finally

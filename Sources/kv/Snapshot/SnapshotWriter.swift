@@ -1,4 +1,4 @@
-internal import Foundation
+internal import FoundationEssentials
 public import KVProtocols
 
 /// Writes a snapshot, frame by frame, through `write`. For one thread. Memory: one frame.

@@ -1,5 +1,5 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
 import KVProtocols
 
 /// `name=value` on the command line, equivalent to `options` in the configuration file.

@@ -1,7 +1,9 @@
 import ArgumentParser
 import AsyncHTTPClient
+import FoundationEssentials
 import KVClient
 import KVConfiguration
+import KVEssentials
 import KVHTTP
 import KVProtocols
 import KVSecurity
@@ -65,6 +67,8 @@ struct CommandFailure: Error, Hashable {
         case let error as SnapshotError: self.init(.error, error.description)
         case let error as PeerNetworkError: self.init(.error, error.message)
         case is ExitCode, is CleanExit, is ValidationError: return nil
+        case let error as CocoaError: self.init(.error, (error.filePath.map { "\($0): " } ?? "") + error.reason)
+        case let error as POSIXError: self.init(.error, error.reason)
         case let error as HTTPClientError: self.init(.error, error.description)
         default:
             // The parser's own errors have private types.

@@ -1,5 +1,7 @@
 import ArgumentParser
-import Foundation
+import FoundationEssentials
+import Glibc
+import KVEssentials
 
 /// `--force`, for commands that scripts repeat with one file name. They replace their own earlier output without it.
 struct OverwriteOptions: ParsableArguments {
@@ -13,8 +15,7 @@ struct OverwriteOptions: ParsableArguments {
         var status = stat()
         guard !force, lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0 else { return }
         do {
-            let bytes: Data? = try FileHandle(forReadingFrom: URL(filePath: path)).read(upToCount: Self.maximumLength)
-            _ = try JSONDecoder().decode(type, from: bytes ?? Data())
+            _ = try JSONDecoder().decode(type, from: Data(contentsOfFile: path, limit: Self.maximumLength))
         } catch {
             let cause: String = error is DecodingError ? "has other contents" : "cannot be read"
             throw CommandFailure(.error, "\(path) already exists and \(cause); choose another name or pass --force")

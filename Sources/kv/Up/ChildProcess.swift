@@ -1,4 +1,4 @@
-import Foundation
+import FoundationEssentials
 import Glibc
 import KVProtocols
 import KVServer
@@ -43,10 +43,15 @@ final class ChildProcess: Sendable {
         executable: String, arguments: [String], environment: [String: String] = ProcessInfo.processInfo.environment,
         onLine: @escaping @Sendable (Substring) -> Void
     ) throws(CommandFailure) {
-        let started = try ChildProcess.start(executable, arguments, environment)
+        let started: SpawnedProcess
+        do {
+            started = try SpawnedProcess(executable, arguments, environment: environment)
+        } catch {
+            throw CommandFailure(.error, error.message)
+        }
         let output = started.output
-        processID = started.process
-        state = Mutex(State(process: started.process, input: started.input))
+        processID = started.id
+        state = Mutex(State(process: started.id, input: started.input))
         do {
             try WorkerThread.detach("kv-child") { [self] in
                 ChildProcess.readLines(output, onLine)
@@ -118,81 +123,11 @@ final class ChildProcess: Sendable {
     }
 }
 
-// MARK: The system's side
+// MARK: Output
 
 extension ChildProcess {
     /// Lines longer than this arrive in pieces.
     private static let maximumLineLength = 64 << 10
-
-    /// Held while a process is started. Otherwise one started between the creation of another's pipe and its marking as
-    /// close-on-exec would inherit the pipe and keep it open.
-    private static let starting = Mutex<Void>(())
-
-    /// Starts the process, and returns it with the write end of its input and the read end of its output.
-    private static func start(
-        _ executable: String, _ arguments: [String], _ environment: [String: String]
-    ) throws(CommandFailure) -> (process: pid_t, input: Int32, output: Int32) {
-        try starting.locked { _ throws(CommandFailure) in
-            let input = try makePipe()
-            defer { close(input.read) }
-            var opened = [input.write]
-            do throws(CommandFailure) {
-                let output = try makePipe()
-                defer { close(output.write) }
-                opened.append(output.read)
-                let process = try spawn(executable, arguments, environment, input: input.read, output: output.write)
-                return (process, input.write, output.read)
-            } catch {
-                for descriptor in opened { close(descriptor) }
-                throw error
-            }
-        }
-    }
-
-    private static func makePipe() throws(CommandFailure) -> (read: Int32, write: Int32) {
-        var ends: [Int32] = [-1, -1]
-        guard pipe(&ends) == 0 else {
-            throw CommandFailure(
-                .error, "cannot create a pipe for a child process: \(String(cString: strerror(errno)))")
-        }
-        for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
-        return (ends[0], ends[1])
-    }
-
-    private static func spawn(
-        _ executable: String, _ arguments: [String], _ environment: [String: String], input: Int32, output: Int32
-    ) throws(CommandFailure) -> pid_t {
-        var actions = posix_spawn_file_actions_t()
-        var attributes = posix_spawnattr_t()
-        posix_spawn_file_actions_init(&actions)
-        posix_spawnattr_init(&attributes)
-        defer {
-            posix_spawn_file_actions_destroy(&actions)
-            posix_spawnattr_destroy(&attributes)
-        }
-        posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
-        posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
-        posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO)
-        posix_spawnattr_setpgroup(&attributes, 0)
-        // The child must not inherit signals that this process blocks or ignores.
-        var none = sigset_t()
-        var all = sigset_t()
-        sigemptyset(&none)
-        sigfillset(&all)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setsigdefault(&attributes, &all)
-        posix_spawnattr_setflags(
-            &attributes, Int16(POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF))
-        var argumentPointers = ([executable] + arguments).map { strdup($0) } + [nil]
-        var environmentPointers = environment.map { strdup("\($0.key)=\($0.value)") } + [nil]
-        defer { for pointer in argumentPointers + environmentPointers { free(pointer) } }
-        var process: pid_t = 0
-        let result = posix_spawn(&process, executable, &actions, &attributes, &argumentPointers, &environmentPointers)
-        guard result == 0 else {
-            throw CommandFailure(.error, "cannot start \(executable): \(String(cString: strerror(result)))")
-        }
-        return process
-    }
 
     private static func readLines(_ descriptor: Int32, _ onLine: (Substring) -> Void) {
         var pending: [UInt8] = []

@@ -3,6 +3,7 @@ import KVMemoryBackend
 import KVClient
 import KVProtocols
 import KVStore
+import KVSystem
 import KVTestSupport
 import Logging
 import Synchronization

@@ -1,4 +1,3 @@
-import Foundation
 package import KVProtocols
 
 /// A backend in a comparison, with the settings that a configuration file would give it.
@@ -13,8 +12,10 @@ package struct CompareCandidate: Sendable {
         (self.name, self.type, self.library, self.options) = (name, type, library, options)
     }
 
+    static let examplePath = "data/worker1"
+
     /// The configuration to paste, with an example path.
-    package var configuration: String { configuration(path: "data/worker1") }
+    package var configuration: String { configuration(path: Self.examplePath) }
 
     /// The value of a node's `backend` field, as JSON.
     package func configuration(path: String) -> String {
@@ -45,7 +46,7 @@ package struct CompareCandidate: Sendable {
     private static func escaped(_ scalar: Unicode.Scalar) -> String {
         switch scalar.value {
         case 0x22, 0x5C: "\\\(scalar)"
-        case 0..<0x20, 0x7F...0x9F: String(format: "\\u%04x", scalar.value)
+        case 0..<0x20, 0x7F...0x9F: (scalar.value < 0x10 ? "\\u000" : "\\u00") + String(scalar.value, radix: 16)
         default: String(scalar)
         }
     }

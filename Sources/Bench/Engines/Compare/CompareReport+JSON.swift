@@ -1,38 +1,73 @@
-package import Foundation
+package import FoundationEssentials
 import KVMeasure
+import KVProtocols
 
 extension CompareReport {
     /// The conclusions and every round's results as one JSON object. Metrics that were not measured are omitted, and
     /// `recommended` is null if no backend is ranked.
     package func json() throws -> Data {
-        func byMetric(_ value: (CompareMetric) -> Any?) -> [String: Any] {
+        func byMetric<Value>(_ value: (CompareMetric) -> Value?) -> [String: Value] {
             CompareMetric.allCases.reduce(into: [:]) { $0[$1.rawValue] = value($1) }
         }
-        func configuration(_ candidate: CompareCandidate) throws -> Any {
-            try JSONSerialization.jsonObject(with: Data(candidate.configuration.utf8))
-        }
         let whole = { (value: Double) in Int64(exactly: value.rounded()) ?? 0 }
-        let backends = try rows.map { row -> [String: Any] in
+        let backends = rows.map { row in
             var durability = ["status": row.durability.status]
             durability["reason"] = CompareExclusion(row)?.text
-            return [
-                "name": row.candidate.name, "backend": try configuration(row.candidate),
-                "ranked": row.durability.isEstablished, "durability": durability,
-                "median": byMetric { row.median($0).map(whole) }, "rounds": byMetric { row.samples[$0]?.map(whole) },
-            ]
-        }
-        let recommended = try choice.map { choice -> [String: Any] in
-            ["name": choice.name, "backend": try configuration(choice), "reason": recommendation]
+            return Document.Row(
+                name: row.candidate.name, backend: Document.Backend(row.candidate),
+                ranked: row.durability.isEstablished, durability: durability,
+                median: byMetric { row.median($0).map(whole) }, rounds: byMetric { row.samples[$0]?.map(whole) })
         }
         let workload = [
             "keys": keys, "bytes": bytes, "deleted_keys": deletedKeys, "read_percent": plan.readPercent,
             "rounds": plan.rounds, "batch_size": batchSize,
         ]
-        let document: [String: Any] = [
-            "machine": Dictionary(machine) { _, last in last }, "workload": workload, "backends": backends,
-            "best": byMetric(best), "recommended": recommended.map { $0 as Any } ?? NSNull(),
-            "warnings": warnings + exclusionNotes,
-        ]
-        return try JSONSerialization.data(withJSONObject: document, options: [.sortedKeys, .withoutEscapingSlashes])
+        let recommended = choice.map {
+            Document.Recommendation(name: $0.name, backend: Document.Backend($0), reason: recommendation)
+        }
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        return try encoder.encode(
+            Document(
+                machine: Dictionary(machine) { _, last in last }, workload: workload, backends: backends,
+                best: byMetric(best), recommended: .some(recommended), warnings: warnings + exclusionNotes))
     }
+}
+
+private struct Document: Encodable {
+    struct Backend: Encodable {
+        let type: String
+        let library: String?
+        let path = CompareCandidate.examplePath
+        let options: [String: EncodedOption]?
+
+        init(_ candidate: CompareCandidate) {
+            type = candidate.type
+            library = candidate.library
+            options = candidate.options.isEmpty ? nil : candidate.options.mapValues(EncodedOption.init)
+        }
+    }
+
+    struct Row: Encodable {
+        let name: String
+        let backend: Backend
+        let ranked: Bool
+        let durability: [String: String]
+        let median: [String: Int64]
+        let rounds: [String: [Int64]]
+    }
+
+    struct Recommendation: Encodable {
+        let name: String
+        let backend: Backend
+        let reason: String
+    }
+
+    let machine: [String: String]
+    let workload: [String: Int]
+    let backends: [Row]
+    let best: [String: [String]]
+    /// The inner `nil` is encoded as null, where the outer one would omit the field.
+    let recommended: Recommendation??
+    let warnings: [String]
 }

@@ -1,4 +1,5 @@
-internal import Foundation
+internal import FoundationEssentials
+import Glibc
 internal import KVProtocols
 
 /// The transactions of one acquisition, as in docs/reference/clients.md. `_lock_claim.py` is the Python equivalent.

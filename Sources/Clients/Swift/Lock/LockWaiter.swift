@@ -1,4 +1,4 @@
-internal import Foundation
+internal import FoundationEssentials
 
 /// Queues for a lock. It watches only its predecessor, so a release wakes a single waiter.
 struct LockWaiter {

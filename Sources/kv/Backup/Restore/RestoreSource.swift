@@ -1,17 +1,16 @@
-import Foundation
+import KVEssentials
 import KVSnapshot
 
 /// The frames of a snapshot. A pipe can be read only once, unless its remainder is kept in a temporary file.
 final class RestoreSource {
     private final class Feed {
         let input: SnapshotInput
-        var spool: FileHandle?
+        var spool: FileDescriptor?
 
         init(_ input: SnapshotInput) { self.input = input }
 
         func read(_ count: Int) throws -> [UInt8] {
-            guard let spool else { return try input.read(count) }
-            return Array(try spool.read(upToCount: count) ?? Data())
+            try spool?.read(upTo: count) ?? input.read(count)
         }
     }
 
@@ -40,19 +39,17 @@ final class RestoreSource {
             reader = try SnapshotReader(read: feed.read)
             return
         }
-        try spool.seek(toOffset: 0)
+        try spool.rewind()
         (pending, reader) = (start.frame, start.reader)
     }
 
     /// Lets `rewind` return to `frame`, which must be the last one that was read.
     func keep(from frame: [SnapshotRecord] = []) throws {
         guard !canRewind else { return }
-        var path: [CChar] = Array("\(directory)/.kv-snapshot-XXXXXX".utf8CString)
-        let descriptor: Int32 = mkstemp(&path)
-        guard descriptor >= 0, unlink(path) == 0 else { throw failure(String(cString: strerror(errno))) }
-        let spool = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
+        let spool: FileDescriptor
+        do { spool = try FileDescriptor(temporaryIn: directory) } catch { throw failure(error.reason) }
         while case let bytes = try feed.input.read(1 << 20), !bytes.isEmpty {
-            do { try spool.write(contentsOf: bytes) } catch { throw failure(error.localizedDescription) }
+            do { try spool.write(bytes) } catch { throw failure(error.reason) }
         }
         (feed.spool, start) = (spool, (frame, reader))
         try rewind()

@@ -1,8 +1,9 @@
 import ArgumentParser
 
 #if Redis
-import Foundation
+import FoundationEssentials
 import KVConfiguration
+import KVEssentials
 import KVRedisCommands
 import KVSecurity
 import NIOSSL
@@ -78,16 +79,16 @@ struct RedisImportOptions: ParsableArguments {
             throw ValidationError("the URL has a password; remove it, or write redis://USER:@HOST to name a user")
         }
         do {
-            url.password = try String(contentsOfFile: path, encoding: .utf8).trimmingCharacters(in: .newlines)
+            url.password = try String(contentsOfFile: path, encoding: .utf8).trimming(where: \.isNewline)
         } catch {
-            throw CommandFailure(.error, "cannot read \(path): \(error.localizedDescription)")
+            throw CommandFailure(.error, "cannot read \(path): \(error.reason)")
         }
         return url
     }
 
     private func targetURL() throws -> RedisURL {
         var url = try to.map { try RedisURL($0, role: "--to") } ?? configuredListener()
-        url.password = url.password ?? TargetOptions.variable("KV_TOKEN")?.trimmingCharacters(in: .newlines)
+        url.password = url.password ?? TargetOptions.variable("KV_TOKEN")?.trimming(where: \.isNewline)
         guard url.password == nil || url.usesTLS || url.address.isLoopback else {
             throw CommandFailure(.error, "the token would be sent to \(url) without TLS; use rediss://")
         }

@@ -1,6 +1,6 @@
 #if Redis
 import ArgumentParser
-import Foundation
+import KVHTTP
 import KVConfiguration
 
 /// `redis://[user:password@]HOST[:PORT][/DB]`, or `rediss://` for TLS. Its description omits the credentials.
@@ -32,7 +32,9 @@ struct RedisURL: Sendable, CustomStringConvertible {
         else { throw invalid }
         self.init(address: address, usesTLS: scheme == "rediss")
         database = Int(path)
-        let decoded = credentials.compactMap { String($0).removingPercentEncoding }
+        let decoded = credentials.compactMap {
+            percentDecoded($0.utf8).flatMap { String(validating: $0, as: UTF8.self) }
+        }
         guard decoded.count == credentials.count else {
             throw ValidationError("\(role) has an invalid escape in its user or password; write % as %25")
         }

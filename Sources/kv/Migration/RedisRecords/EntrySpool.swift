@@ -1,4 +1,5 @@
-import Foundation
+import FoundationEssentials
+import Glibc
 import KVProtocols
 
 /// Holds entries in a temporary file until they are read back once, in the same order.

@@ -1,15 +1,16 @@
 import Glibc
-import KVStore
+import KVProtocols
 
 /// A free TCP port on loopback that stays reserved while this value lives, even when its node is stopped.
 ///
 /// The socket is bound but does not listen. Linux then gives the port to no other socket that asks for any port, while
 /// a server that names it, with `SO_REUSEADDR`, can still listen there.
-final class ReservedPort: Sendable {
-    let number: Int
+package final class ReservedPort: Sendable {
+    package let number: Int
     private let descriptor: Int32
 
-    init() throws(StoreNode.Failure) {
+    /// - Throws: `.io` if the system has no port or descriptor left.
+    package init() throws(StorageError) {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var address = sockaddr_in()
         (address.sin_family, address.sin_addr.s_addr) = (sa_family_t(AF_INET), INADDR_LOOPBACK.bigEndian)
@@ -24,10 +25,13 @@ final class ReservedPort: Sendable {
         guard isBound else {
             let reason = String(cString: strerror(errno))
             if descriptor >= 0 { close(descriptor) }
-            throw StoreNode.Failure("cannot reserve a port on 127.0.0.1: \(reason); check the limit of open files")
+            throw StorageError(.io, "cannot reserve a port on 127.0.0.1: \(reason); check the limit of open files")
         }
         (self.descriptor, number) = (descriptor, Int(UInt16(bigEndian: address.sin_port)))
     }
+
+    /// `host:port`
+    package var address: String { "127.0.0.1:\(number)" }
 
     deinit { close(descriptor) }
 }

@@ -1,0 +1,16 @@
+import FoundationEssentials
+import Glibc
+
+extension Error {
+    /// The cause of a failed file operation in a few words, such as "No such file or directory". It omits the path.
+    package var reason: String {
+        switch self {
+        case let error as POSIXError: String(cString: strerror(error.code.rawValue))
+        case let error as CocoaError:
+            error.underlying?.reason
+                ?? (error.code == .fileReadCorruptFile ? "Not UTF-8 text" : "File error \(error.code.rawValue)")
+        case is DecodingError: "Not in the expected format"
+        default: "\(self)"
+        }
+    }
+}

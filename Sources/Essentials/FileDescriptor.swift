@@ -1,0 +1,54 @@
+package import FoundationEssentials
+import Glibc
+import KVSystem
+
+/// An open file or pipe, which is closed with this object. All calls block, and throw a `POSIXError`.
+package final class FileDescriptor {
+    private let descriptor: Int32
+
+    package init(reading path: String) throws {
+        descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw POSIXError.last }
+    }
+
+    /// Creates a file that only its owner can read. It is unlinked immediately, so that it disappears with the process.
+    package init(temporaryIn directory: String) throws {
+        var path = Array("\(directory)/.kv-temporary-XXXXXX".utf8CString)
+        descriptor = mkstemp(&path)
+        guard descriptor >= 0, unlink(path) == 0 else { throw POSIXError.last }
+    }
+
+    deinit { if descriptor >= 0 { close(descriptor) } }
+
+    /// Returns fewer than `limit` bytes only at the end of the file.
+    package func read(upTo limit: Int) throws -> [UInt8] {
+        try [UInt8](unsafeUninitializedCapacity: limit) { buffer, filled in
+            while filled < limit, let start = buffer.baseAddress {
+                let count = Posix.retrying { Glibc.read(descriptor, start + filled, limit - filled) }
+                guard count >= 0 else { throw POSIXError.last }
+                if count == 0 { return }
+                filled += count
+            }
+        }
+    }
+
+    /// Writes all bytes, without a sync.
+    package func write(_ bytes: [UInt8]) throws {
+        guard Terminal.writeAll(bytes, to: descriptor) else { throw POSIXError.last }
+    }
+
+    package func rewind() throws {
+        guard lseek(descriptor, 0, SEEK_SET) == 0 else { throw POSIXError.last }
+    }
+}
+
+extension Data {
+    /// The first `limit` bytes of a file or pipe.
+    package init(contentsOfFile path: String, limit: Int) throws {
+        self.init(try FileDescriptor(reading: path).read(upTo: limit))
+    }
+}
+
+extension POSIXError {
+    fileprivate static var last: POSIXError { POSIXError(POSIXErrorCode(rawValue: errno) ?? .EIO) }
+}
