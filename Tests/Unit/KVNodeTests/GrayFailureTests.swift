@@ -108,9 +108,24 @@ import Testing
             let counts = await [leading(0), leading(1), leading(2)]
             return counts[0] > 0 || counts[2] > 0 && counts[1] + counts[2] == TestCluster.partitions
         }
-        let watcher = await leading(0) > 0 ? members[2] : members[0]
-        try await eventually("the watcher has a map") { await watcher.node.status().mapEpoch > 0 }
-        try await watcher.node.watch(WatchRequest(prefix: [], values: true, after: nil)) { _ in }
+        // On a busy machine, elections can repeat. A watch rightly stays open once the other side leads nothing.
+        var hasEnded = false
+        while !hasEnded {
+            let (watcher, leader) = await leading(0) > 0 ? (members[2], members[0]) : (members[0], members[2])
+            try await eventually("the watcher has a map") { await watcher.node.status().mapEpoch > 0 }
+            hasEnded = try await withThrowingTaskGroup { group in
+                group.addTask { [node = watcher.node] in
+                    try await node.watch(WatchRequest(prefix: [], values: true, after: nil)) { _ in }
+                    return true
+                }
+                group.addTask { [node = leader.node] in
+                    repeat { try await Task.sleep(for: .milliseconds(100)) } while await node.status().leading > 0
+                    return false
+                }
+                defer { group.cancelAll() }
+                return try await group.next() == true
+            }
+        }
         try await eventually("the node is isolated only if both peers miss it") {
             await members[2].node.status().conditions.map(\.code) == (peers.count == 2 ? [.isolated] : [])
         }
