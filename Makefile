@@ -109,7 +109,7 @@ test: test-dependencies debug-build ## Build and run the unit tests and a short 
 	KV_EXECUTABLE=.build/debug/kv Tests/run short
 
 .PHONY: test-all
-test-all: all-test-dependencies plugins examples release-tools cost-program ## Run all suites with fixed seeds, with real processes on the release binary
+test-all: all-test-dependencies plugins examples release-tools cost-program cluster-simulator ## Run all suites with fixed seeds, with real processes on the release binary
 	KV_EXECUTABLE=.build/release/kv Tests/run all
 
 .PHONY: test-long
@@ -142,6 +142,10 @@ release-tools: build
 .PHONY: release-simulator
 release-simulator:
 	$(BUILD) $(RELEASE) --product kv-sim
+
+.PHONY: cluster-simulator
+cluster-simulator: dependencies
+	$(BUILD) $(RELEASE) --product kv-cluster-sim
 
 .PHONY: ui-test
 ui-test: browser-dependencies $(if $(KV_EXECUTABLE),,debug-build) ## Test the web console in Chromium
@@ -198,8 +202,8 @@ sim: release-simulator ## Run the deterministic simulator [SEEDS=0...4999] [JOBS
 	.build/release/kv-sim run --seeds '$(SEEDS)' --jobs $(JOBS) $(if $(PROFILE),--profile $(PROFILE))
 
 .PHONY: sim-cluster
-sim-cluster: debug-build ## Simulate whole clusters [SEEDS=0...4999] [PROFILE=swarm] [TRACE=1]
-	KV_SIM_SEEDS='$(SEEDS)' KV_SIM_PROFILE='$(PROFILE)' KV_SIM_TRACE='$(TRACE)' swift test --skip-build --filter selectedSeeds
+sim-cluster: cluster-simulator ## Simulate whole clusters [SEEDS=0...4999] [PROFILE=swarm] [TRACE=1] [KEEP_GOING=1]
+	.build/release/kv-cluster-sim run '$(SEEDS)' $(if $(PROFILE),--profile $(PROFILE)) $(if $(TRACE),--trace) $(if $(KEEP_GOING),--keep-going)
 
 .PHONY: model
 model: ## Check the executable model of the replication protocol

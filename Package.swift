@@ -1,15 +1,16 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// The house in one list: every target is one room, arrows point towards KVProtocols.
-/// See ARCHITECTURE.md for what each room is for.
+// ARCHITECTURE.md explains what each module is for.
+
+/// In async functions, Swift 6.3's dead store elimination can remove a store that only one later path overwrites. This
+/// cost keeps it within one basic block. Tests/System/Compiler has a program that shows the bug.
+let storeFix = ["-Xllvm", "-dse-memoryssa-otherbb-cost=1000"]
 
 let common: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
-    // In async functions, Swift 6.3's dead store elimination can remove a store that only one later path overwrites.
-    // This cost keeps it within one basic block. Tests/System/Compiler has a program that shows the bug.
-    .unsafeFlags(["-Xllvm", "-dse-memoryssa-otherbb-cost=1000"], .when(platforms: [.linux], configuration: .release)),
+    .unsafeFlags(storeFix, .when(platforms: [.linux], configuration: .release)),
 ]
 
 let strict: [SwiftSetting] = common + [.enableUpcomingFeature("InternalImportsByDefault")]
@@ -17,6 +18,11 @@ let strict: [SwiftSetting] = common + [.enableUpcomingFeature("InternalImportsBy
 /// Other modules specialize and inline the code of these, which every request runs. A single import that is not public
 /// would turn that off for its whole module, so `.ci/check-rooms` forbids them.
 let inlined = ["KVProtocols", "KVSystem", "KVJSON", "KVOperations", "KVReplication", "KVStorage", "KVRedisCommands"]
+
+/// The cluster simulator imports these with `@testable`. So it runs the code that we ship, and needs no build of its
+/// own.
+let simulated = ["KVNode", "KVStorage", "KVTransport", "KVController", "KVRedisCommands", "KVRedisExecutor"]
+let testable: [SwiftSetting] = [.unsafeFlags(["-enable-testing"], .when(configuration: .release))]
 
 /// Tests/Fuzz/run builds the fuzzer, and instruments the modules that have decoders.
 let isFuzzing = Context.environment["ONLY_TESTS"] == "kv-fuzz"
@@ -30,6 +36,7 @@ func room(
     .target(
         name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
         swiftSettings: (inlined.contains(name) ? common : strict) + settings
+            + (simulated.contains(name) ? testable : [])
             + (isFuzzing && fuzzed.contains(name) ? instrumented : []))
 }
 
@@ -286,14 +293,21 @@ let package = Package(
         .target(name: "KVTestSupport", path: "Tests/Support/KVTestSupport", swiftSettings: strict),
         .target(
             name: "KVSimulatedStorage", dependencies: ["KVProtocols", "KVSystem"],
-            path: "Tests/Support/SimulatedStorage", swiftSettings: strict),
+            path: "Tests/Support/SimulatedStorage", swiftSettings: strict + testable),
         .target(
             name: "KVSimulator", dependencies: ["KVProtocols", "KVReplication", "KVPlacement"],
-            path: "Tests/Simulation/Simulator", swiftSettings: strict),
+            path: "Tests/Simulation/Simulator", swiftSettings: strict + testable),
         .executableTarget(
             name: "kv-sim", dependencies: ["KVSimulator", "KVReplication", "KVPlacement", "KVProtocols"],
             path: "Tests/Simulation/SimulatorCommand",
             swiftSettings: strict),
+        .executableTarget(
+            name: "kv-cluster-sim",
+            dependencies: [
+                "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVTransport",
+                "KVSimulator", "KVSimulatedStorage", "KVOperations", "KVRedisCommands", "KVRedisExecutor",
+                "KVSplittingBackend", "KVLaxBackend", "KVTestSupport", argumentParser, logging, nioCore,
+            ], path: "Tests/Simulation/ClusterSimulator", swiftSettings: strict),
         .target(
             name: "KVBrokenEngine", dependencies: ["KVProtocols"], path: "Tests/Support/BrokenEngine",
             swiftSettings: strict),
@@ -413,13 +427,6 @@ let package = Package(
             [
                 "KVClient", "KVDocuments", "KVProtocols", asyncHTTPClient, nioCore, nioHTTP1, nioPosix, nioSSL,
             ]),
-        tests(
-            "ClusterSimulationTests",
-            [
-                "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVTransport",
-                "KVSimulator", "KVSimulatedStorage", "KVOperations", "KVRedisCommands", "KVRedisExecutor", logging,
-                "KVSplittingBackend", "KVLaxBackend", nioCore,
-            ], kind: "Simulation"),
         tests(
             "KVClusterTests", ["kv", "KVServer", "KVStore", "KVClient", "KVDocuments", "KVProtocols", logging],
             kind: "System"),

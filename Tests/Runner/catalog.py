@@ -23,7 +23,7 @@ GROUPS = {
 PARTS_OF_ALL = {"unit", "extended", "tools", "system", "simulation", "slow"}
 SHORT = {"TEST_SHORT": "1"}
 """Leaves out the example backends, and runs a sample of the slowest tests' seeds and arguments."""
-SIMULATION = "ClusterSimulationTests"
+SIMULATOR = ".build/release/kv-cluster-sim"
 BROKEN = "BrokenEngineTests/"
 CONFORMANCE = r"ConformanceTests/conformance\("
 DIVIDED = {
@@ -60,11 +60,6 @@ def long(name: str, line: str) -> Program:
     return seeded(name, "long", line, runs_alone=True, minutes=150)
 
 
-def cluster_seeds(count: int) -> str:
-    command = Swift(name="", groups="", target=SIMULATION, only=".*/selectedSeeds").command(Options())
-    return f"KV_SIM_SEEDS=$seed...$((seed + {count - 1})) {shlex.join(command)}"
-
-
 def backup_seeds(count: int) -> str:
     command = system("", "Backup", only="test_property.py").command(Options())
     return f"TEST_SEED=$seed TEST_BACKUP_SEEDS={count} {shlex.join(command)}"
@@ -95,7 +90,7 @@ def unit(target: str) -> list[Swift]:
 
 
 SIMULATIONS = [
-    Swift(name="cluster-simulation", groups="simulation", target=SIMULATION, minutes=40),
+    Program(name="cluster-simulation", groups="simulation", line=f"{SIMULATOR} check"),
     Program(name="model", groups="simulation", line="Tests/Simulation/Model/run"),
     Swift(name="controller-simulation", groups="simulation", target="KVControllerTests", only="SimulationTests/"),
 ]
@@ -105,6 +100,8 @@ EXTENDED = [
     conformance("plugins", "slow", "^plugin:(?!rocksdb$)", {}),
     conformance("sqlite-formats", "slow", "^sqlite-", {}),
     conformance("lax", "slow", "^lax$", {}),
+    # Only a debug build checks assertions and exclusive access. Consecutive seeds select each profile in turn.
+    Program(name="cluster-simulation-debug", groups="extended", line=".build/debug/kv-cluster-sim run 0...31"),
     backends("broken-backends", "extended", only=BROKEN),
     Swift(name="library-parity", groups="extended", target="KVStoreTests", only="ParityTests/"),
 ]
@@ -116,7 +113,6 @@ UNIT = [
     conformance("sqlite", "unit short", "^sqlite$", SHORT),
     conformance("lmdb-memory", "unit short", "^(?!file$|sqlite$)", SHORT),
     backends("backends", "unit short", omit=f"{CONFORMANCE}|{BROKEN}", environment=SHORT),
-    Swift(name="cluster-simulation-short", groups="unit short", target=SIMULATION, environment=SHORT),
     Swift(name="KVStoreTests", groups="unit short", target="KVStoreTests", omit="ParityTests/"),
     *(suite for target in SLOW_TARGETS for suite in unit(target)),
 ]
@@ -177,7 +173,7 @@ TOOLS = [
     Python(name="cost-check", groups="tools", directory="Tests/Bench/Cost"),
 ]
 SEEDS = [
-    seeded("new-cluster-seeds", "seeds", cluster_seeds(150)),
+    seeded("new-cluster-seeds", "seeds", f"{SIMULATOR} run $seed...$((seed + 149))"),
     seeded("new-seeds", "seeds", ".build/release/kv-sim run --seeds $seed...$((seed + 4999))"),
     seeded("new-nemesis-seed", "seeds", "Tests/System/Nemesis/run --seed $seed --seconds 90 --backend mixed"),
 ]
@@ -191,7 +187,7 @@ LONG = [
     long("limits", "make limits"),
     long("kubernetes", "make kubernetes-test"),
     long("backup-seeds", backup_seeds(200)),
-    long("cluster-seeds-long", cluster_seeds(3000)),
+    long("cluster-seeds-long", "make sim-cluster SEEDS=$seed...$((seed + 2999))"),
     *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),
     system("embedded-faults", "Embedded", "faults", omit="test_operation.py", minutes=60),
     system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),

@@ -69,6 +69,11 @@ final class Timeline: @unchecked Sendable {
         violations.append(Violation(property, "at \(now / 1_000) ms: \(text)"))
     }
 
+    /// The first violation, with the arguments that repeat the run.
+    func failure(of profile: ClusterProfile) -> String? {
+        violations.first.map { "kv-cluster-sim run \(seed) --profile \(profile.rawValue) violates \($0)" }
+    }
+
     func count(_ activity: Activity, _ amount: Int = 1) { counts[activity.rawValue, default: 0] += amount }
     func count(_ fault: ClusterFault) { count(fault.rawValue) }
     func count(_ name: String) { counts[name, default: 0] += 1 }

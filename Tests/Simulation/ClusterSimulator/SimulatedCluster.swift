@@ -39,13 +39,13 @@ final class SimulatedCluster {
     }
 
     /// Runs a script in place of random clients and faults. The cluster is healthy before it, and must be after it.
-    static func run(seed: UInt64, bandwidth: UInt64, script: (SimulatedCluster) -> Void) -> Timeline {
+    static func run(seed: UInt64, bandwidth: UInt64, script: (SimulatedCluster) throws -> Void) rethrows -> Timeline {
         let cluster = SimulatedCluster(.crashes, time: Timeline(seed: seed, isTracing: false))
         cluster.network.bandwidth = bandwidth
         cluster.controller.start()
         for host in cluster.hosts { host.start() }
         cluster.require { cluster.problem(draining: nil) }
-        script(cluster)
+        try script(cluster)
         cluster.require { cluster.problem(draining: nil) }
         for host in cluster.hosts { host.lose() }
         cluster.time.end()
@@ -53,7 +53,9 @@ final class SimulatedCluster {
     }
 
     /// Tampers with messages during the faults, and then runs a recovery if the profile has control ports.
-    static func run(seed: UInt64, tamperingWith profile: ClusterProfile, check: (SimulatedCluster, Tamperer) -> Void) {
+    static func run(
+        seed: UInt64, tamperingWith profile: ClusterProfile, check: (SimulatedCluster, Tamperer) throws -> Void
+    ) rethrows {
         let cluster = SimulatedCluster(profile, time: Timeline(seed: seed, isTracing: false))
         let (time, tamperer) = (cluster.time, Tamperer(seed: seed, controller: cluster.controller))
         cluster.controller.start()
@@ -64,7 +66,7 @@ final class SimulatedCluster {
         cluster.network.tamperer = nil
         _ = injector.embedded.recover(on: cluster.controller.embedded.first, acceptsLoss: true)
         time.run(for: 5_000_000)
-        check(cluster, tamperer)
+        try check(cluster, tamperer)
         for host in cluster.hosts { host.lose() }
         time.end()
     }

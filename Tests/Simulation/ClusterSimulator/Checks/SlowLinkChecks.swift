@@ -2,13 +2,12 @@ import KVOperations
 import KVProtocols
 import KVReplication
 import Synchronization
-import Testing
 
 @testable import KVNode
 @testable import KVSimulator
 
 /// Transactions that take several election timeouts to cross a link of 10 Mbit/s. Times are in simulated microseconds.
-@Suite(.serialized, .enabled(if: !isShort, "`make test-all` runs it")) struct SlowLinkTests {
+struct SlowLinkChecks {
     private static let bandwidth: UInt64 = 1_250_000
     private static let bytes = 3_000_000
     private static let transferTime = UInt64(bytes) * 1_000_000 / bandwidth
@@ -16,50 +15,58 @@ import Testing
     /// Large messages, and a burst of small ones.
     private static let valueCounts = [6, 150]
 
-    @Test(arguments: valueCounts)
-    func `a partition recovers when its leader crashes after a large transaction`(count: Int) {
-        run(1) { cluster in
+    static var all: [Check] {
+        [
+            Check("slow-link-failover") { try valueCounts.forEach(Self().aPartitionRecoversAfterItsLeaderCrashes) },
+            Check("slow-link-transaction") {
+                try valueCounts.forEach(Self().aTransactionChangesNoLeaderAndIsNotResent)
+            },
+        ]
+    }
+
+    private func aPartitionRecoversAfterItsLeaderCrashes(count: Int) throws {
+        try run(1) { cluster in
             let (keys, leader) = (keys(count + 1, in: cluster), leader(in: cluster))
             let value = [UInt8](repeating: 7, count: Self.bytes / count)
-            #expect(succeeds(write(value, to: keys.dropLast()), at: leader, in: cluster))
+            try expect(succeeds(write(value, to: keys.dropLast()), at: leader, in: cluster), "the transaction failed")
             leader.crash(downFor: 10 * Self.transferTime)
             let (crashedAt, survivor) = (cluster.time.now, cluster.hosts.first { $0 !== leader }!)
+            var elapsed: UInt64 { cluster.time.now - crashedAt }
             cluster.time.run(for: 100_000)
 
-            #expect(perform(.get(keys[count]), at: survivor, in: cluster) == .absent)
-            #expect(cluster.time.now - crashedAt < Self.transferTime + 2_000_000)
+            try expect(perform(.get(keys[count]), at: survivor, in: cluster) == .absent, "another key cannot be read")
+            try expect(elapsed < Self.transferTime + 2_000_000, "the failover took \(elapsed) µs")
             for key in [keys[0], keys[count - 1]] {
                 guard case .value(let record)? = perform(.get(key), at: survivor, in: cluster) else {
-                    Issue.record("\(key) cannot be read")
-                    return
+                    throw CheckFailure(description: "\(key) cannot be read")
                 }
-                #expect(record.value == value)
+                try expect(record.value == value, "\(key) has another value")
             }
             // The promise, the records that the follower has, the new transaction record, and its writes.
-            #expect(cluster.time.now - crashedAt < 4 * Self.transferTime + 2_000_000)
+            try expect(elapsed < 4 * Self.transferTime + 2_000_000, "the recovery took \(elapsed) µs")
         }
     }
 
-    @Test(arguments: valueCounts)
-    func `a large transaction changes no leader and is not resent`(count: Int) {
-        run(3) { cluster in
+    private func aTransactionChangesNoLeaderAndIsNotResent(count: Int) throws {
+        try run(3) { cluster in
             let (before, carried) = (ballots(in: cluster), cluster.network.carriedBytes)
-            let value = [UInt8](repeating: 7, count: Self.bytes / count)
-            #expect(succeeds(write(value, to: keys(count, in: cluster)), at: leader(in: cluster), in: cluster))
+            let transaction = write([UInt8](repeating: 7, count: Self.bytes / count), to: keys(count, in: cluster))
+            try expect(succeeds(transaction, at: leader(in: cluster), in: cluster), "the transaction failed")
             cluster.time.run(for: 3 * Self.transferTime)
-            #expect(ballots(in: cluster) == before)
+            try expect(ballots(in: cluster) == before, "a leader changed")
             // Two followers get the transaction record and the writes.
-            #expect(cluster.network.carriedBytes - carried < 4 * Self.bytes * 11 / 10)
+            let sent = cluster.network.carriedBytes - carried
+            try expect(sent < 4 * Self.bytes * 11 / 10, "the links carried \(sent) bytes")
         }
     }
 
-    private func run(_ seed: UInt64, script: (SimulatedCluster) -> Void) {
-        let result = SimulatedCluster.run(seed: seed, bandwidth: Self.bandwidth) { cluster in
+    private func run(_ seed: UInt64, script: (SimulatedCluster) throws -> Void) throws {
+        let result = try SimulatedCluster.run(seed: seed, bandwidth: Self.bandwidth) { cluster in
             // Preferred leaders take over meanwhile.
             cluster.time.run(for: 4_000_000)
-            script(cluster)
+            try script(cluster)
         }
-        #expect(result.violations.isEmpty)
+        try expect(result.violations.isEmpty, "the run violates \(result.violations)")
     }
 
     private func keys(_ count: Int, in cluster: SimulatedCluster) -> [Key] {

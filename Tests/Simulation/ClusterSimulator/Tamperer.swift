@@ -3,7 +3,6 @@ import KVReplication
 import KVTestSupport
 import KVTransport
 import NIOCore
-import Testing
 
 @testable import KVNode
 @testable import KVSimulator
@@ -75,27 +74,5 @@ final class Tamperer {
     private func counted<Message>(_ message: Message?) -> Message? {
         if message != nil { changed += 1 }
         return message
-    }
-}
-
-/// A member that lies can corrupt data, so these runs check only that no process traps, and that every counter can
-/// still grow after a recovery.
-@Suite(.serialized) struct ExtremeMessageTests {
-    private static let seeds = TestRun.extremeSeeds ?? 0...(TestRun.isShort ? 3 : 23)
-
-    @Test func `no message traps or exhausts a counter`() {
-        for seed in Self.seeds {
-            let profile: ClusterProfile = [.recovery, .redisFailovers, .takeovers, .membership][Int(seed % 4)]
-            SimulatedCluster.run(seed: seed, tamperingWith: profile) { cluster, tamperer in
-                #expect(tamperer.changed > 0, "seed \(seed)")
-                let ballots = cluster.hosts.compactMap(\.process).flatMap { process in
-                    cluster.scenario.partitionIDs.compactMap {
-                        process.core.replicas[$0]?.machine.state.promised.counter
-                    }
-                }
-                let highest = ballots.reduce(cluster.controller.map?.epoch ?? 0, max)
-                #expect(highest < CounterRange.plausible + 1 << 42, "seed \(seed)")
-            }
-        }
     }
 }

@@ -1,0 +1,80 @@
+import Foundation
+
+@testable import KVSimulator
+
+/// The fixed seeds, and those that have found a bug.
+enum SeedChecks {
+    static var all: [Check] {
+        [
+            Check("fixed-seeds", fixedSeedsPassAndExerciseEverything),
+            Check("tombstones-drain", tombstonesDrainOnASlowBackendWithShortPages),
+            // A deposed controller's first write of a record reached only its own replica. The new leader's repair
+            // replaced it with a tombstone, which the system partition cannot store, and crashed.
+            Check("uncommitted-first-write") { try run(137_476_751_900_013, .embedded) },
+            // A key expired while its write set waited for disk space, so the store never had it and reported no
+            // expiry.
+            Check("expiry-during-stall") { try run(1_037, .redisEvents) },
+            // A lagging node was elected, and restamped more values than its disk could flush.
+            Check("sync-on-full-disk") { try run(705, .fullDisks) },
+            // The blocked commands together were a large request, after which all of them were woken again.
+            Check("blocked-commands") { try run(960, .fullRedis) },
+            Check("rolling-restart", aRollingRestartDisconnectsNoSubscriber),
+            Check("determinism", aSeedRepeatsInAnotherProcess),
+        ]
+    }
+
+    private static func fixedSeedsPassAndExerciseEverything() throws {
+        var counts: [String: Int] = [:]
+        for (index, profile) in ClusterProfile.allCases.enumerated() {
+            let isLong =
+                profile.hasControlPorts || profile.hasSizedDisks
+                || [.rollback, .zones, .copies, .lax, .laxRedis].contains(profile)
+            let count = profile == .policies ? Scenario.policies.count : isLong ? 6 : profile.hasRedis ? 12 : 16
+            for seed in 100 * index..<100 * index + count {
+                counts.merge(try run(UInt64(seed), profile).counts, uniquingKeysWith: +)
+            }
+        }
+        // Few seeds cancel work on the worker thread.
+        for seed: UInt64 in [29, 53] { counts.merge(try run(seed, .redisEvents).counts, uniquingKeysWith: +) }
+        let names = Activity.allCases.map(\.rawValue) + ClusterFault.allCases.map(\.rawValue)
+        let missing = names.filter { counts[$0, default: 0] == 0 }
+        try expect(missing.isEmpty, "no seed exercises \(missing)")
+    }
+
+    private static func tombstonesDrainOnASlowBackendWithShortPages() throws {
+        for seed: UInt64 in [25, 106] {
+            try expect(run(seed, .prefetch).counts[Activity.purges.rawValue] != nil, "seed \(seed) purged nothing")
+        }
+    }
+
+    private static func aRollingRestartDisconnectsNoSubscriber() throws {
+        let counts = try (0..<12).map { try run($0, .redisHandOvers).counts }
+        let disconnected = counts.compactMap { $0[EventWorkload.cutOff] }
+        try expect(disconnected.isEmpty, "subscribers were disconnected: \(disconnected)")
+        let kept = counts.compactMap { $0[Activity.redisKeptSubscribers.rawValue] }.reduce(0, +)
+        try expect(kept > 24, "only \(kept) subscribers were kept")
+    }
+
+    /// The second process has a different hash seed, so its dictionaries have a different order.
+    private static func aSeedRepeatsInAnotherProcess() throws {
+        for profile: ClusterProfile in [.swarm, .prefetch, .membership, .takeovers, .redis] {
+            let (child, pipe) = (Process(), Pipe())
+            child.executableURL = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
+            child.arguments = ["run", "7", "--profile", profile.rawValue]
+            child.environment = ProcessInfo.processInfo.environment.filter { $0.key != "SWIFT_DETERMINISTIC_HASHING" }
+            (child.standardOutput, child.standardError) = (pipe, pipe)
+            try child.run()
+            let output = String(decoding: pipe.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
+            child.waitUntilExit()
+            let hash = try run(7, profile).hash.value
+            try expect(output.contains("hash \(hash)\n"), "the hash is \(hash) here, but another process has \(output)")
+        }
+    }
+
+    @discardableResult
+    private static func run(_ seed: UInt64, _ profile: ClusterProfile) throws -> Timeline {
+        let result = SimulatedCluster.run(seed: seed, profile: profile)
+        if let failure = result.failure(of: profile) { throw CheckFailure(description: failure) }
+        return result
+    }
+}
