@@ -11,11 +11,18 @@ SOURCES := Sources Tests Package.swift $(wildcard Examples/*/Package.swift Examp
 BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
 
 # Debug information and the index only serve debuggers and editors, and slow the build down. The argument is the build directory.
-build_tests = TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
-    $(BUILD) --build-tests -debug-info-format none --disable-index-store --scratch-path $1
+build_debug = TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
+    $(BUILD) -debug-info-format none --disable-index-store --scratch-path $1
 
 # Compiling each module in one process speeds up a full build. `make unit` compiles by file, which is faster after an edit.
 WHOLE_MODULES := $(addprefix -Xswiftc ,-whole-module-optimization -no-emit-module-separately-wmo -disable-batch-mode -num-threads 2)
+
+# These passes only look for bugs in the compiler. Release builds keep them.
+UNVERIFIED := $(foreach option,-disable-llvm-verify -sil-verify-none,-Xswiftc -Xfrontend -Xswiftc $(option))
+
+# All debug builds in .build have the same options, so that they share their work. The argument selects the products.
+debug = OPTIMIZE_CODECS=1 $(call build_debug,.build) $(WHOLE_MODULES) $(UNVERIFIED) \
+    $(shell Sources/Packaging/precompile-headers debug) $1 2>&1 | sed -u '/^remark: Incremental compilation/d'
 
 SEEDS ?= 0...4999
 JOBS ?= 2
@@ -40,13 +47,18 @@ help: ## List the targets
 # It is expanded only in recipes, because it runs the compiler.
 RELEASE = $(shell Sources/Packaging/release-flags)
 
+.PHONY: demo
+demo: debug-kv ## Start a local cluster on the debug binary, which builds quickly [CONFIG=configs/mixed.json]
+	@echo 'This cluster is unoptimized. That of `make up` is about ten times as fast, and takes longer to build.'
+	exec .build/debug/kv up $(if $(CONFIG),--config '$(CONFIG)')
+
 .PHONY: build
 build: dependencies ## Build the release binary: .build/release/kv
 	@if [ ! -e .build/release/kv ]; then echo "The first build takes up to 20 minutes on two cores."; fi
 	$(BUILD) $(RELEASE) --product kv
 
 .PHONY: up
-up: build ## Start a local cluster [CONFIG=configs/mixed.json]
+up: build ## Start a local cluster on the release binary [CONFIG=configs/mixed.json]
 	exec .build/release/kv up $(if $(CONFIG),--config '$(CONFIG)')
 
 PREFIX ?= /usr/local
@@ -105,7 +117,7 @@ $(PLUGINS)/libkv_rocksdb.so: Sources/Backends/PluginExamples/rocksdb/kv_rocksdb.
 	$(call build_plugin,$(CXX) -std=c++17,-lrocksdb -pthread)
 
 .PHONY: test
-test: test-dependencies debug-build ## Build and run the unit tests and a short test of real processes
+test: test-dependencies debug-tests ## Build and run the unit tests and a short test of real processes
 	KV_EXECUTABLE=.build/debug/kv Tests/run short
 
 .PHONY: test-all
@@ -122,12 +134,21 @@ test-long: test-dependencies ## Run the long jobs, which take hours [ONLY='mutan
 .PHONY: unit
 unit: test-dependencies ## Build and run one test target: make unit T=KVStorageTests [F=PATTERN]
 	$(if $(wildcard Tests/*/$(filter %Tests,$(T))/*.swift),,$(error Name a test target, as in `make unit T=KVStorageTests`. They are the directories in Tests/Unit))
-	ONLY_TESTS='$(T)' $(call build_tests,.build/unit) 2>&1 | sed -u '/is not used by any target/d'
+	ONLY_TESTS='$(T)' $(call build_debug,.build/unit) --build-tests 2>&1 | sed -u '/is not used by any target/d'
 	Tests/run '$(T)' --products .build/unit/debug $(if $(F),-k '$(F)')
 
+.PHONY: debug-kv
+debug-kv: dependencies
+	$(call debug,--product kv)
+
+# This includes kv, which the tests depend on.
+.PHONY: debug-tests
+debug-tests: dependencies
+	$(call debug,--product kvstorePackageTests)
+
 .PHONY: debug-build
-debug-build: dependencies ## Build the debug binary and all Swift tests
-	$(call build_tests,.build) $(WHOLE_MODULES) $(shell .ci/precompile-headers) 2>&1 | sed -u '/^remark: Incremental compilation/d'
+debug-build: dependencies ## Build the debug binary, all Swift tests and their tools
+	$(call debug,--build-tests)
 
 # The same build with the programs that embed a node. `make test` leaves them out, because they need all of Hummingbird.
 .PHONY: examples
@@ -157,7 +178,7 @@ proof: fault-dependencies ## Run simulation and fault injection with new seeds, 
 
 .PHONY: check
 check: lint ## Lint, then run `make test` and fail on compiler warnings
-	.ci/build-without-warnings $(MAKE) test
+	.ci/build-without-warnings $(MAKE) test debug-build
 
 .PHONY: no-warnings
 no-warnings: dependencies ## Rebuild this package's modules and fail on any warning

@@ -24,6 +24,13 @@ let inlined = ["KVProtocols", "KVSystem", "KVJSON", "KVOperations", "KVReplicati
 let simulated = ["KVNode", "KVStorage", "KVTransport", "KVController", "KVRedisCommands", "KVRedisExecutor"]
 let testable: [SwiftSetting] = [.unsafeFlags(["-enable-testing"], .when(configuration: .release))]
 
+/// The Makefile's debug builds optimize these small modules, whose loops over bytes would otherwise take much of the
+/// tests' time. Their assertions and bounds checks stay on.
+let hashesAndCodecs = Context.environment["OPTIMIZE_CODECS"] == nil ? [] : ["KVProtocols", "KVJSON"]
+let checkedButFast: [SwiftSetting] = [
+    .unsafeFlags(["-O", "-assert-config", "Debug"] + storeFix, .when(configuration: .debug))
+]
+
 /// Tests/Fuzz/run builds the fuzzer, and instruments the modules that have decoders.
 let isFuzzing = Context.environment["ONLY_TESTS"] == "kv-fuzz"
 let fuzzed = ["KVProtocols", "KVTransport", "KVJSON", "KVRedisServer", "KVSnapshot"]
@@ -36,7 +43,7 @@ func room(
     .target(
         name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
         swiftSettings: (inlined.contains(name) ? common : strict) + settings
-            + (simulated.contains(name) ? testable : [])
+            + (simulated.contains(name) ? testable : []) + (hashesAndCodecs.contains(name) ? checkedButFast : [])
             + (isFuzzing && fuzzed.contains(name) ? instrumented : []))
 }
 

@@ -149,7 +149,6 @@ SYSTEM = [
     system("limits-completeness", "Limits"),
     Program(name="http-api", groups="system", line="Tests/System/API/run"),
     Program(name="job-queue", groups="system", line="Tests/System/Redis/queues huey --seed 1"),
-    cluster("old-data", "short", only="RecordedFolderTests/", environment=SHORT),
     Program(name="readme", groups="system short", line="Tests/System/Docs/readme"),
     Program(
         name="killed-nodes",
@@ -158,7 +157,7 @@ SYSTEM = [
     ),
     Program(name="doc-reference", groups="system short", line="Tests/System/Docs/reference"),
     Program(name="doc-links", groups="tools short", line="Tests/System/Docs/links"),
-    system("optimizer", "Compiler", "system short"),
+    system("optimizer", "Compiler"),
     Program(name="limits-short", groups="slow", line="Tests/System/Limits/run --short", runs_alone=True),
     Program(name="cost", groups="system", line="Tests/Bench/Cost/run"),
 ]

@@ -126,7 +126,7 @@ class CatalogTests(unittest.TestCase):
     def test_servers_run_after_the_storage_tests(self):
         first, second = ({suite.name for suite in suites} for suites, _ in command.stages(catalog.select(["short"]), 2))
         self.assertLessEqual({"conformance-file", "backends", "KVStorageTests-1"}, first)
-        self.assertLessEqual({"old-data", "readme", "killed-nodes", *catalog.SERVER_TARGETS}, second)
+        self.assertLessEqual({"readme", "killed-nodes", *catalog.SERVER_TARGETS}, second)
 
     def test_the_workflow_runs_every_long_job(self):
         jobs = re.search(r"job: \[(.*?)\]", (ROOT / ".github/workflows/ci.yml").read_text(), re.DOTALL)[1]

@@ -1,4 +1,4 @@
-# Scrapes the cluster that `make up` starts: prometheus --config.file=configs/monitoring/prometheus.yml
+# Scrapes the cluster of `make demo` or `make up`: prometheus --config.file=configs/monitoring/prometheus.yml
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -35,6 +35,7 @@ package struct LoadReport {
         }
         facts.append(
             ("generator", "\(BenchFormat.figure(result.generatorMicroseconds)) µs of CPU time per operation"))
+        if !Build.isOptimized { facts.append(("build", "unoptimized")) }
         return facts
     }
 

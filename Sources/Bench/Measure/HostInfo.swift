@@ -1,4 +1,5 @@
 import Glibc
+import KVSystem
 
 /// Information from the system about itself and about this process.
 package enum HostInfo {
@@ -45,6 +46,7 @@ package enum HostInfo {
             result.insert(("processor", String(model.drop { $0 == " " })), at: 0)
         }
         result.append(("file system", fileSystem(of: folder)))
+        if !Build.isOptimized { result.append(("build", "unoptimized")) }
         return result
     }
 

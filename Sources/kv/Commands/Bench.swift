@@ -58,6 +58,7 @@ struct BenchBackends: AsyncParsableCommand {
 
     func run() async throws {
         let runner = try BenchRunner(try plan(), try contenders(), folder: path)
+        if let warning = Build.warning { Output.note("warning: \(warning)") }
         let bar = ProgressBar()
         let report = try runner.run { progress in
             bar.show(Terminal.printable(progress.label), UInt64(progress.done), of: UInt64(progress.total))

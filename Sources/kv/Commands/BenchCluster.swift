@@ -56,7 +56,9 @@ struct BenchCluster: AsyncParsableCommand {
     func run() async throws {
         // Thousands of connections exceed the default limit of open files.
         ProcessLimits.prepare()
-        let result = try await measure(try plan())
+        let plan = try plan()
+        if let warning = Build.warning { Output.note("warning: \(warning)") }
+        let result = try await measure(plan)
         let report = LoadReport(result)
         // The names of failures come from servers.
         Terminal.write(Array(Terminal.printable(report.text, keepingLines: true).utf8))

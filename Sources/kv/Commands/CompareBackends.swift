@@ -86,7 +86,7 @@ struct CompareBackends: AsyncParsableCommand {
             throw CommandFailure(.error, "cannot read \(from == "-" ? "standard input" : from ?? ""): \(error)")
         }
         try directory.checkSpace(for: data, selected.map { try $0.candidate }, plan)
-        var warnings = directory.warning.map { [$0] } ?? []
+        var warnings = [Build.warning, directory.warning].compactMap(\.self)
         if data.count < CompareBackends.fewKeys {
             warnings.append("with only \(counted(data.count, "key")), fixed overhead distorts the results")
         }

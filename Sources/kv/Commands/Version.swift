@@ -8,18 +8,23 @@ import KVServer
 struct Version: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Print the version, commit and highest supported cluster level.",
-        discussion: "The first word is the version number. Use -o raw to print only that.")
+        discussion: """
+            The first word is the version number. Use -o raw to print only that. A debug build, which is much \
+            slower, says that it is unoptimized.
+            """)
 
     @OptionGroup var output: OutputOptions
 
     func run() async throws { Output.line(text(commit: String(cString: kv_commit()))) }
 
-    func text(commit hash: String) -> String {
+    func text(commit hash: String, isOptimized: Bool = Build.isOptimized) -> String {
         let commit = hash.isEmpty ? "unknown" : hash
+        let (version, level) = (KVVersion.current, ClusterLevel.newest)
         return switch output.output {
-        case .raw: KVVersion.current
-        case .json: #"{"version":"\#(KVVersion.current)","commit":"\#(commit)","level":\#(ClusterLevel.newest)}"#
-        case .table, nil: "\(KVVersion.current) (commit \(commit.prefix(12)), cluster level \(ClusterLevel.newest))"
+        case .raw: version
+        case .json: #"{"version":"\#(version)","commit":"\#(commit)","level":\#(level),"optimized":\#(isOptimized)}"#
+        case .table, nil:
+            "\(version) (commit \(commit.prefix(12)), cluster level \(level)\(isOptimized ? "" : ", unoptimized"))"
         }
     }
 }

@@ -20,7 +20,7 @@ import tempfile
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "System"))
 
 from harness.processes import end_all, exit_on_signals
-from harness.program import ROOT, say
+from harness.program import ROOT, is_optimized, say
 
 sys.path.extend([f"{ROOT}/Tests/System/Nemesis", f"{ROOT}/Sources/Clients/Python"])
 
@@ -66,6 +66,8 @@ def run(scenario, given):
     sys.stdout.reconfigure(line_buffering=True)
     folder, has_finished = None, False
     try:
+        if (binary := shutil.which(os.environ.get("KV_EXECUTABLE", ""))) and not is_optimized(binary):
+            print(f"Warning: {binary} is unoptimized, so the results are too slow. Use the binary of `make build`.")
         os.makedirs(given.folder, exist_ok=True)
         folder = tempfile.mkdtemp(prefix=f"bench-{given.scenario}-", dir=os.path.abspath(given.folder))
         status = scenario.measure(given, folder)

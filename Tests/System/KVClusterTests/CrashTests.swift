@@ -8,7 +8,7 @@ import Testing
         ["file", "sqlite", "lmdb", "file"],
     ]
 
-    @Test(arguments: TestRun.isShort ? clusters.filter { Set($0).count > 1 } : clusters)
+    @Test(arguments: clusters)
     func `every acknowledged write survives kill -9 of everything`(_ backends: [String]) async throws {
         var settings = ClusterSettings()
         settings.backends = backends

@@ -15,7 +15,7 @@ import Testing
         return values
     }
 
-    /// `make test` runs this suite on a debug build, next to other clusters.
+    /// This suite may run on a debug build, next to other clusters.
     private static let patient = "?timeout=20000"
 
     private func check(_ values: [String: String?], at servers: [HTTP]) async throws {
@@ -34,7 +34,7 @@ import Testing
         }
     }
 
-    @Test(arguments: Recording.all, TestRun.isShort ? ["killed"] : ["stopped", "killed"])
+    @Test(arguments: Recording.all, ["stopped", "killed"])
     func `folders of a release are read, written and stay of their level`(recording: Recording, ending: String)
         async throws
     {
@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test(arguments: TestRun.isShort ? Array(Recording.all.prefix(1)) : Recording.all)
+    @Test(arguments: Recording.all)
     func `a snapshot of a release is restored`(recording: Recording) async throws {
         try await Cluster.with { cluster in
             let restored = try await cluster.command("snapshot", "restore", recording.path("all.kvsnap"))

@@ -1,5 +1,6 @@
 """The program under test, and what the test says while it runs."""
 
+import json
 import os
 import subprocess
 import sys
@@ -25,3 +26,9 @@ def executable(build=True):
     if not os.access(path, os.X_OK):
         raise OSError(f"{path} is not an executable")
     return path
+
+
+def is_optimized(path=None):
+    """Whether this `kv`, or the one under test, is a release build. Releases before 0.5.0 do not say, and count as one."""
+    done = subprocess.run([path or executable(), "version", "-o", "json"], capture_output=True, text=True)
+    return done.returncode != 0 or json.loads(done.stdout).get("optimized", True)

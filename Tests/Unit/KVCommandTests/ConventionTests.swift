@@ -100,9 +100,10 @@ import Testing
     @Test func `the version comes first and is not an option of writes`() throws {
         let version = try #require(try parse("--version") as? kv.Version)
         #expect(
-            version.text(commit: "0123456789abcdef")
-                == "0.4.0 (commit 0123456789ab, cluster level \(ClusterLevel.newest))")
+            version.text(commit: "0123456789abcdef", isOptimized: true)
+                == "0.5.0 (commit 0123456789ab, cluster level \(ClusterLevel.newest))")
         #expect(version.text(commit: "").contains("commit unknown"))
+        #expect(version.text(commit: "", isOptimized: false).hasSuffix(", unoptimized)"))
         let error = try #require(throws: (any Error).self) { try parse("put k v --version 1.2.3") }
         #expect(KV.exitCode(for: error) == .validationFailure)
     }

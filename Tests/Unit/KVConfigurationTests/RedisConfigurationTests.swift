@@ -81,15 +81,16 @@ import Testing
         #expect(Fixture.problems(text).map(\.path) == ["$.nodes[0].limits.redis_script_timeout_ms"])
     }
 
-    @Test(arguments: [
-        ("{}", 1 << 20, 8 << 20),
-        (#"{"max_value_bytes": 1048576}"#, 1 << 20, 1 << 20),
-        (#"{"max_value_bytes": 4096}"#, 4_096, 4_096),
-        (#"{"max_value_bytes": 67108864}"#, 64 << 20, 8 << 20),
-        (#"{"max_value_bytes": 65536, "max_redis_value_bytes": 8388608}"#, 65_536, 8 << 20),
-        (#"{"max_redis_value_bytes": 65536}"#, 1 << 20, 65_536),
-        (#"{"overlay_bytes": 4194304}"#, 1 << 20, 2 << 20),
-    ])
+    @Test(
+        arguments: [
+            ("{}", 1 << 20, 8 << 20),
+            (#"{"max_value_bytes": 1048576}"#, 1 << 20, 1 << 20),
+            (#"{"max_value_bytes": 4096}"#, 4_096, 4_096),
+            (#"{"max_value_bytes": 67108864}"#, 64 << 20, 8 << 20),
+            (#"{"max_value_bytes": 65536, "max_redis_value_bytes": 8388608}"#, 65_536, 8 << 20),
+            (#"{"max_redis_value_bytes": 65536}"#, 1 << 20, 65_536),
+            (#"{"overlay_bytes": 4194304}"#, 1 << 20, 2 << 20),
+        ] as [(String, Int, Int)])
     func `the Redis value limit follows only a configured max_value_bytes`(limits: String, http: Int, redis: Int) throws
     {
         let cluster = try Fixture.load(Fixture.changed([("nodes.0.limits", limits), ("nodes.1.limits", limits)]))

@@ -57,15 +57,14 @@ final class Script {
     }
 
     func step(_ node: NodeID, _ input: Input) {
-        guard var store = stores[node], machines[node] != nil else { return }
-        var turn = Turn(store)
+        // The turn has the only reference to the store, or each step would copy all records.
+        guard machines[node] != nil, var turn = stores.removeValue(forKey: node).map({ Turn($0) }) else { return }
         turn.now = now
         machines[node]?.step(input, in: &turn)
         let output = turn.output
-        store = turn.store
         let isStuck = stuckDisks.contains(node)
-        if !isStuck { store.syncAll() }
-        stores[node] = store
+        if !isStuck { turn.store.syncAll() }
+        stores[node] = turn.store
         for outgoing in output.now { bag.append(Parcel(from: node, outgoing: outgoing)) }
         if isStuck {
             held[node, default: []] += output.afterPersist

@@ -85,7 +85,9 @@ struct CrashChecker {
         let folder = try DataFolder(path: folder, backendType: "fake", disk: disk, newIdentity: 7)
         do {
             let storage = try NodeStorage(
-                folder: folder, backend: backend, partitions: partitions, settings: settings, driver: .caller
+                folder: folder, backend: backend, partitions: partitions, settings: settings, driver: .caller,
+                // A test opens thousands of states, and clearing the default cache would take a quarter of the time.
+                versionCache: VersionCache(partitions: partitions, places: 1 << 10)
             ) { events.append($0) }
             storage.raisedLevel = ClusterLevel.newest
             #expect(storage.changedPartitions.isEmpty, "a crash is not corruption")
