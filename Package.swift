@@ -31,6 +31,12 @@ let checkedButFast: [SwiftSetting] = [
     .unsafeFlags(["-O", "-assert-config", "Debug"] + storeFix, .when(configuration: .debug))
 ]
 
+/// As a dependency, these sources never change. Compiling each module in one process is then cheaper than by file.
+let isDependency = Context.packageDirectory.split(separator: "/").dropLast().last == "checkouts"
+let wholeModule = ["-whole-module-optimization", "-no-emit-module-separately-wmo", "-disable-batch-mode"]
+let asDependency: [SwiftSetting] =
+    isDependency ? [.unsafeFlags(wholeModule + ["-num-threads", "2"], .when(configuration: .debug))] : []
+
 /// Tests/Fuzz/run builds the fuzzer, and instruments the modules that have decoders.
 let isFuzzing = Context.environment["ONLY_TESTS"] == "kv-fuzz"
 let fuzzed = ["KVProtocols", "KVTransport", "KVJSON", "KVRedisServer", "KVSnapshot"]
@@ -42,7 +48,7 @@ func room(
 ) -> Target {
     .target(
         name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
-        swiftSettings: (inlined.contains(name) ? common : strict) + settings
+        swiftSettings: (inlined.contains(name) ? common : strict) + settings + asDependency
             + (simulated.contains(name) ? testable : []) + (hashesAndCodecs.contains(name) ? checkedButFast : [])
             + (isFuzzing && fuzzed.contains(name) ? instrumented : []))
 }
@@ -110,7 +116,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-nio-extras", from: "1.35.0"),
         // ClusterCertificates and HTTPCodec rely on details of these two that a minor release may change.
         .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.6")),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", .upToNextMinor(from: "2.28.1")),
+        .package(url: "https://github.com/hummingbird-project/hummingbird", .upToNextMinor(from: "2.28.1"), traits: []),
         .package(url: "https://github.com/swift-server/async-http-client", from: "1.37.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),

@@ -6,8 +6,9 @@ let store: Target.Dependency = .product(name: "KVStore", package: "kvstore")
 let package = Package(
     name: "Embedding",
     dependencies: [
-        // In your own package: .package(url: "https://.../kvstore", from: "0.3.0")
-        .package(name: "kvstore", path: "../.."),
+        // In your own package: .package(url: "https://.../kvstore", from: "0.4.0", traits: ["LMDB"])
+        // Naming the traits that you use leaves out the others: here SQLite, Redis and Lua.
+        .package(name: "kvstore", path: "../..", traits: ["LMDB"]),
         .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1"),
     ],
     targets: [
