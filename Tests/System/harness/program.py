@@ -29,6 +29,6 @@ def executable(build=True):
 
 
 def is_optimized(path=None):
-    """Whether this `kv`, or the one under test, is a release build. Releases before 0.5.0 do not say, and count as one."""
+    """Whether this `kv`, or the one under test, is a release build. Versions before 0.5.0 count as one."""
     done = subprocess.run([path or executable(), "version", "-o", "json"], capture_output=True, text=True)
     return done.returncode != 0 or json.loads(done.stdout).get("optimized", True)
