@@ -122,6 +122,8 @@ package struct LoadReport {
         var eachSecond: [Int]
         var loadedPerSecond: Double?
         var generatorMicroseconds: Double
+        /// Whether the load generator was a release build.
+        var optimized = Build.isOptimized
         /// The number of answered operations; the percentiles cover these and those never sent.
         var count: UInt64
         /// `null` where a percentile falls among operations that were never sent.

@@ -42,6 +42,7 @@ import FoundationXML
         #expect((operations?["update"]?["latency_ns"] as? [String: Any])?["max"] as? Int ?? 0 > 0)
         #expect(result.fault == nil)
         let report = LoadReport(result)
+        #expect(json?["optimized"] as? Bool == false && report.text.contains("unoptimized"))
         #expect(report.text.contains("update") && report.html.contains("<polyline"))
         // All but the doctype and the one tag that HTML leaves open is XML.
         let xml = report.html.replacingOccurrences(of: "<!doctype html>", with: "").replacing(
