@@ -235,7 +235,11 @@ import Testing
                 paths.withLock { $0.append(path) }
                 return .sqlite(path)
             } _: { cluster in
-                try await cluster.nodes[0].store.put("key", "value")
+                do {
+                    try await cluster.nodes[0].store.put("key", "value")
+                } catch let error as StoreError where error.kind == .outcomeUnknown {
+                    // On a busy machine, a new cluster can change a leader. The write has opened its resources anyway.
+                }
                 let during = try resources().count
                 #expect(during > before)
                 throw TestFailure(what: "this error")
