@@ -58,7 +58,7 @@ class ServerTests(PackageCase):
             self.assertGreater((tree / name).stat().st_size, 0)
         for name in ("alerts.yml", "dashboard.json", "prometheus.yml"):
             self.assertGreater((tree / "share/doc/kvstore/configs/monitoring" / name).stat().st_size, 0)
-        for name in ("kv-node@", "kv-controller"):
+        for name in ("kv-node@", "kv-joined@", "kv-controller"):
             unit = configparser.ConfigParser(interpolation=None)
             unit.read_string((tree / f"lib/systemd/system/{name}.service").read_text())
             self.assertEqual(unit["Unit"]["StartLimitIntervalSec"], "0")
@@ -75,13 +75,14 @@ class ServerTests(PackageCase):
         (root / "run/systemd/system").mkdir(parents=True)
         self.assertEqual(self.run_maintainer_script(root, "prerm", "upgrade"), "")
         stopped = self.run_maintainer_script(root, "prerm", "remove")
-        self.assertEqual(stopped, "stop kv-node@*.service kv-controller.service")
+        self.assertEqual(stopped, "stop kv-node@*.service kv-joined@*.service kv-controller.service")
         enabled = root / "etc/systemd/system/multi-user.target.wants"
-        files = [enabled / "kv-node@worker1.service", enabled / "ssh.service", root / "var/lib/kv/data"]
+        files = [enabled / f"{name}.service" for name in ("kv-node@worker1", "kv-joined@worker5", "ssh")]
+        files += [root / "var/lib/kv/data"]
         for file in files:
             file.parent.mkdir(parents=True, exist_ok=True)
             file.touch()
-        for action, remaining in (("remove", files), ("purge", files[1:])):
+        for action, remaining in (("remove", files), ("purge", files[2:])):
             self.assertEqual(self.run_maintainer_script(root, "postrm", action), "daemon-reload")
             self.assertEqual([file for file in files if file.exists()], remaining)
 
