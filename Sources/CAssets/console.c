@@ -6,6 +6,9 @@
 static const unsigned char index_html[] = {
 #embed "../Controller/WebUI/Assets/index.html"
 };
+static const unsigned char advice_js[] = {
+#embed "../Controller/WebUI/Assets/advice.js"
+};
 static const unsigned char alarm_js[] = {
 #embed "../Controller/WebUI/Assets/alarm.js"
 };
@@ -167,6 +170,7 @@ static const unsigned char windows_js[] = {
 
 static const kv_asset assets[] = {
     ASSET(index, html),
+    ASSET(advice, js),
     ASSET(alarm, js),
     ASSET(api, js),
     ASSET(backends, js),

@@ -42,7 +42,7 @@ struct KV: AsyncParsableCommand {
                 ]),
             CommandGroup(
                 name: "Membership",
-                subcommands: [Nodes.self, Invite.self, Drain.self, Undrain.self, Remove.self, Scale.self]),
+                subcommands: [Nodes.self, Invite.self, Rejoin.self, Drain.self, Undrain.self, Remove.self, Scale.self]),
             CommandGroup(
                 name: "Other",
                 subcommands: [

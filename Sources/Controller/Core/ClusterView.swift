@@ -40,6 +40,21 @@ struct ClusterView {
         return record
     }
 
+    /// Whether the name is that of a configured node that has never joined, or of a node that a recovery has dropped.
+    func isAwaited(_ name: String) -> Bool {
+        state.node(named: name) == nil && (settings.nodes.contains(name) || clusterMap?.dropped(named: name) != nil)
+    }
+
+    /// Whether the node joined with `kv node --join`. The stored settings can be those of such a node.
+    func isJoined(_ node: NodeInfo) -> Bool {
+        node.launch?.isJoined ?? !(settings.nodes.isEmpty || settings.nodes.contains(node.name))
+    }
+
+    /// The live members that know that a recovery has dropped them.
+    var leftBehind: [NodeRecord] {
+        state.members.filter { detector.isLive($0.id) && reports[$0.id]?.leftBehind != nil }
+    }
+
     /// The number of partitions that have the node among their members, or among those before a current move.
     func holding(_ node: NodeID) -> Int { clusterMap?.partitions.count { $0.contains(node) } ?? 0 }
 

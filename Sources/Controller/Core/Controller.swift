@@ -177,14 +177,19 @@ public actor Controller {
 
     // MARK: Joining and tokens
 
-    package func checkJoin(_ name: String, ticket: JoinTicket?) throws(ControllerError) -> JoinDocument {
-        try core.checkJoin(name, ticket: ticket)
-    }
+    /// Lets this process create the cluster although `allow_bootstrap` is false.
+    package func bootstrap() -> BootstrapProgress { core.bootstrap() }
 
-    package func invite(_ name: String, seconds: Int, isConfigured: Bool = false) throws(ControllerError)
+    package func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind = .new) throws(ControllerError)
         -> JoinDocument
     {
-        try core.invite(name, seconds: seconds, isConfigured: isConfigured)
+        try core.checkJoin(name, ticket: ticket, kind: kind)
+    }
+
+    package func invite(_ name: String, seconds: Int, kind: InvitationKind = .new) throws(ControllerError)
+        -> JoinDocument
+    {
+        try core.invite(name, seconds: seconds, kind: kind)
     }
 
     package func tokens() throws(ControllerError) -> TokensDocument { try core.tokens() }

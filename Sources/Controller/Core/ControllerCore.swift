@@ -199,15 +199,19 @@ package final class ControllerCore {
         if try !monitor.invitations.withdraw(name) { try drains.remove(name, afterStop: afterStop) }
     }
 
-    package func checkJoin(_ name: String, ticket: JoinTicket?) throws(ControllerError) -> JoinDocument {
-        try monitor.invitations.check(name, ticket: ticket)
+    package func bootstrap() -> BootstrapProgress { gatekeeper.requestBootstrap() }
+
+    package func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind = .new) throws(ControllerError)
+        -> JoinDocument
+    {
+        try monitor.invitations.check(name, ticket: ticket, kind: kind)
     }
 
-    package func invite(_ name: String, seconds: Int, isConfigured: Bool = false) throws(ControllerError)
+    package func invite(_ name: String, seconds: Int, kind: InvitationKind = .new) throws(ControllerError)
         -> JoinDocument
     {
         let id: UInt64 = .random(in: 1...UInt64(Int64.max), using: &random)
-        return try monitor.invitations.invite(name, id: id, seconds: seconds, isConfigured: isConfigured)
+        return try monitor.invitations.invite(name, id: id, seconds: seconds, kind: kind)
     }
 
     func tokens() throws(ControllerError) -> TokensDocument { try distributor.document(view) }
@@ -280,7 +284,8 @@ package final class ControllerCore {
         let report = HealthReport(
             view: view, wall: clock.wall(), changes: plannedChanges, assessment: assessment,
             admission: gatekeeper.admission,
-            intruders: gatekeeper.intruders, recovery: gatekeeper.recovery, alarm: losses.alarm,
+            bootstrap: gatekeeper.bootstrap, intruders: gatekeeper.intruders, recovery: gatekeeper.recovery,
+            alarm: losses.alarm,
             clocks: monitor.clocks, host: host,
             storageFailure: store.failure,
             otherNotes: RestoreReport.notes(store.events.eventLog.events, wall: clock.wall()) + distributor.notes(view)

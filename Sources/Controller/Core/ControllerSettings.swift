@@ -28,6 +28,14 @@ public struct ControllerSettings: Hashable, Sendable {
     package var joinTemplate = ""
     /// Whether a controller without a map may create one.
     package var allowsBootstrap: Bool = true
+    /// Whether the data directory is known to belong to an existing cluster, so that not even `kv bootstrap` applies.
+    package var expectsCluster = false
+    /// Whether other machines can reach the nodes, which tells a production cluster from a local one.
+    package var isNetworked = false
+    /// For the URLs in advice.
+    package var isSecured = false
+    /// The `host:port` of the separate controller, or else of the first node's control port.
+    package var firstControlAddress = ""
     /// Whether no other cluster can have had these nodes, as in a test on ports that were just reserved. The founder
     /// then need not wait for the heartbeats of one.
     package var hasNoPredecessor = false

@@ -1,6 +1,38 @@
+import KVProtocols
+
 /// Formats quantities for messages.
 package enum Wording {
     static func partitions(_ count: Int) -> String { "\(count) \(count == 1 ? "partition" : "partitions")" }
+
+    /// Such as `0-3, 7`.
+    package static func ranges(_ numbers: [Int], separator: String = ", ") -> String {
+        var ranges: [ClosedRange<Int>] = []
+        for number in Set(numbers).sorted() {
+            if let last = ranges.last, last.upperBound == number - 1 {
+                ranges[ranges.count - 1] = last.lowerBound...number
+            } else {
+                ranges.append(number...number)
+            }
+        }
+        return ranges.map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }
+            .joined(separator: separator)
+    }
+
+    /// Identifies the partitions of a restore in the audit trail, within the 32 characters that a node accepts.
+    package static func label(ofPartitions numbers: [Int]) -> String {
+        let text: String = ranges(numbers, separator: ",")
+        return text.count <= 32 ? text : "\(text.prefix(23))~\(String(CRC32C.checksum(Array(text.utf8)), radix: 16))"
+    }
+
+    /// The text as one word of a POSIX shell.
+    package static func shellWord(_ text: String) -> String {
+        let isPlain: Bool = text.unicodeScalars.allSatisfy {
+            $0.isASCII && ($0.properties.isAlphabetic || "0123456789-_./:,@%+=".unicodeScalars.contains($0))
+        }
+        guard !isPlain || text.isEmpty else { return text }
+        // Scalars are compared, because a quote can combine with the next one into a character.
+        return "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+    }
 
     package static func bytes(_ count: UInt64) -> String {
         let (unit, shift) = count >= 1 << 30 ? ("GiB", 30) : count >= 1 << 20 ? ("MiB", 20) : ("KiB", 10)

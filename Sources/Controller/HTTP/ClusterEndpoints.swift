@@ -58,7 +58,7 @@ struct ClusterEndpoints {
     func recover(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head, .post)
         let query = try QueryParameters(
-            request.query, known: ["accept_loss", "restored", "include", "exclude", "stopped"])
+            request.query, known: ["accept_loss", "restored", "include", "exclude", "stopped", "plan"])
         func names(_ parameter: String) throws -> [String] {
             try query.text(parameter)?.split(separator: ",").map(String.init) ?? []
         }
@@ -66,7 +66,7 @@ struct ClusterEndpoints {
             acceptsLoss: try query.boolean("accept_loss") ?? false, restored: try names("restored"),
             isRehearsal: request.method != .post)
         (recovery.included, recovery.excluded) = (try names("include"), try names("exclude"))
-        recovery.stopped = try names("stopped")
+        (recovery.stopped, recovery.plan) = (try names("stopped"), try query.text("plan"))
         guard Set(recovery.included).isDisjoint(with: recovery.excluded) else {
             throw Problem.badRequest("bad_parameter", "a node cannot be both included and excluded")
         }

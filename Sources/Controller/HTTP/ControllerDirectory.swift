@@ -21,6 +21,7 @@ package final class ControllerDirectory: Sendable {
         var latest: String?
         /// The last joined node that sent a heartbeat here. A wiped node has no other way to learn its address.
         var sender: String?
+        var member: (address: String, at: ContinuousClock.Instant)?
         /// Unknown nodes that claim to run the controller: the start of each name's newest certificate, and its last
         /// heartbeat.
         var claimants: [String: (certified: Int, at: ContinuousClock.Instant)] = [:]
@@ -110,9 +111,10 @@ package final class ControllerDirectory: Sendable {
     /// A node without a map takes its map and its tokens from the address that it learns here.
     /// - Returns: whether the sender is a new claimant.
     func noteSender(of heartbeat: Heartbeat, as standing: Standing) -> Bool {
-        guard heartbeat.ticket != nil, heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress, status.map == nil
-        else { return false }
+        guard heartbeat.mapEpoch > 0, let address = heartbeat.controlAddress, status.map == nil else { return false }
         return state.locked { state in
+            if standing.permits(.testify) || names[heartbeat.name] == address { state.member = (address, .now) }
+            guard heartbeat.ticket != nil else { return false }
             if standing.permits(.testify) { state.sender = address }
             let known: Int? = state.claimants[heartbeat.name]?.certified
             guard !standing.permits(.testify), heartbeat.system != nil,
@@ -123,14 +125,14 @@ package final class ControllerDirectory: Sendable {
         }
     }
 
-    /// The advice for a node without a map that only unknown nodes contact; `nil` if there are none.
-    var claim: String? {
-        let names: [String] = state.locked {
-            $0.claimants.filter { .now < $1.at + heartbeat + Self.takeoverTime }.keys.sorted()
-        }
-        guard !names.isEmpty else { return nil }
-        return "It cannot verify the nodes that claim to run one: \(names.joined(separator: ", ")). If kv nodes "
-            + "against another node lists one of them, run kv bootstrap --from NAME against this node's control port"
+    /// The unknown nodes that tell this node, which has no map, that they run the controller.
+    var claimants: [String] {
+        state.locked { $0.claimants.filter { .now < $1.at + heartbeat + Self.takeoverTime }.keys.sorted() }
+    }
+
+    /// The control address of a trusted node that has recently shown this node, which has none, that it has a map.
+    var member: String? {
+        state.locked { $0.member.flatMap { .now < $0.at + heartbeat + Self.takeoverTime ? $0.address : nil } }
     }
 
     /// Believes this node from now on. Returns whether that is new.

@@ -46,9 +46,8 @@ package protocol ControllerService: Sendable {
     func drainPlan(_ name: String) async throws -> DrainPlanDocument
 
     /// Checks that a node could join under this name.
-    func checkJoin(_ name: String, ticket: JoinTicket?) async throws -> JoinDocument
-    /// - Parameter isConfigured: whether the node starts from a configuration file instead of with `--join`.
-    func invite(_ name: String, seconds: Int, isConfigured: Bool) async throws -> JoinDocument
+    func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind) async throws -> JoinDocument
+    func invite(_ name: String, seconds: Int, kind: InvitationKind) async throws -> JoinDocument
     func tokens() async throws -> TokensDocument
     func tokenLedger() async throws -> TokenLedger
     /// Merges the backup into the cluster's tokens.
@@ -85,11 +84,6 @@ extension ControllerService {
     package var expectsController: Bool { false }
     package func unreadiness() async -> String? { nil }
     package var rolloutObstacle: String? { nil }
-
-    package func bootstrap() async throws -> BootstrapProgress {
-        throw ControllerError(
-            .conflict, "A separate controller creates the cluster automatically if cluster.allow_bootstrap is true.")
-    }
 
     package func rejoin(through name: String) throws -> Bool {
         throw ControllerError(.conflict, "A separate controller learns an existing cluster with kv recover.")

@@ -6,11 +6,11 @@ package import Logging
 /// The service behind a node's control port: the active controller while this node runs it, and otherwise a read-only
 /// view from the node's saved map.
 package struct EmbeddedService: ControllerService {
-    private static let absence = "No controller is active. Start the processes that are down."
+    private static let absence = "No controller is active. \(Advice.pointer)."
 
     private let controller: EmbeddedController
     private let directory: ControllerDirectory
-    private let cluster: String
+    private let settings: ControllerSettings
     private let own: NodeEndpoint
     private let applyRevocations: @Sendable (TokenLedger, _ isVerified: Bool) -> Void
     private let nodeUnreadiness: @Sendable () async -> String?
@@ -20,14 +20,15 @@ package struct EmbeddedService: ControllerService {
     /// - Parameter own: this node, with the address for key operations.
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
     package init(
-        _ controller: EmbeddedController, directory: ControllerDirectory, cluster: String, own: NodeEndpoint,
+        _ controller: EmbeddedController, directory: ControllerDirectory, settings: ControllerSettings,
+        own: NodeEndpoint,
         applyRevocations: @escaping @Sendable (TokenLedger, _ isVerified: Bool) -> Void,
         unreadiness: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?,
         logger: Logger
     ) {
         self.logger = logger
         (self.applyRevocations, nodeUnreadiness, rollout) = (applyRevocations, unreadiness, rolloutObstacle)
-        (self.controller, self.directory, self.cluster, self.own) = (controller, directory, cluster, own)
+        (self.controller, self.directory, self.settings, self.own) = (controller, directory, settings, own)
     }
 
     package var expectsController: Bool { directory.expectsController }
@@ -75,9 +76,7 @@ package struct EmbeddedService: ControllerService {
     package func snapshot() async -> StateDocument {
         let active = await controller.active()
         guard let source = active == nil ? await controller.standby() : active else {
-            // While a controller is running elsewhere, the advice to recover would be wrong.
-            let obstacle: String? = await controller.foundingObstacle
-            return emptyState(obstacle: directory.claim ?? obstacle)
+            return emptyState(await controller.foundingStatus(member: directory.member))
         }
         var state = await source.snapshot()
         let map = await source.clusterMap
@@ -87,21 +86,28 @@ package struct EmbeddedService: ControllerService {
     }
 
     /// The node has no cluster map yet, or its separate controller is down.
-    private func emptyState(obstacle: String?) -> StateDocument {
-        let map = directory.status.map
-        let advice: String =
-            obstacle ?? "Start the other nodes: a new cluster needs all of them. If most nodes of an existing cluster "
-            + "have lost their data, run kv recover"
+    private func emptyState(_ founding: FoundingStatus) -> StateDocument {
+        let (map, claimants): (ClusterMap?, [String]) = (directory.status.map, directory.claimants)
+        let waiting: String =
+            founding.awaited.isEmpty ? "all configured nodes" : founding.awaited.joined(separator: ", ")
+        let cause: String =
+            claimants.isEmpty
+            ? founding.obstacle ?? "A new cluster waits for \(waiting)"
+            : "It cannot verify the nodes that claim to run one: \(claimants.joined(separator: ", ")). It waits for "
+                + "kv bootstrap --from"
         let reason =
             map == nil
-            ? "\(own.name) has no cluster map and has found no controller. \(advice)."
+            ? "\(own.name) has no cluster map and has found no controller. \(cause)."
             : "\(own.name) cannot reach the controller, so the state of the cluster is unknown."
         var health = HealthDocument(
-            verdict: map == nil ? .starting : .degraded, reasons: [reason], notes: [], cluster: cluster,
+            verdict: map == nil ? .starting : .degraded, reasons: [reason], notes: [], cluster: settings.cluster,
             mapEpoch: map?.epoch ?? 0, nodes: .init(up: 0, down: 0, total: 0), partitions: PartitionCountsDocument(),
             alarm: nil, storable: false, recoveryNeeded: false)
         (health.reasonCodes, health.reasonNodes) = ([.noController], [nil])
         health.clusterID = map.map { String($0.cluster) }
+        if map == nil, let address = directory.own {
+            health.advice = claimants.map { Advice.trust($0, at: address, settings) } + founding.advice
+        }
         return StateDocument(
             health: health, nodes: NodesDocument(nodes: []),
             partitions: PartitionsDocument(summary: health.partitions, work: [], partitions: []))
@@ -137,12 +143,12 @@ package struct EmbeddedService: ControllerService {
 
     // MARK: Joining and tokens
 
-    package func checkJoin(_ name: String, ticket: JoinTicket?) async throws -> JoinDocument {
-        try await active().checkJoin(name, ticket: ticket)
+    package func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind) async throws -> JoinDocument {
+        try await active().checkJoin(name, ticket: ticket, kind: kind)
     }
 
-    package func invite(_ name: String, seconds: Int, isConfigured: Bool) async throws -> JoinDocument {
-        try await active().invite(name, seconds: seconds, isConfigured: isConfigured)
+    package func invite(_ name: String, seconds: Int, kind: InvitationKind) async throws -> JoinDocument {
+        try await active().invite(name, seconds: seconds, kind: kind)
     }
 
     package func exchangeTokens(_ report: TokenReport) async throws -> TokenLedger? {
@@ -181,11 +187,10 @@ package struct EmbeddedService: ControllerService {
     package func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
         // A recovery here would switch the cluster over while its separate controller is merely down.
         guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.absence) }
-        // A wiped node must be able to join the cluster that it recovers, or it could later create a second one.
-        if !request.isRehearsal, directory.status.map == nil, let name = request.included.first {
-            _ = directory.trust(name)
-        }
-        return try await controller.recover(request)
+        let document: RecoveryDocument = try await controller.recover(request)
+        // A wiped node must be able to join the cluster that it has recovered, or it could later create a second one.
+        if document.done, directory.status.map == nil, let name = request.included.first { _ = directory.trust(name) }
+        return document
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {

@@ -41,16 +41,20 @@ struct EnrollmentEndpoints {
         try request.allow(.get, .head, .post)
         let isInviting = request.method == .post
         let query = try QueryParameters(
-            request.query, known: isInviting ? ["name", "ttl", "configured"] : ["name", "cluster_id", "invitation"])
+            request.query,
+            known: ["name", "replace"] + (isInviting ? ["ttl", "configured"] : ["cluster_id", "invitation"]))
         let name = try name(in: query)
         guard name.first != "-", name.last != "-", !Self.reservedNames.contains(name) else {
             throw Problem.badRequest(
                 "bad_parameter", "a node name cannot start or end with -, and cannot be ca or controller")
         }
-        guard isInviting else { return try JSON.response(await service.checkJoin(name, ticket: ticket(in: query))) }
+        let kind: InvitationKind =
+            try query.boolean("configured") == true ? .configured : query.boolean("replace") == true ? .replacing : .new
+        guard isInviting else {
+            return try JSON.response(await service.checkJoin(name, ticket: ticket(in: query), kind: kind))
+        }
         let seconds = try query.integer("ttl", in: 1...30 * Self.day) ?? Self.day
-        let isConfigured: Bool = try query.boolean("configured") ?? false
-        return try JSON.response(await service.invite(name, seconds: seconds, isConfigured: isConfigured))
+        return try JSON.response(await service.invite(name, seconds: seconds, kind: kind))
     }
 
     func tokens(_ request: RequestContext) async throws -> Response {

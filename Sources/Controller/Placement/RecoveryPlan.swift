@@ -11,6 +11,8 @@ public struct RecoveryPlan: Hashable, Sendable {
         /// Whether the node's folder was restored from an older copy.
         public var isPutBack: Bool
         public var holdings: Holdings
+        /// Whether it knows that an earlier recovery has dropped it.
+        package var isLeftBehind = false
 
         public init(node: PlacementNode, isPutBack: Bool, holdings: Holdings) {
             self.node = node
@@ -25,6 +27,8 @@ public struct RecoveryPlan: Hashable, Sendable {
     public private(set) var partitions: [Membership] = []
     /// The partitions whose newest writes may be missing, because a write quorum of them is not intact.
     public private(set) var incomplete: [Int] = []
+    /// Those of `incomplete` without a complete replica, however old. Any of their keys may be missing.
+    package private(set) var lost: [Int] = []
     /// The partitions whose intact replicas have every acknowledged write, but do not form a quorum.
     package private(set) var withoutQuorum: [Int] = []
     /// The members of both kinds of partition that the cluster continues without. If one of them still served, two sets
@@ -51,12 +55,15 @@ public struct RecoveryPlan: Hashable, Sendable {
             bases.map { $0.first?.members ?? [] }, nodes: witnesses.map(\.node), replicas: newest.policy.replicas)
         let restored: Set<NodeID> = Set(witnesses.filter(\.isPutBack).map(\.node.id))
         let health: ClusterHealth = Self.health(of: witnesses, policy: newest.unsizedPolicy)
+        // The cluster that dropped a node may since have written to any partition.
+        let isSuperseded: Bool = witnesses.contains(where: \.isLeftBehind)
         var absent: Set<NodeID> = []
         for (index, base) in bases.enumerated() {
             // A quarantined replica does not vote, so it can neither vouch for the data nor be required to respond.
             let sound: [NodeID] = witnesses.map(\.node.id).filter { health.isIntact($0, in: index) }
             let quorum = base.first?.quorum ?? newest.unsizedPolicy.quorum
-            let survivors: ClusterHealth.Survivors? = base.map { health.survivors(of: $0, in: index) }.max()
+            let survivors: ClusterHealth.Survivors? =
+                isSuperseded ? .uncertain : base.map { health.survivors(of: $0, in: index) }.max()
             if survivors == .quorum {
                 partitions.append(Self.whole(base, epoch: epoch, quorum: quorum, sound: sound, restored: restored))
                 continue
@@ -72,6 +79,10 @@ public struct RecoveryPlan: Hashable, Sendable {
                 continue
             }
             incomplete.append(index)
+            let hasReplica: Bool = zip(witnesses, told).contains { witness, told in
+                Self.isComplete(told[PartitionID(UInt16(index))], on: witness.node.id, base)
+            }
+            if !hasReplica { lost.append(index) }
             absent.formUnion(base.flatMap(\.everyone).filter { !answered.contains($0) })
             let holders = zip(witnesses, told).filter { witness, told in
                 let own = told[PartitionID(UInt16(index))]
@@ -93,6 +104,21 @@ public struct RecoveryPlan: Hashable, Sendable {
                 witness.holdings.partitions.filter { $0.isQuarantined == true }.map { Int($0.partition.rawValue) })
         }
         return ClusterHealth(partitions: [], policy: policy, nodes: nodes)
+    }
+
+    /// Whether the node had all keys of the partition at some time. A replica that is being copied has only some.
+    private static func isComplete(_ held: Holdings.Partition?, on node: NodeID, _ base: [Membership]) -> Bool {
+        guard let held, held.isQuarantined != true, held.hasRecords || held.membership.contains(node) else {
+            return false
+        }
+        // A restored directory is judged by the membership from which it dates.
+        let own: [Membership] = held.hasRecords || base.isEmpty ? [held.membership] : base + [held.membership]
+        return own.allSatisfy { membership in
+            guard let previous = membership.previous else { return held.hasRecords || membership.contains(node) }
+            // The previous members of a recovery include those that start empty.
+            return previous.contains(node) && membership.joinEpoch(of: node) != membership.epoch
+                && (held.hasRecords || membership.previousQuorum != .recovery)
+        }
     }
 
     /// One membership, unless two controllers gave the same epoch to different ones.

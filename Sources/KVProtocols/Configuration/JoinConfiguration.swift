@@ -69,6 +69,8 @@ package struct JoinConfiguration {
         }
     }
 
+    package var nodeName: String? { if case .string(let name) = node.member("name")?.value { name } else { nil } }
+
     /// In a template, the most common backend of the configured nodes; `nil` if an older release wrote the template.
     package var backendType: String? {
         if case .string(let type) = node.member("backend")?.member("type")?.value { type } else { nil }

@@ -32,7 +32,7 @@ package struct AuditRecord: Hashable, Sendable, Codable {
 
     /// Whether applications and scripts may perform the action at any rate. Such records never displace others.
     package static func isRoutine(_ action: String) -> Bool {
-        ["keys.delete_prefix", "redis.flushall", "redis.flushdb", "snapshot.save", "snapshot.report"].contains(action)
+        ["keys.delete_prefix", "redis.flushall", "redis.flushdb"].contains(action) || action.hasPrefix("snapshot.")
     }
 
     package init(

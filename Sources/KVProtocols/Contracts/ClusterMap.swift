@@ -20,6 +20,8 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     package var system: Membership?
     /// The controller's encoded state, only in a map that creates the system partition.
     package var seed: String?
+    /// The nodes that recoveries have continued without, until their names have returned or were removed.
+    package var dropped: [NodeInfo]?
 
     public init(
         cluster: UInt64, name: String, epoch: UInt64, policy: ReplicationPolicy, nodes: [NodeInfo],
@@ -36,7 +38,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case cluster, name, epoch, policy, nodes, partitions, level, system, seed
+        case cluster, name, epoch, policy, nodes, partitions, level, system, seed, dropped
         case formerPolicy = "former_policy"
     }
 
@@ -52,6 +54,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         formerPolicy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .formerPolicy)
         system = try container.decodeIfPresent(Membership.self, forKey: .system)
         seed = try container.decodeIfPresent(String.self, forKey: .seed)
+        dropped = try container.decodeIfPresent([NodeInfo].self, forKey: .dropped)
     }
 
     /// For a map of level 5, exactly the bytes that programs of that level write: later members are omitted.
@@ -67,6 +70,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         try container.encodeIfPresent(formerPolicy, forKey: .formerPolicy)
         try container.encodeIfPresent(system, forKey: .system)
         try container.encodeIfPresent(seed, forKey: .seed)
+        try container.encodeIfPresent(dropped, forKey: .dropped)
     }
 
     /// The policy that counts in memberships without quorum sizes of their own.
@@ -98,6 +102,8 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     /// Certificates for this name that were issued earlier belong to a removed node or an unused invitation. In seconds
     /// since 1970. A date, unlike a fingerprint, admits renewed certificates without the controller.
     package var certifiedSince: Int?
+    /// Absent for a node of a release before 0.5.0.
+    package var launch: NodeLaunch?
 
     public init(
         id: NodeID, name: String, address: String, peerAddress: String, incarnation: UInt64, boot: UInt64,
@@ -114,7 +120,7 @@ public struct NodeInfo: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case id, name, address, incarnation, boot, zone
+        case id, name, address, incarnation, boot, zone, launch
         case peerAddress = "peer_address"
         case isDraining = "draining"
         case controlAddress = "control_address"

@@ -80,8 +80,18 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var isUnconfirmed: Bool?
     /// Set once a controller has rejected this process as a copy of a running node.
     package var isCopy: Bool?
-    /// Set while a node without a map receives heartbeats from an existing cluster.
+    /// Set while a node without a map receives heartbeats from an existing cluster, or its directory belongs to one.
     package var hearsCluster: Bool?
+    /// The IDs in `ClusterMap.dropped`.
+    package var dropped: [NodeID]?
+    /// Set while the node and its peers can commit writes to a partition, or could when they were left behind.
+    package var isServing: Bool?
+    /// The last boot in which one of the node's partitions had a leader.
+    package var servedBoot: UInt64?
+    package var leftBehind: LeftBehind?
+    /// The names of nodes that claim to have dropped this one, but are not believed.
+    package var dropClaimants: [String]?
+    package var launch: NodeLaunch?
     /// Present until the node passes its rollout probe.
     package var rollout: Rollout?
     /// Identifies the controller settings in the node's configuration file.
@@ -209,6 +219,11 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case isUnconfirmed = "unconfirmed"
         case isCopy = "copy"
         case hearsCluster = "hears_cluster"
+        case dropped, launch
+        case isServing = "serving"
+        case servedBoot = "served_boot"
+        case leftBehind = "left_behind"
+        case dropClaimants = "drop_claimants"
         case controlAddress = "control_address"
         case pendingFence = "pending_fence"
         case settingsChecksum = "settings_checksum"
@@ -269,6 +284,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var suspendsLinks: Bool?
     /// The receiver is a copy of a running node. The rejection lasts as long as its process.
     package var isCopy: Bool?
+    /// A recovery has dropped the receiver, which has continued to serve. It must not vote again.
+    package var isDropped: Bool?
     /// Live members that resolve this node's name but can't reach its peer address.
     public var missedBy: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.

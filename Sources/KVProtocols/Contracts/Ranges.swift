@@ -29,6 +29,7 @@ package struct RangeError: Error, Hashable, CustomStringConvertible {
 private enum Limit {
     /// For names, addresses and versions, in bytes.
     static let text: Int = 4_096
+    static let words: Int = 16
     static let nodes: Int = 1_024
     static let replicas: Int = 32
     static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
@@ -46,8 +47,12 @@ extension Heartbeat {
         try RangeError.require("weight", weight.map((1...10_000).contains) ?? true)
         let texts: [String?] = [name, address, peerAddress, controlAddress, zone, backend, backendName, version]
         try RangeError.require("name, address or version", texts.allSatisfy { $0?.utf8.count ?? 0 <= Limit.text })
-        let lists: [[NodeID]?] = [unreachable, unnamed, system?.lagging] + leading.map(\.lagging)
+        let lists: [[NodeID]?] = [unreachable, unnamed, dropped, system?.lagging] + leading.map(\.lagging)
         try RangeError.require("list of nodes", lists.allSatisfy { $0?.count ?? 0 <= Limit.nodes })
+        let words: [[String]] = [launch.map { [$0.directory] + ($0.arguments ?? []) } ?? [], dropClaimants ?? []]
+        try RangeError.require(
+            "launch or drop_claimants",
+            words.allSatisfy { $0.count <= Limit.words && $0.allSatisfy { $0.utf8.count <= Limit.text } })
         try RangeError.require("leading", leading.count <= Slot.count)
         for entry in leading + (system.map { [$0] } ?? []) {
             try RangeError.require("leading", counters: entry.ballot.counter, entry.epoch)
@@ -114,6 +119,7 @@ extension ClusterMap {
         try RangeError.require("map.nodes", nodes.count <= Limit.nodes && Set(nodes.map(\.id)).count == nodes.count)
         try RangeError.require("map.nodes", Set(nodes.map(\.name)).count == nodes.count)
         try RangeError.require("map.nodes", nodes.allSatisfy { $0.boot < CounterRange.limit })
+        try RangeError.require("map.dropped", dropped?.count ?? 0 <= Limit.nodes)
     }
 }
 

@@ -9,6 +9,9 @@ package protocol SystemPartition: Sendable {
 
     /// Learns the sender's peer address. If all addresses change, the nodes must connect before a map can list them.
     func notePeer(_ heartbeat: Heartbeat)
+
+    /// Records a member's report that a recovery has dropped this node, which then stops voting. See `LeftBehind`.
+    func noteDrop(of node: NodeID, by witness: NodeID)
 }
 
 package struct SystemStatus: Sendable {

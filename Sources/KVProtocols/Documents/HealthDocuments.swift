@@ -32,6 +32,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var reasonNodes: [String?]?
     /// Remarks for people about conditions that limit nobody. Releases of level 5 don't send it.
     package var notes: [String]?
+    /// Absent when there is nothing to do, and in releases before 0.5.0.
+    package var advice: [AdviceDocument]?
     package var cluster: String
     /// Distinguishes clusters with the same name. Absent without a cluster map, and in older releases.
     package var clusterID: String?
@@ -68,7 +70,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions, active
-        case policy, unavailable, redundancy
+        case policy, unavailable, redundancy, advice
         case controllerNodes = "controller_nodes"
         case reasonCodes = "reason_codes"
         case reasonNodes = "reason_nodes"

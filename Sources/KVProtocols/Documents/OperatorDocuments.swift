@@ -121,10 +121,19 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     package var partitions: Int
     /// Partitions whose newest writes may be missing; deleted keys may come back in them.
     package var incomplete: [Int]
+    /// Those of `incomplete` that have no complete replica left, so that any key may be missing. Absent if empty.
+    package var lost: [Int]?
     /// Partitions that have every acknowledged write, but too few intact replicas for a quorum. Absent if empty.
     package var withoutQuorum: [Int]?
     /// Nodes that must be stopped, because they could still serve these partitions or run a controller.
     package var mustBeOff: [String]
+    /// Identifies the losses and the nodes to stop, so that a request can be limited to this plan. Since 0.5.0.
+    package var plan: String?
+    /// The nodes that know that an earlier recovery has dropped them. Absent if empty.
+    package var leftBehind: [String]?
+    /// What the statement about losses takes for granted. Absent if it already expects a loss in every partition.
+    package var assumption: String?
+    package var advice: [AdviceDocument]?
 
     /// `mustBeOff` as text. A name that has responded stands for the process with its previous data directory.
     package var processesToStop: String {
@@ -143,7 +152,8 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case cluster, done, needed, level, nodes, partitions, incomplete
+        case cluster, done, needed, level, nodes, partitions, incomplete, lost, plan, assumption, advice
+        case leftBehind = "left_behind"
         case withoutQuorum = "without_quorum"
         case mustBeOff = "must_be_off"
     }

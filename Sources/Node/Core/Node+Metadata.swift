@@ -18,7 +18,7 @@ extension Node {
                 part += 1
             }
         }
-        names += [RollbackGuard.historyName, PeerMarks.name]
+        names += [RollbackGuard.historyName, PeerMarks.name, ClusterState.leftBehindName, ClusterState.serviceName]
         names += (0..<partitions).map { PartitionStore.quarantineName(of: PartitionID(UInt16($0))) }
         return names + (try SystemImage.metadataNames(in: backend))
     }

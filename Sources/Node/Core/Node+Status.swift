@@ -49,6 +49,7 @@ extension Node {
         if report.isLeaving { add("stopping", "the node is stopping and transferring leadership") }
         if let refusal = report.refusal { add("node_rejected", "the controller rejected this node: \(refusal)") }
         if report.isRolledBack, report.refusal == nil { add("node_rejected", ClusterState.rollbackReason) }
+        if report.leftBehind != nil { add("left_behind", ClusterState.leftBehindReason) }
         if report.map == nil { add("no_map", "no cluster map yet: waiting for the controller") }
         reasons += linkReasons(report)
         if report.leaderless > 0 { add("no_leader", "no known leader for \(partitions(report.leaderless))") }
@@ -60,7 +61,7 @@ extension Node {
 
     /// Whether neither the controller nor the peers accept this node, so that it can serve nothing.
     private func isAbandoned(_ report: CoreReport) -> Bool {
-        bond.complaint != nil && report.replicas > 0 && report.leaderless == report.replicas
+        report.leftBehind != nil || bond.complaint != nil && report.replicas > 0 && report.leaderless == report.replicas
     }
 
     private var stoppedStatus: NodeStatus {

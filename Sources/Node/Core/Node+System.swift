@@ -59,6 +59,10 @@ final class SystemAccess: SystemPartition {
         addresses.locked { if $0.note(heartbeat) { dial($0) } }
     }
 
+    func noteDrop(of node: NodeID, by witness: NodeID) {
+        _ = core.put(.perform { $0?.noteDrop(of: node, by: witness) })
+    }
+
     func updatePeers(from map: ClusterMap, besides node: NodeID) {
         addresses.locked { book in
             book.update(map, besides: node)

@@ -14,6 +14,7 @@ public struct NodeSettings: Sendable {
     package var controlAddress: String?
     /// See `Heartbeat.settingsChecksum`.
     package var settingsChecksum: UInt32?
+    package var launch: NodeLaunch?
     public var zone: String
     /// Whether the other nodes of the zone run on the same machine.
     package var isolatesZones: Bool = false

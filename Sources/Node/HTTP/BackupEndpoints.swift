@@ -52,7 +52,7 @@ struct BackupEndpoints {
     /// `POST /restore/floor`
     func raiseVersions(_ request: RequestContext) async throws -> Response {
         try request.allow(.post)
-        let query = try parameters(of: request, known: ["partition", "counter"])
+        let query = try parameters(of: request, known: ["partition", "counter", "prefix", "partitions"])
         let counter = try query.required("counter", in: BackupService.floors)
         try await service.backups.raiseVersions(
             in: try query.required("partition", in: 0...Slot.count - 1), to: counter, as: request.grant)
@@ -65,7 +65,7 @@ struct BackupEndpoints {
         try request.allow(.post)
         let counts: [String] = ["keys", "bytes", "written", "present", "deleted", "skipped", "rejected"]
         let query: QueryParameters = try parameters(
-            of: request, known: ["action", "outcome", "mode", "prefix"] + counts)
+            of: request, known: ["action", "outcome", "mode", "prefix", "partitions"] + counts)
         for name in counts { _ = try query.integer(name, in: 0...Int.max) }
         func choice(_ name: String, _ words: [String]) throws -> String {
             if let word = try query.text(name), words.contains(word) { return word }
@@ -85,6 +85,12 @@ struct BackupEndpoints {
     private func parameters(of request: RequestContext, known: [String]) throws -> QueryParameters {
         let query = try QueryParameters(request.query, known: known + ["node"])
         try query.checkNode(service)
+        // It precedes the prefix in an audit record, and must not be able to forge or displace that.
+        let selection: [UInt8] = query.bytes("partitions") ?? []
+        guard selection.count <= 32, selection.allSatisfy("0123456789abcdef,-~".utf8.contains) else {
+            throw Problem.badRequest(
+                "bad_parameter", "partitions must be a list such as 0-3,7, of at most 32 characters")
+        }
         return query
     }
 

@@ -30,7 +30,8 @@ package final class AuditedRequest {
     /// No other parameter is recorded, because it could be a value or a secret. A prefix is free text, so it is last.
     private static let recordedParameters = [
         "name", "node", "id", "rights", "ttl", "configured", "from", "accept_loss", "restored", "include", "exclude",
-        "stopped", "mode", "keys", "bytes", "written", "present", "deleted", "skipped", "rejected", "all", "prefix",
+        "stopped", "replace", "mode", "keys", "bytes", "written", "present", "deleted", "skipped", "rejected", "all",
+        "partitions", "prefix",
     ]
 
     package let action: String
@@ -44,6 +45,7 @@ package final class AuditedRequest {
     private var via: String?
     /// The outcome to record if the request succeeds.
     private var success: AuditRecord.Outcome = .ok
+    private var prefix: String?
     /// Whether a prefix delete has a cursor, which any client can make up.
     private var mayContinue: Bool = false
 
@@ -77,6 +79,7 @@ package final class AuditedRequest {
             }
         }
         target = fields.joined(separator: " ")
+        prefix = parameters["prefix"]
     }
 
     /// Determines the client's address. With security, only a member may name another client than itself.
@@ -104,6 +107,7 @@ package final class AuditedRequest {
                 let isKnown = common.security.audit.notePage(of: sender, now: Clocks.monotonicMilliseconds())
                 if isKnown, mayContinue { return }
             }
+            if action.hasPrefix("snapshot.restore") { limitPrefix(to: request.grant) }
             let record = AuditTrail.log(
                 action, target: target, token: token, client: client, via: via, outcome: outcome, to: logger)
             if await !common.deliverAudit(record) { common.security.audit.enqueue(record) }
@@ -116,6 +120,15 @@ package final class AuditedRequest {
             if let outcome = outcome(after: error) { await record(outcome) }
             throw error
         }
+    }
+
+    /// A restore covers no more keys than its token may write, whatever its client reports.
+    private func limitPrefix(to grant: Grant) {
+        guard !(prefix ?? "").utf8.starts(with: grant.prefix) else { return }
+        let others = String(
+            decoding: target.utf8.dropLast(prefix.map { "prefix=\($0)".utf8.count } ?? 0), as: UTF8.self)
+        let limit = "prefix=\(String(decoding: grant.prefix, as: UTF8.self))"
+        target = others.isEmpty || others.hasSuffix(" ") ? others + limit : "\(others) \(limit)"
     }
 
     /// `nil` if the request had no effect.

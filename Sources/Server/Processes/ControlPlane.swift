@@ -25,11 +25,11 @@ final class ControlPlane: Sendable {
     init(cluster: ClusterConfiguration, node: NodeConfiguration, hasNoPredecessor: Bool) throws {
         var settings = ControllerSettings(cluster)
         settings.hasNoPredecessor = hasNoPredecessor
-        self.settings = settings
         let peers = KnownPeers(dataDirectory: node.backend.path)
         let known = try peers.controlAddresses()
-        // A founder that has moved its data aside still belongs to the cluster of the nodes that joined it.
-        mayFound = cluster.controller == nil && cluster.nodes.first?.name == node.name && !peers.exist
+        settings.expectsCluster = peers.exist
+        self.settings = settings
+        mayFound = cluster.isFounder(node)
         (self.cluster, self.node) = (cluster, node)
         // A StatefulSet restarts its pods from the last to the first.
         let earlier: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
@@ -49,7 +49,7 @@ final class ControlPlane: Sendable {
             if address == directory.own { link.local = hosted.locked { $0 } }
             return link
         }
-        return FounderBeacon(failover) { [self] in await hosted.locked { $0 }?.hearsCluster ?? false }
+        return ClusterBeacon(failover, expectsCluster: settings.expectsCluster) { [self] in hosted.locked { $0 } }
     }
 
     /// Call once, before the node runs.
@@ -62,7 +62,7 @@ final class ControlPlane: Sendable {
             logger: logger, transfer: host.controllerTransfer)
         hosted.locked { $0 = controller }
         let service = EmbeddedService(
-            controller, directory: directory, cluster: cluster.name,
+            controller, directory: directory, settings: settings,
             own: NodeEndpoint(name: node.name, address: node.advertise.description),
             applyRevocations: { security.access?.applyRevocations(of: $0, isVerified: $1) },
             unreadiness: {
@@ -95,4 +95,9 @@ final class ControlPlane: Sendable {
             }
         }
     }
+}
+
+extension ClusterConfiguration {
+    /// Whether this node creates the cluster, if one may be created.
+    func isFounder(_ node: NodeConfiguration) -> Bool { controller == nil && nodes.first?.name == node.name }
 }

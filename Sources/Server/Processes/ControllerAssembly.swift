@@ -16,6 +16,9 @@ extension ControllerSettings {
             replaceAfterMilliseconds: cluster.replaceAfter.milliseconds,
             bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
         (allowsBootstrap, isolatesZones) = (cluster.allowBootstrap, cluster.isolateZones)
+        isNetworked = cluster.nodes.contains { !$0.advertise.isLoopback }
+        isSecured = cluster.securityFolder != nil
+        firstControlAddress = cluster.controlAddresses[0].description
         joinTemplate = JoinConfiguration.template(of: cluster)
         for node in cluster.nodes where !node.publicURL.hasSuffix("://\(node.advertise)") {
             publicURLs[node.name] = node.publicURL

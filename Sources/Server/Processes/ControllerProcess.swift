@@ -38,8 +38,9 @@ package struct ControllerProcess {
             throw StorageError(
                 .damaged,
                 """
-                the controller's data directory is corrupt. Move it away, restart the controller, and run `kv \
-                recover` to rebuild the cluster map from the nodes
+                the controller's data directory is corrupt. Run `kv rejoin controller --as-new --data-dir \
+                \(Wording.shellWord(DataFolder.place(of: configuration.backend.path)))`, restart the controller, and \
+                run `kv recover` to rebuild the cluster map from the nodes
                 """, cause: error.description, path: configuration.backend.path)
         }
     }
@@ -63,10 +64,10 @@ package struct ControllerProcess {
         changer.finishNow()
         let backend = changer.backend
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
-        let controller = try await StartRetry.whileFull(logger) {
-            try Controller(
-                settings: ControllerSettings(cluster), backend: RelievedBackend(backend, folder.ballast), logger: logger
-            )
+        var settings = ControllerSettings(cluster)
+        settings.expectsCluster = KnownPeers(dataDirectory: folder.path).exist
+        let controller = try await StartRetry.whileFull(logger) { [settings] in
+            try Controller(settings: settings, backend: RelievedBackend(backend, folder.ballast), logger: logger)
         }
         let tokens = ControllerTokens(controller: controller, security: security, logger: logger)
         try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in

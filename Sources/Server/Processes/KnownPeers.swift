@@ -1,18 +1,19 @@
 import FoundationEssentials
 import KVConfiguration
-import KVProtocols
+package import KVProtocols
 import KVSystem
 import Synchronization
 
 /// What a node knows about peers that its configuration file need not list. Unlike the cluster map, this is readable
 /// while the backend is corrupt or being replaced.
-final class KnownPeers: Sendable {
+package final class KnownPeers: Sendable {
     private let directory: String
-    /// One control address per line. The file exists once the cluster has had unlisted nodes.
+    /// One control address per line. The file exists once the cluster has had unlisted nodes, or after `kv rejoin`.
+    /// A process whose directory has it takes no part in creating a cluster.
     private let path: String
     private let saved: Mutex<String?>
 
-    init(dataDirectory: String) {
+    package init(dataDirectory: String) {
         let path = "\(dataDirectory)/.kv/known-peers"
         directory = dataDirectory
         self.path = path
@@ -32,7 +33,12 @@ final class KnownPeers: Sendable {
     /// Writes only if the map has other nodes than `configured`, and the addresses have changed.
     func note(_ map: ClusterMap, configured: Set<String>) throws(StorageError) {
         guard map.nodes.contains(where: { !configured.contains($0.name) }) else { return }
-        let text = map.controllerAddresses.sorted().joined(separator: "\n") + "\n"
+        try save(map.controllerAddresses)
+    }
+
+    /// Durable on return.
+    package func save(_ addresses: [String]) throws(StorageError) {
+        let text = addresses.sorted().joined(separator: "\n") + "\n"
         guard saved.locked({ $0 }) != text else { return }
         try FileReplacement.write(Array(text.utf8), to: path)
         saved.locked { $0 = text }

@@ -36,14 +36,17 @@ package struct NodeAssembly: Service {
     private let logger: Logger
     private let engines: [BackendFactory]
     private let budget: ResourceBudget
+    private let arguments: [String]?
 
-    /// - Parameter engines: the backends that the configuration may name.
+    /// - Parameters:
+    ///   - engines: the backends that the configuration may name.
+    ///   - arguments: see `NodeLaunch.arguments`.
     package init(
         cluster: ClusterConfiguration, configuration: NodeConfiguration, owner: ServerOwner, logger: Logger,
-        engines: [BackendFactory] = BackendRegistry.standard
+        engines: [BackendFactory] = BackendRegistry.standard, arguments: [String]? = nil
     ) {
         (self.cluster, self.configuration, self.owner) = (cluster, configuration, owner)
-        (self.logger, self.engines) = (logger, engines)
+        (self.logger, self.engines, self.arguments) = (logger, engines, arguments)
         budget = ResourceBudget(
             MemoryPlan.Demand(configuration), memoryBytes: configuration.limits.memoryBytes,
             isGuest: owner.host != nil, logger: logger)
@@ -182,6 +185,10 @@ package struct NodeAssembly: Service {
         _ data: OpenData, controller: any ControllerLink, _ security: ServerSecurity, _ loop: any EventLoop
     ) throws -> Node {
         var settings = settings
+        settings.launch = NodeLaunch(
+            directory: data.folder.path, arguments: arguments,
+            isJoined: try Enrollment.read(in: data.folder.path) != nil,
+            mayCreateCluster: cluster.allowBootstrap && cluster.isFounder(configuration))
         settings.currentBackend = { [changer = data.changer] in
             let current = changer.current
             return BackendLabel(type: current.type, name: current.name)

@@ -44,7 +44,8 @@ struct PartitionDownload {
             let path = target.query(
                 "/backup/page", [("partition", String(partition)), ("id", id), ("prefix", prefix), ("cursor", cursor)])
             let body = try await retry.run {
-                "cannot save a complete snapshot: \($0); run `kv status` for details"
+                "cannot save a complete snapshot: \($0); run `kv status` for details. Without a quorum, `kv snapshot save "
+                    + "--node NAME` can still save the replicas of one node"
             } _: {
                 try await client.request(.get, path).body
             }

@@ -9,6 +9,8 @@ struct SnapshotTokens {
     /// What a restore does with the snapshot's tokens.
     enum Plan {
         case nothing
+        /// The cluster uses tokens, but the snapshot has none.
+        case absent
         case skip(reason: String)
         case fail(reason: String)
         case restore(TokenLedger, into: ClusterTokens, changes: String)
@@ -18,6 +20,9 @@ struct SnapshotTokens {
         func preview() -> [String] {
             switch self {
             case .nothing: break
+            case .absent:
+                Output.note(
+                    "the snapshot has no tokens; in a new cluster, restore them with `kv security restore FILE`")
             case .skip(let reason): Output.note("the snapshot's tokens are not restored: \(reason)")
             case .fail(let reason): return ["cannot restore the snapshot's tokens: \(reason)"]
             case .restore(_, _, let changes): Output.line("tokens: \(changes)")
@@ -61,7 +66,7 @@ struct SnapshotTokens {
     func plan(_ saved: TokenLedger?, choice: Bool?) async throws(CommandFailure) -> Plan {
         guard choice != false else { return .nothing }
         guard let saved else {
-            if choice == nil { return .nothing }
+            if choice == nil { return TargetOptions.variable("KV_TOKEN") == nil ? .nothing : .absent }
             throw CommandFailure(.error, "the snapshot has no tokens; omit --tokens, or use `kv security restore`")
         }
         let plan: Plan

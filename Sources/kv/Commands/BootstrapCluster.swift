@@ -8,8 +8,8 @@ struct BootstrapCluster: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "bootstrap", abstract: "Create a cluster whose configuration sets allow_bootstrap to false.",
         discussion: """
-            Needs the embedded controller. Set --url to the control port of the first node in the configuration. That \
-            node creates the cluster once all configured nodes are running, even if this command has given up by \
+            Set --url to the control port of the first node in the configuration, or to a separate controller. That \
+            process creates the cluster once the configured nodes are running, even if this command has given up by \
             then. If the cluster already exists, the command changes nothing and succeeds.
 
             With --from, no cluster is created. A node that has lost its data directory rejoins the cluster whose \

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVConfiguration
+import KVController
 import KVDocuments
 import KVProtocols
 import KVSecurity
@@ -24,6 +25,9 @@ struct Invite: AsyncParsableCommand {
 
     @Option(help: ArgumentHelp("The new machine's host name or IP address. Required with TLS.", valueName: "host"))
     var address: String?
+
+    @Flag(help: "Let the new node take the place of a joined node of this name that is down. Its data is given up.")
+    var replace = false
 
     @Option(help: "The file to write. Defaults to NAME.invite.", completion: .file()) var file: String?
     @Option(help: .duration("How long the invitation is valid, at most 30d."))
@@ -49,7 +53,8 @@ struct Invite: AsyncParsableCommand {
         let cluster = source.path(overrides) == nil ? nil : try source.load(overrides)
         var target = target
         if target.urls == nil { target.url = cluster?.consoleURLs.joined(separator: ",") }
-        let (client, request) = (target.controller(), "/join?name=\(name.percentEncoded)")
+        let client: CommandClient = target.controller()
+        let request: String = target.query("/join", [("name", name), ("replace", replace ? "true" : nil)])
         var invitation = InvitationFile(
             cluster: try await client.document(request, as: JoinDocument.self), host: address?.lowercased())
         let template = try NodeJoin.template(invitation.cluster)
@@ -69,7 +74,7 @@ struct Invite: AsyncParsableCommand {
         Output.note(
             """
             Created \(path), which is valid until \(invitation.cluster.expires ?? "it is used"). On the new machine, run:
-              kv node --join \(path) --data-dir DIR
+              kv node --join \(Wording.shellWord(path)) --data-dir DIR
             """)
     }
 

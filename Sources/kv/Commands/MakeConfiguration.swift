@@ -13,7 +13,7 @@ struct MakeConfiguration: AsyncParsableCommand {
             By default, all nodes run on this machine. With --hosts, each host runs one node, and the cluster uses \
             TLS and authentication:
 
-              kv init --embedded-controller --hosts 10.0.0.1 10.0.0.2 10.0.0.3
+              kv init --embedded-controller --manual-bootstrap --hosts 10.0.0.1 10.0.0.2 10.0.0.3
             """)
 
     @Argument(help: "The file to write.", completion: .file(extensions: ["json"])) var file = "cluster.json"
@@ -35,6 +35,8 @@ struct MakeConfiguration: AsyncParsableCommand {
     var securityDir = "/etc/kv/security"
     @Flag(help: "Run the controller inside the nodes, with automatic failover. Recommended for production.")
     var embeddedController = false
+    @Flag(help: "With --hosts, let only `kv bootstrap` create the cluster. Recommended for production.")
+    var manualBootstrap = false
     @Option(
         help: """
             The number of partitions: a power of two, which cannot be changed later. With 1, a transaction may use \
@@ -55,6 +57,7 @@ struct MakeConfiguration: AsyncParsableCommand {
                 "--nodes and --hosts cannot be combined, because --hosts determines the nodes; use --nodes-per-host")
         }
         guard nodesPerHost == 1 || !hosts.isEmpty else { throw ValidationError("--nodes-per-host needs --hosts") }
+        guard !manualBootstrap || !hosts.isEmpty else { throw ValidationError("--manual-bootstrap needs --hosts") }
         guard 1...50 ~= nodesPerHost, 1...50 ~= count else {
             throw ValidationError("a cluster must have 1 to 50 nodes")
         }
@@ -127,7 +130,11 @@ struct MakeConfiguration: AsyncParsableCommand {
         let memory: String =
             nodesPerHost == 1
             ? "" : "\nSet limits.memory_bytes on each node, because its default assumes a whole machine."
-        return "\(steps)\n\(controller)\(memory)"
+        let creation: String =
+            manualBootstrap
+            ? "\nThen create the cluster, with KV_CA and KV_TOKEN set:\n  kv bootstrap --url \(cluster.consoleURLs[0])"
+            : ""
+        return "\(steps)\n\(controller)\(creation)\(memory)"
     }
 
     var text: String {
@@ -159,10 +166,11 @@ struct MakeConfiguration: AsyncParsableCommand {
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         let volatile = isVolatile ? ", \"allow_volatile_storage\": true" : ""
         let isolation = nodesPerHost > 1 ? ", \"isolate_zones\": true" : ""
+        let bootstrap = manualBootstrap ? ", \"allow_bootstrap\": false" : ""
         let partitions: Int = partitions ?? (count <= 8 ? 64 : count <= 32 ? 256 : 512)
         return """
             {
-              "cluster": { "name": "\(name)", "partitions": \(partitions)\(security)\(volatile)\(isolation) },
+              "cluster": { "name": "\(name)", "partitions": \(partitions)\(security)\(volatile)\(isolation)\(bootstrap) },
               "controller": \(controller),
               "nodes": [
                 \(members.joined(separator: ",\n    "))

@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import KVController
 import KVDocuments
 import KVServer
 
@@ -43,6 +44,11 @@ struct Recover: AsyncParsableCommand {
             "Confirm that the nodes that the plan names are stopped, not just cut off.", valueName: "node"))
     var stopped: [String] = []
 
+    @Option(
+        help: ArgumentHelp(
+            "Fail unless the losses and the nodes to stop are still those of this plan.", valueName: "id"))
+    var plan: String?
+
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
@@ -51,7 +57,7 @@ struct Recover: AsyncParsableCommand {
         if target.timeout < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
         let client = target.controller()
         let parameters: [(String, String?)] =
-            [("accept_loss", acceptLoss ? "true" : nil)]
+            [("accept_loss", acceptLoss ? "true" : nil), ("plan", plan)]
             + (lists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
         let answer = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
         if output.output == .json { return answer.printJSON() }
@@ -66,18 +72,16 @@ struct Recover: AsyncParsableCommand {
         table.print()
         let unverified: [String] = document.nodes.filter { $0.state == .unverified }.map { Terminal.printable($0.name) }
         guard unverified.isEmpty else {
-            return Output.line(
-                """
-                data may be missing: these nodes claim to have data, but cannot be verified as members: \
-                \(unverified.joined(separator: ", "))
-                run the command again, and name each with --include if you know that it is a member, or else with --exclude; \
-                a node with an older map than the others has probably been removed
-                """)
+            Output.line(
+                "data may be missing: these nodes claim to have data, but cannot be verified as members: "
+                    + unverified.joined(separator: ", "))
+            let fallback: [String] = ["run the command again, and name each with --include or --exclude"]
+            return (document.advice?.flatMap { $0.lines(for: target) } ?? fallback).forEach(Output.line)
         }
         if !document.incomplete.isEmpty {
-            Output.line("transactions may be incomplete in these partitions: \(numberRanges(document.incomplete))")
+            Output.line("transactions may be incomplete in these partitions: \(Wording.ranges(document.incomplete))")
         }
-        for line in sentences(document) { Output.line(line) }
+        (document.done ? result(document) : description(document)).forEach(Output.line)
     }
 
     private var lists: [(String, [String])] { [("restored", restored), ("include", include), ("exclude", exclude)] }
@@ -88,50 +92,56 @@ struct Recover: AsyncParsableCommand {
 
     private static func text(_ number: UInt64?) -> String { number.map { String($0) } ?? "-" }
 
-    private func sentences(_ document: RecoveryDocument) -> [String] {
-        let cluster = Terminal.printable(document.cluster)
-        if document.done {
-            let silent: [String] = document.nodes.filter { $0.state == .silent }.map { Terminal.printable($0.name) }
-            let rest: String =
-                "\(silent.sorted().joined(separator: ", ")) did not respond: start each one again, or remove it if "
-                + "`kv status` still lists it"
-            return [
-                """
-                cluster \(cluster) was recovered: resyncing \(counted(document.partitions, "partition")); run \
-                `kv status --wait 60` to wait until it is healthy
-                """
-            ] + (silent.isEmpty ? [] : [rest])
-        }
+    private func advice(_ document: RecoveryDocument) -> PlanAdvice {
+        var request = RecoveryRequest(restored: restored)
+        (request.included, request.excluded) = (include, exclude)
+        return PlanAdvice(document, request)
+    }
+
+    private func result(_ document: RecoveryDocument) -> [String] {
+        let summary: String =
+            "cluster \(Terminal.printable(document.cluster)) was recovered: resyncing "
+            + "\(counted(document.partitions, "partition")); run `kv status --wait 60` to wait until it is healthy"
+        let steps: [String] = document.advice?.flatMap { $0.lines(for: target) } ?? []
+        return advice(document).losses + [summary] + (steps.isEmpty ? [] : ["what to do next:"] + steps)
+    }
+
+    private func description(_ document: RecoveryDocument) -> [String] {
         guard document.needed || !document.incomplete.isEmpty else { return ["no recovery is needed"] }
-        var lines: [String] = []
-        if document.incomplete.isEmpty {
+        var lines: [String] = advice(document).losses
+        if lines.isEmpty {
             lines.append("no acknowledged writes are missing from any of the \(document.partitions) partitions")
-        } else {
-            lines.append(
-                """
-                recent writes may be lost and deleted keys may reappear in \(document.incomplete.count) of \
-                \(document.partitions) partitions; recovery keeps the newest remaining data
-                """)
         }
+        if let names = document.leftBehind {
+            lines.append(
+                "an earlier recovery has continued without \(names.joined(separator: ", ")), so every write since "
+                    + "then is missing here")
+        }
+        if document.lost != nil { lines.append("only a backup can bring those keys back; restore it afterwards") }
+        if let assumption = document.assumption { lines.append(assumption) }
+        // The last line has the step that applies the plan.
+        let alternatives: [String] =
+            document.advice?.filter { $0.when != .areStopped }.flatMap { $0.lines(for: target) } ?? []
+        return lines.map { Terminal.printable($0) } + alternatives + conditions(document).map { Terminal.printable($0) }
+    }
+
+    private func conditions(_ document: RecoveryDocument) -> [String] {
+        var lines: [String] = []
         if let partitions = document.withoutQuorum {
             lines.append("\(counted(partitions.count, "partition")) will continue with the intact replicas alone")
         }
         if !document.mustBeOff.isEmpty {
             let isController: Bool = document.incomplete.isEmpty && document.withoutQuorum == nil
             lines += [
-                "\(Terminal.printable(document.processesToStop)) must be stopped, because a node that is only cut off "
+                "\(document.processesToStop) must be stopped, because a node that is only cut off "
                     + "could \(isController ? "run a second controller" : "serve stale reads")",
-                "if a node still has its data, start it instead of recovering"
+                "if a node still has its data, bring it back instead of recovering"
                     + (isController ? "" : "; afterwards it can return only as a new, empty member"),
             ]
         }
-        lines.append(
-            "after recovery, only releases that support cluster level \(document.level) can run in this cluster")
-        let confirmed: [String] = document.incomplete.isEmpty ? document.mustBeOff.map { Terminal.printable($0) } : []
-        let options =
-            (document.incomplete.isEmpty ? "" : " --accept-loss")
-            + (lists + [("stopped", confirmed)]).flatMap { option, names in names.map { " --\(option) \($0)" } }
-            .joined()
-        return lines + ["to apply this plan: kv recover --yes\(options)"]
+        return lines + [
+            "after recovery, only releases that support cluster level \(document.level) can run in this cluster",
+            "to apply this plan: \(target.aim(advice(document).applyCommand))",
+        ]
     }
 }

@@ -47,6 +47,11 @@ struct RestoreSnapshot: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
+            "Restore only keys in these partitions, such as the ones that `kv recover` has lost.", valueName: "0-3,7"))
+    var partitions: String?
+
+    @Option(
+        help: ArgumentHelp(
             "Also raise versions above those of the cluster that issued this version.", valueName: "version"))
     var above: String?
 
@@ -71,12 +76,13 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let directory: String = tempDir ?? TargetOptions.variable("TMPDIR") ?? "/tmp"
         let cluster = try await RestoreTarget(target, temporaryDirectory: directory)
         let source = try RestoreSource(input, temporaryDirectory: directory)
+        let selection = try partitions.map { try PartitionSelection($0, of: cluster.support?.partitions) }
         // Restoring some of the keys is not a reason to change who has access.
         let plan = try await SnapshotTokens(target).plan(
-            source.head.tokens, choice: tokens ?? prefix.map { _ in false })
+            source.head.tokens, choice: tokens ?? (prefix ?? partitions).map { _ in false })
         let restore = Restore(
             source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep,
-            prefix: try scope(of: source.head), tokens: plan)
+            prefix: try scope(of: source.head), partitions: selection, tokens: plan)
         guard dryRun || replace && !yes else {
             return try await restore.run(above: above.flatMap { KVProtocols.Version($0) }?.ballot.counter)
         }

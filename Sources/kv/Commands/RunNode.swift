@@ -1,7 +1,9 @@
 import ArgumentParser
+import FoundationEssentials
 import KVBackends
 import KVConfiguration
 import KVServer
+import KVStorage
 
 /// `kv node`
 struct RunNode: AsyncParsableCommand {
@@ -86,6 +88,12 @@ struct RunNode: AsyncParsableCommand {
                 backendOptions: BackendOption.parse(option, plugin: plugin)
             ).run()
         }
+        guard directory.hasJoined || server.configuration.path(overrides) != nil || overrides.node != nil else {
+            throw CommandFailure(
+                .error,
+                "\(directory.path) is not the directory of a joined node. If that node has lost its data, `kv status` "
+                    + "shows how to invite it again. For a configured node, set --config and --name")
+        }
         guard directory.hasJoined, server.configuration.config == nil else { return try server.load(overrides) }
         var saved = try directory.configuration()
         return try saved.apply(absolute, knownBackends: BackendRegistry.standard)
@@ -114,7 +122,31 @@ struct RunNode: AsyncParsableCommand {
         ProcessLimits.prepare()
         try await NodeAssembly(
             cluster: cluster, configuration: node, owner: .process(stopsOnEndOfInput: server.stopOnEndOfInput),
-            logger: ProcessLog.logger(node.log)
+            logger: ProcessLog.logger(node.log), arguments: arguments(of: node, overrides)
         ).run()
+    }
+
+    /// The listeners that a joined node would not get by default, so that its replacement keeps them.
+    private static func listeners(of node: NodeConfiguration) -> [String] {
+        let all: [(option: String, address: NetworkAddress?, standard: Int?)] = [
+            ("--listen", node.listen, 8001), ("--peer-listen", node.peerListen, 9001),
+            ("--control-listen", node.control?.listen, 8000), ("--redis-listen", node.redis.first?.listen, nil),
+        ]
+        let options: [String] = all.flatMap { option, address, standard -> [String] in
+            guard let address, address.isLoopback || address.host != node.advertise.host || address.port != standard
+            else { return [] }
+            return [option, address.description]
+        }
+        return options + (node.redis.first.map { ["--redis-database", $0.database] } ?? [])
+    }
+
+    /// See `NodeLaunch.arguments`. The paths are absolute, because an operator may run them in any directory.
+    private func arguments(of node: NodeConfiguration, _ overrides: Overrides) -> [String] {
+        let directory: [String] = ["--data-dir", DataFolder.place(of: node.backend.path)]
+        if JoinedDirectory(node.backend.path).hasJoined { return directory + Self.listeners(of: node) }
+        let file: [String] =
+            server.configuration.path(overrides).map { ["--config", URL(fileURLWithPath: $0).path] } ?? []
+        let isImplied: Bool = overrides[.nodeData] == nil && node.backend.path.hasPrefix("/")
+        return file + ["--name", node.name] + (isImplied ? [] : directory)
     }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import KVConfiguration
+import KVController
 import KVDocuments
 import KVProtocols
 import KVSecurity
@@ -67,8 +68,9 @@ struct Security: AsyncParsableCommand {
             Output.note(
                 """
                 \(folder.path) is ready. Configure clients with:
-                  export KV_URL=\(cluster.consoleURLs.joined(separator: ",")) KV_CA=\(folder.path)/ca.crt KV_TOKEN=$(cat \
-                \(folder.path)/admin.token)
+                  export KV_URL=\(cluster.consoleURLs.joined(separator: ",")) \
+                KV_CA=\(Wording.shellWord("\(folder.path)/ca.crt")) \
+                KV_TOKEN=$(cat \(Wording.shellWord("\(folder.path)/admin.token")))
                 Each machine needs ca.crt, tokens.json, and the .crt and .key of its own processes. Keep \
                 ca.key off these machines.
                 """)

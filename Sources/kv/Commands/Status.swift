@@ -27,7 +27,7 @@ struct Status: AsyncParsableCommand {
 
     func run() async throws {
         let client = target.controller()
-        guard let wait else { return try await show(client.request(.get, "/health"), client) }
+        guard let wait else { return try await show(health(client), client) }
         let answer = try await Retry(for: .milliseconds(wait.milliseconds)).run(
             explanation: { "\($0) (waited \(wait))" },
             {
@@ -37,6 +37,18 @@ struct Status: AsyncParsableCommand {
                 return answer
             })
         try await show(answer, client)
+    }
+
+    private func health(_ client: CommandClient) async throws(CommandFailure) -> ServerAnswer {
+        do { return try await client.request(.get, "/health") } catch {
+            // The default address is that of `kv up`, and its error already says how to start that cluster.
+            guard error.isTransient, target.urls != nil else { throw error }
+            var failure: CommandFailure = error
+            failure.message =
+                ([error.message, "what to do:"] + Advice.withoutResponse.flatMap { $0.lines(for: target) })
+                .joined(separator: "\n")
+            throw failure
+        }
     }
 
     private func show(_ answer: ServerAnswer, _ client: CommandClient) async throws {
@@ -55,6 +67,8 @@ struct Status: AsyncParsableCommand {
             Output.line(Terminal.printable(line))
         }
         nodes.table.print()
+        guard let advice = health.advice else { return }
+        (["what to do:"] + advice.flatMap { $0.lines(for: target) }).forEach(Output.line)
     }
 }
 

@@ -24,7 +24,10 @@ struct NodeJoin {
     private var urls: [String]? { source.contains("://") ? source.split(separator: ",").map(String.init) : nil }
 
     func run() async throws -> ClusterConfiguration {
-        if let enrollment = try Enrollment.read(in: directory.path) { return try await resume(enrollment.ticket) }
+        if let enrollment = try Enrollment.read(in: directory.path) {
+            if let file = try renewal(of: enrollment.ticket) { return try await renew(file) }
+            return try await resume(enrollment.ticket)
+        }
         try directory.requireEmpty()
         guard let urls else { return try await accept(InvitationFile.read(source)) }
         guard !source.contains("https://") else { throw Self.needsInvitation }
@@ -42,6 +45,39 @@ struct NodeJoin {
         .error, "a node needs a certificate to join a secured cluster; run `kv invite` and pass its file to --join")
 
     private func accept(_ file: InvitationFile) async throws -> ClusterConfiguration {
+        let invitation: InvitationFile = try await confirm(file)
+        let (configuration, cluster) = try await configure(invitation)
+        try directory.create()
+        try directory.enroll(invitation, configuration)
+        return cluster
+    }
+
+    /// The invitation in `source`, if it is another one for the same node and cluster.
+    private func renewal(of ticket: JoinTicket) throws -> InvitationFile? {
+        guard urls == nil, FileManager.default.fileExists(atPath: source) else { return nil }
+        let file: InvitationFile = try InvitationFile.read(source)
+        let offered: JoinTicket = try file.cluster.ticket()
+        guard offered != ticket, offered.cluster == ticket.cluster else { return nil }
+        return try directory.configuration().nodeName == file.cluster.name ? file : nil
+    }
+
+    /// Returns as a new member with the saved settings. The controller has agreed to do without the old data.
+    private func renew(_ file: InvitationFile) async throws -> ClusterConfiguration {
+        let existing = ExistingDirectory(path: directory.path)
+        try existing.check()
+        let invitation: InvitationFile = try await confirm(file)
+        var configuration = try directory.configuration()
+        let cluster = try applyFlags(to: &configuration)
+        try Self.checkBackend(of: configuration)
+        if let aside = try existing.mark(peers: invitation.cluster.controllers, movingDataAside: true) {
+            Output.note("moved the node's data to \(aside); delete it once nothing is missing")
+        }
+        try directory.enroll(invitation, configuration)
+        return cluster
+    }
+
+    /// Has the controller check the invitation, and updates it with the cluster's current settings.
+    private func confirm(_ file: InvitationFile) async throws -> InvitationFile {
         let (name, ticket) = (file.cluster.name, try file.cluster.ticket())
         guard overrides.node ?? name == name else {
             throw CommandFailure(.error, "the invitation is for the node \(name); omit --name")
@@ -51,10 +87,7 @@ struct NodeJoin {
             Self.client(for: file),
             "/join?name=\(name.percentEncoded)&cluster_id=\(ticket.cluster)&invitation=\(ticket.invitation)")
         invitation.cluster.invitation = file.cluster.invitation
-        let (configuration, cluster) = try await configure(invitation)
-        try directory.create()
-        try directory.enroll(invitation, configuration)
-        return cluster
+        return invitation
     }
 
     /// Service managers repeat the same command, so it must work without the controller and without the invitation.

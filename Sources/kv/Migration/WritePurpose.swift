@@ -6,17 +6,18 @@ enum WritePurpose {
     /// Overwriting also rewrites equal values, which gives them new versions.
     case restoring
 
+    /// How long a restore waits for disk space. Its deletes free theirs within a few flushes.
+    static let spaceTimeout = Duration.seconds(12)
+    static let spaceAdvice =
+        "Enlarge the disks or delete keys, in a Redis database with DEL or FLUSHDB. Then run the same command again to "
+        + "resume"
+
     var retryTimeout: Duration { self == .importing ? .seconds(30) : .seconds(60) }
 
     /// Repeats `attempt` after temporary failures.
     /// - Throws: the last failure, with the command's message and exit code.
     func run<Answer>(at key: Key, _ retry: Retry, _ attempt: () async throws -> Answer) async throws -> Answer {
-        if self == .restoring {
-            return try await retry.run(
-                explanation: {
-                    "\(ImportReport.quoted(key.bytes)) could not be written: \($0). Run the same command again to resume"
-                }, attempt)
-        }
+        if self == .restoring { return try await restore(key, retry, attempt) }
         do {
             return try await retry.run(explanation: { $0 }, attempt)
         } catch let failure as CommandFailure {
@@ -24,6 +25,25 @@ enum WritePurpose {
                 .error,
                 "the import stopped at \(ImportReport.quoted(key.bytes)): \(failure.message). The totals omit requests "
                     + "that were in progress. To resume, fix the cause and run the same command again")
+        }
+    }
+
+    private func restore<Answer>(_ key: Key, _ retry: Retry, _ attempt: () async throws -> Answer) async throws
+        -> Answer
+    {
+        let name: String = ImportReport.quoted(key.bytes)
+        var fullSince: ContinuousClock.Instant?
+        return try await retry.run {
+            "\(name) could not be written: \($0). Run the same command again to resume"
+        } _: {
+            do { return try await attempt() } catch var failure as CommandFailure where failure.isDiskFull {
+                let since: ContinuousClock.Instant = fullSince ?? retry.now()
+                fullSince = since
+                guard retry.now() - since >= Self.spaceTimeout else { throw failure }
+                failure.isTransient = false
+                failure.message = "\(name) could not be written: \(failure.message). \(Self.spaceAdvice)"
+                throw failure
+            }
         }
     }
 }

@@ -36,6 +36,8 @@ struct CommandFailure: Error, Hashable {
     /// The `code` of the server's problem document. Unlike `status`, it survives a failover to other endpoints.
     var problemCode: String?
 
+    var isDiskFull: Bool { problemCode == "disk_full" }
+
     init(_ code: Code, _ message: String, isTransient: Bool = false) {
         self.code = code
         self.message = message
@@ -89,6 +91,7 @@ struct CommandFailure: Error, Hashable {
         self.init(
             code, Terminal.printable(error.message),
             isTransient: [.notApplied, .unavailable, .outcomeUnknown].contains(error.kind) && !error.isCancelled)
+        problemCode = error.code
     }
 
     private static func text(of error: StorageError) -> String {

@@ -34,6 +34,8 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
     /// Simulated addresses never change.
     func notePeer(_ heartbeat: Heartbeat) {}
 
+    func noteDrop(of node: NodeID, by witness: NodeID) { process.put(.perform { $0?.noteDrop(of: node, by: witness) }) }
+
     func stop() { core = nil }
 
     /// Returns `nil` if the process is down or busy, or rejects the call.

@@ -30,6 +30,7 @@ struct HeartbeatLoop: @unchecked Sendable {
     private func search(_ heartbeat: Heartbeat) {
         var heartbeat = heartbeat
         if heartbeat.mapEpoch == 0, controller[process.name]?.hearsCluster == true { heartbeat.hearsCluster = true }
+        contactDroppedNodes(with: heartbeat)
         let owed = process.exchange.bond.owed
         ControllerSearch(heartbeat: heartbeat, process: process, controller: controller, network: network, time: time) {
             reply in
@@ -37,6 +38,14 @@ struct HeartbeatLoop: @unchecked Sendable {
             process.exchange.bond.delivered(owed)
             process.put(.perform { if let core = $0 { apply(reply, to: core) } })
         }.start()
+    }
+
+    /// Stands for `ClusterBeacon`.
+    private func contactDroppedNodes(with heartbeat: Heartbeat) {
+        guard let map = process.core.cluster.map, map.system != nil else { return }
+        for node in map.dropped ?? [] where !network.isCut(from: process.name, to: node.name) {
+            time.after(network.latency()) { controller[node.name]?.call { try $0.heartbeat(heartbeat) } }
+        }
     }
 
     private func send(_ heartbeat: Heartbeat) {

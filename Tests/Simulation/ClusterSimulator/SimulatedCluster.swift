@@ -39,9 +39,12 @@ final class SimulatedCluster {
     }
 
     /// Runs a script in place of random clients and faults. The cluster is healthy before it, and must be after it.
-    static func run(seed: UInt64, bandwidth: UInt64, script: (SimulatedCluster) throws -> Void) rethrows -> Timeline {
-        let cluster = SimulatedCluster(.crashes, time: Timeline(seed: seed, isTracing: false))
-        cluster.network.bandwidth = bandwidth
+    static func run(
+        seed: UInt64, profile: ClusterProfile = .crashes, bandwidth: UInt64? = nil,
+        script: (SimulatedCluster) throws -> Void
+    ) rethrows -> Timeline {
+        let cluster = SimulatedCluster(profile, time: Timeline(seed: seed, isTracing: false))
+        if let bandwidth { cluster.network.bandwidth = bandwidth }
         cluster.controller.start()
         for host in cluster.hosts { host.start() }
         cluster.require { cluster.problem(draining: nil) }
@@ -105,7 +108,7 @@ final class SimulatedCluster {
         if scenario.space?.hasLargeValues == false { redis?.backlog?.drain(on: hosts) }
         filler?.check()
         require {
-            removeLostNode()
+            followAdvice()
             if scenario.profile.hasControlPorts { injector.embedded.finishCommands(draining: injector.draining) }
             if scenario.profile.hasControlPorts, controller.map?.system == nil { return "there is no system partition" }
             return missingResponse ?? redis?.unfinishedWork ?? filler?.missingReserve
@@ -177,7 +180,8 @@ final class SimulatedCluster {
     }
 
     /// The only help from an operator.
-    private func removeLostNode() {
+    private func followAdvice() {
+        for host in hosts where host.process?.core.cluster.leftBehind?.wasServing == true { host.wipe(downFor: 0) }
         for host in hosts where host.isLost && controller.map?.nodes.contains(where: { $0.name == host.name }) == true {
             controller.call { try $0.remove(host.name) }
         }

@@ -94,7 +94,7 @@ class Failures(PolicyTest):
         plan = self.kv("recover")
         self.assertEqual("may be lost" in plan, may_lose, plan)
         self.kv("recover", "--yes", status=1)
-        options = "--accept-loss" if may_lose else f"--stopped {VICTIM}"
+        options = f"--accept-loss --plan {self.cluster.ask('/recover')['plan']}" if may_lose else f"--stopped {VICTIM}"
         self.assertIn(f"to apply this plan: kv recover --yes {options}\n", plan)
         self.kv("recover", "--yes", *options.split())
 

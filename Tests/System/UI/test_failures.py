@@ -12,6 +12,7 @@ def test_a_read_from_a_dead_node_fails_instead_of_using_another(page):
     page.cluster.servers[dead].kill()
     page.see("#detail", f"{dead} is down")
     page.see("main h1", "All keys are available.")
+    page.see("#advice", f"--name {dead}    # on the machine of {dead}")
     page.see("#health", "Degraded")
     page.see(".policy", "no node failure")
     page.see(".chart-labels", f"{dead} down")

@@ -8,6 +8,7 @@ import Testing
         var status = SystemStatus()
         func run(_ request: SystemRequest) -> SystemResponse { .rejected }
         func notePeer(_ heartbeat: Heartbeat) {}
+        func noteDrop(of node: NodeID, by witness: NodeID) {}
     }
 
     private let directory = ControllerDirectory(
@@ -28,7 +29,7 @@ import Testing
 
     @Test func `a node without a map follows only the newest certificate of the name that the operator gives`() {
         send(from: "real:1", certificate: 200)
-        #expect(!directory.alternatives().contains("real:1") && directory.claim?.contains("joined") == true)
+        #expect(!directory.alternatives().contains("real:1") && directory.claimants.contains("joined"))
         #expect(directory.trust("joined") && !directory.trust("joined"))
         send(from: "earlier:1", certificate: 100)
         #expect(!directory.alternatives().contains("earlier:1"))
@@ -38,7 +39,7 @@ import Testing
 
     @Test func `without TLS it follows any sender`() {
         send(from: "real:1", certificate: nil)
-        #expect(directory.alternatives().contains("real:1") && directory.claim == nil)
+        #expect(directory.alternatives().contains("real:1") && directory.claimants.isEmpty)
     }
 
     @Test func `a failover does not try a removed node that is still configured`() {

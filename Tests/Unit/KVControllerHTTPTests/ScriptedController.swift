@@ -120,8 +120,11 @@ final class ScriptedController: ControllerService {
 
     func drain(_ name: String) async throws { try ask("drain \(name)") }
     private var unscripted: ControllerError { ControllerError(.notReady, "not scripted") }
-    func checkJoin(_ name: String, ticket: JoinTicket?) throws -> JoinDocument { throw unscripted }
-    func invite(_ name: String, seconds: Int, isConfigured: Bool) throws -> JoinDocument { throw unscripted }
+    func bootstrap() throws -> BootstrapProgress { throw unscripted }
+    func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind) throws -> JoinDocument {
+        throw unscripted
+    }
+    func invite(_ name: String, seconds: Int, kind: InvitationKind) throws -> JoinDocument { throw unscripted }
     func exchangeTokens(_ report: TokenReport) throws -> TokenLedger? { throw unscripted }
     func tokenLedger() throws -> TokenLedger { throw unscripted }
     func restoreTokens(_ backup: TokenLedger) throws -> TokensDocument { throw unscripted }

@@ -9,10 +9,12 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
     var status = SystemStatus()
     var losesNextResponse = false
     var transfers: [NodeID] = []
+    var witnesses: [NodeID] = []
     private(set) var writes: [Int] = []
     private var records: [Int: (value: [UInt8], version: Version)] = [:]
 
     func notePeer(_ heartbeat: Heartbeat) {}
+    func noteDrop(of node: NodeID, by witness: NodeID) { witnesses.append(witness) }
 
     func elect(_ counter: UInt64, epoch: UInt64 = 1) {
         status.term = SystemStatus.Term(ballot: Ballot(counter: counter, node: NodeID(1)), epoch: epoch)
@@ -108,6 +110,19 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         #expect(system.transfers.count == 1)
         try run(host, senders: 1, for: failAfter)
         #expect(system.transfers.count == 2)
+    }
+
+    @Test func `a report of a drop counts only from a member that is not connected`() throws {
+        let (host, me) = (node(), heartbeat(0).node)
+        system.status.connected = [heartbeat(1).node]
+        let claims = [
+            heartbeat(1) { $0.dropped = [me] }, heartbeat(2) { ($0.dropped, $0.peerAddress) = ([me], "copy:2") },
+            heartbeat(2) { ($0.dropped, $0.name, $0.node) = ([me], "removed", NodeID(9)) },
+        ]
+        for claim in claims { #expect(throws: ControllerError.notActive) { try host.heartbeat(claim) } }
+        #expect(system.witnesses.isEmpty && host.dropClaimants == ["removed", "worker2", "worker3"])
+        #expect(throws: ControllerError.notActive) { try host.heartbeat(heartbeat(3) { $0.dropped = [me] }) }
+        #expect(system.witnesses == [heartbeat(3).node])
     }
 
     @Test func retiringNeedsControlAddressesAndIsFinal() throws {
@@ -243,7 +258,9 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         _ = try? host.heartbeat(lastHasMap ? heartbeat(3) : empty[3])
         #expect(throws: ControllerError.self, "joined nodes need time to reach it") { try host.heartbeat(empty[0]) }
         #expect(host.hearsCluster == lastHasMap)
-        #expect((host.foundingObstacle?.contains("worker4 of an existing cluster") == true) == lastHasMap)
+        #expect(
+            (host.foundingStatus(member: nil).obstacle?.contains("worker4 of an existing cluster") == true)
+                == lastHasMap)
         cluster.fake.clock.advance(2_500)
         #expect((try? host.heartbeat(empty[0]))?.verdict == (lastHasMap ? nil : .newIdentity))
     }

@@ -82,7 +82,7 @@ import Testing
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
         let error = await #expect(throws: ControllerError.self) { _ = try await cluster.recover() }
-        #expect(error?.code == .conflict && error?.message.contains("worker2, worker3 must be stopped") == true)
+        #expect(error?.code == .conflict && error?.message.contains("stop worker2, worker3, and repeat") == true)
         #expect(await cluster.controller.clusterMap == nil)
         let answer = try await cluster.recover(RecoveryRequest(acceptsLoss: true))
         #expect(answer.done && !answer.incomplete.isEmpty && answer.mustBeOff == ["worker2", "worker3"])

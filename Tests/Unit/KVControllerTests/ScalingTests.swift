@@ -18,10 +18,10 @@ import Testing
         #expect(try verdict(4) == .refused)
         _ = try cluster.core.invite("worker5", seconds: 60)
         #expect(try verdict(4) == .refused)
-        _ = try cluster.core.invite("worker5", seconds: 1, isConfigured: true)
+        _ = try cluster.core.invite("worker5", seconds: 1, kind: .configured)
         cluster.fake.clock.advance(1_000)
         #expect(try verdict(4) == .refused)
-        _ = try cluster.core.invite("worker5", seconds: 60, isConfigured: true)
+        _ = try cluster.core.invite("worker5", seconds: 60, kind: .configured)
         #expect(try verdict(4) == .newIdentity)
     }
 
@@ -31,7 +31,7 @@ import Testing
         try cluster.run(10_000)
         _ = try cluster.core.invite("worker2", seconds: 60)
         #expect(try verdict(1) == .refused)
-        _ = try cluster.core.invite("worker2", seconds: 60, isConfigured: true)
+        _ = try cluster.core.invite("worker2", seconds: 60, kind: .configured)
         try cluster.run(10_000)
         #expect(try verdict(1) == .welcome)
         #expect(cluster.fake.nodes[1].id > old.node)
@@ -83,7 +83,7 @@ import Testing
     }
 
     @Test func aMemberCannotBeInvited() {
-        #expect(throws: ControllerError.self) { try cluster.core.invite("worker2", seconds: 60, isConfigured: true) }
+        #expect(throws: ControllerError.self) { try cluster.core.invite("worker2", seconds: 60, kind: .configured) }
     }
 
     @Test func aNodeListMayDifferByNamesThatTheControllerKnows() throws {
@@ -96,7 +96,7 @@ import Testing
         #expect(try !differs { $0.nodes.removeLast() })
         #expect(try differs { $0.nodes.append("worker5") })
         #expect(try differs { $0.failAfterMilliseconds += 1 })
-        _ = try cluster.core.invite("worker5", seconds: 60, isConfigured: true)
+        _ = try cluster.core.invite("worker5", seconds: 60, kind: .configured)
         #expect(try !differs { $0.nodes.append("worker5") })
     }
 
@@ -117,7 +117,7 @@ import Testing
             founding.hear(heartbeat, now: 0)
         }
         for index in 0..<3 { hear(index) }
-        #expect(founding.awaited == [])
+        #expect(founding.awaited == ["worker4"] && !founding.isPossible)
         let forbidden = founding
         #expect(founding.allow(now: 0).obstacle.contains("Start worker4"))
         #expect(founding.awaited == ["worker4"])

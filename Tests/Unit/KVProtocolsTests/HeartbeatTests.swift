@@ -51,6 +51,11 @@ import Testing
         latency.committedOperations = 35
         heartbeat.latency = latency
         (heartbeat.isUnconfirmed, heartbeat.isCopy, heartbeat.hearsCluster) = (true, true, true)
+        (heartbeat.dropped, heartbeat.isServing, heartbeat.servedBoot) = ([NodeID(4)], true, 2)
+        heartbeat.leftBehind = LeftBehind(node: NodeID(1), witness: NodeID(2), mapEpoch: 3, wasServing: true)
+        heartbeat.dropClaimants = ["worker5"]
+        heartbeat.launch = NodeLaunch(
+            directory: "/d", arguments: ["--name", "n"], isJoined: true, mayCreateCluster: true)
         heartbeat.rollout = Rollout(next: "worker1")
         heartbeat.authorityEnd = 36
         heartbeat.audit = [
@@ -72,7 +77,7 @@ import Testing
         reply.compaction = 10
         reply.rollout = Rollout.Status(obstacle: "lagging")
         (reply.tokens, reply.ballot, reply.isRelay) = (ledger, Ballot(counter: 8, node: NodeID(9)), true)
-        (reply.audited, reply.suspendsLinks, reply.isCopy) = (true, true, true)
+        (reply.audited, reply.suspendsLinks, reply.isCopy, reply.isDropped) = (true, true, true, true)
         try arrives(reply)
     }
 }

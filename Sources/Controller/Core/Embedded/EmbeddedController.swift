@@ -1,6 +1,8 @@
 package import KVDocuments
 package import KVProtocols
+import KVSystem
 package import Logging
+import Synchronization
 
 /// The controller inside a node. It is active while the node leads the system partition.
 ///
@@ -8,6 +10,7 @@ package import Logging
 /// change.
 package actor EmbeddedController {
     private let core: EmbeddedCore
+    private let claimants = Mutex<[String]>([])
     private let executor = QueueExecutor(label: "kv.controller")
 
     nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
@@ -29,6 +32,8 @@ package actor EmbeddedController {
     package func run() async {
         while true {
             core.tick()
+            let names: [String] = core.dropClaimants
+            claimants.locked { $0 = names }
             do { try await Task.sleep(for: .milliseconds(100)) } catch { return }
         }
     }
@@ -49,8 +54,12 @@ package actor EmbeddedController {
     /// See `Heartbeat.hearsCluster`.
     package var hearsCluster: Bool { core.hearsCluster }
 
-    /// Why this node, if it has no map, will not become part of a new cluster.
-    package var foundingObstacle: String? { core.foundingObstacle }
+    /// See `Heartbeat.dropClaimants`.
+    /// Every heartbeat needs them, so this does not wait for the controller's queue.
+    nonisolated package var dropClaimants: [String] { claimants.locked { $0 } }
+
+    /// - Parameter member: see `Advice.withoutMap`.
+    package func foundingStatus(member: String?) -> FoundingStatus { core.foundingStatus(member: member) }
 
     /// Lets this process create the cluster although `allow_bootstrap` is false.
     /// - Throws: `.conflict` unless this is the first node of the configuration.

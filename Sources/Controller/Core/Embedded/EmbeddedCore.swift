@@ -30,6 +30,7 @@ package final class EmbeddedCore {
     private var seedMap: ClusterMap?
     /// The cluster that each sender claims. Lets a node without data recover the cluster of its peers.
     private var peersClusters: [String: UInt64] = [:]
+    private var claimants = Claimants()
     private var loggedFailure: String?
     private var nextWaitingNotice: Int
 
@@ -66,7 +67,17 @@ package final class EmbeddedCore {
 
     /// See `Heartbeat.hearsCluster`.
     package var hearsCluster: Bool { founding.hearsCluster(now: clock.monotonic()) }
-    var foundingObstacle: String? { founding.obstacle(now: clock.monotonic()) }
+    /// See `Heartbeat.dropClaimants`.
+    package var dropClaimants: [String] { claimants.names(now: clock.monotonic()) }
+
+    /// - Parameter member: see `Advice.withoutMap`.
+    func foundingStatus(member: String?) -> FoundingStatus {
+        let now: Int = clock.monotonic()
+        return FoundingStatus(
+            obstacle: founding.obstacle(now: now), awaited: founding.awaited,
+            advice: Advice.withoutMap(
+                settings, awaited: founding.awaited, mayCreate: founding.mayBeNew(now: now), member: member))
+    }
 
     /// Call every 100 ms.
     package func tick() {
@@ -99,6 +110,7 @@ package final class EmbeddedCore {
             guard recovering == nil, let core = active() else { throw .notActive }
             return try judge(heartbeat, by: core)
         }
+        guard !reportsDrop(heartbeat) else { throw .notActive }
         observer.hear(heartbeat)
         if heartbeat.credential.standing(among: system.status.map?.nodes ?? []).permits(.participate) {
             port.hear(heartbeat.node)
@@ -125,6 +137,21 @@ package final class EmbeddedCore {
         if let reply = MapRelay.reply(to: heartbeat, with: isPrivate ? nil : seedMap ?? status.map) { return reply }
         guard founding.isPossible else { throw .notActive }
         return seedMap == nil ? try found(with: heartbeat) : MapRelay.hold(heartbeat)
+    }
+
+    /// Handles a heartbeat whose sender has dropped this node. No controller here may judge such a sender.
+    private func reportsDrop(_ heartbeat: Heartbeat) -> Bool {
+        let status: SystemStatus = system.status
+        guard let map = status.map, heartbeat.cluster == map.cluster, let me = map.node(named: name)?.id,
+            heartbeat.dropped?.contains(me) == true
+        else { return false }
+        // A member that had dropped this node would reject its links, so this sender may be a copy of that member.
+        if map.isWitness(heartbeat), !status.connected.contains(heartbeat.node) {
+            system.noteDrop(of: me, by: heartbeat.node)
+        } else {
+            claimants.note(heartbeat.name, now: clock.monotonic())
+        }
+        return true
     }
 
     /// Heartbeats queue up while a core starts, and their delay would be mistaken for clock skew.
@@ -201,7 +228,9 @@ package final class EmbeddedCore {
     }
 
     private func logAwaitedNodes() {
-        guard !founding.awaited.isEmpty, system.status.map == nil, clock.monotonic() >= nextWaitingNotice else {
+        guard founding.isPossible, !founding.awaited.isEmpty, system.status.map == nil,
+            clock.monotonic() >= nextWaitingNotice
+        else {
             return
         }
         nextWaitingNotice = clock.monotonic() + 60_000
@@ -259,7 +288,8 @@ package final class EmbeddedCore {
         } else if let peersCluster {
             state.content.state = ControllerState(cluster: peersCluster, name: settings.cluster)
         } else {
-            throw ControllerError(.notReady, "Cannot recover: no node with data has sent a heartbeat. Start the nodes.")
+            throw ControllerError(
+                .notReady, "Cannot recover: no node with data has sent a heartbeat. Start one that has its data.")
         }
         return try makeCore(state, mode: .standIn)
     }

@@ -1,4 +1,14 @@
+package import KVDocuments
 import KVProtocols
+
+/// What a node without a map shows in place of the cluster's status.
+package struct FoundingStatus: Sendable {
+    /// Why it will not become part of a new cluster, even if all configured nodes are running.
+    package let obstacle: String?
+    /// The configured nodes that it is waiting for.
+    package let awaited: [String]
+    package let advice: [AdviceDocument]
+}
 
 /// The response of the first node to `kv bootstrap`.
 package struct BootstrapProgress: Sendable {
@@ -16,6 +26,7 @@ struct Founding {
     private var missing: [String]
     private var isCandidate: Bool
     private var isAllowed: Bool
+    private let expectsCluster: Bool
     /// Long enough for a node's search for its controller to time out and begin again.
     private let wait: Int
     private var earliest: Int = 0
@@ -25,14 +36,18 @@ struct Founding {
 
     init(_ settings: ControllerSettings, isFounder: Bool) {
         (missing, isAllowed) = (settings.nodes, settings.allowsBootstrap)
-        isCandidate = isFounder && !settings.nodes.isEmpty
+        expectsCluster = settings.expectsCluster
+        isCandidate = isFounder && !expectsCluster && !settings.nodes.isEmpty
         wait = settings.hasNoPredecessor ? 0 : 2 * settings.heartbeatMilliseconds + 1_500
     }
 
     var isPossible: Bool { isCandidate && isAllowed }
 
     /// The nodes that the founder is waiting for.
-    var awaited: [String] { isPossible ? missing : [] }
+    var awaited: [String] { isCandidate ? missing : [] }
+
+    /// Whether this node has seen no sign of an existing cluster.
+    func mayBeNew(now: Int) -> Bool { !expectsCluster && member == nil && witness.map { now >= $0.at + wait } ?? true }
 
     /// Overrides `allow_bootstrap` for this process. All other conditions still apply.
     mutating func allow(now: Int) -> BootstrapProgress {
@@ -49,11 +64,12 @@ struct Founding {
 
     /// Why no cluster is created even if all configured nodes are running.
     func obstacle(now: Int) -> String? {
-        let fix: String = "so no new cluster is created. Restore the data directories, or run kv recover"
+        let fix: String = "so no new cluster is created"
         if let member { return "It has received heartbeats from \(member.name) of an existing cluster, \(fix)" }
         if let witness, now < witness.at + wait {
-            return "\(witness.name) is receiving heartbeats from an existing cluster, \(fix)"
+            return "\(witness.name) knows of an existing cluster, \(fix)"
         }
+        if expectsCluster { return Bootstrap.belongsToCluster("this node") }
         return isAllowed ? nil : Bootstrap.forbidden
     }
 
@@ -70,7 +86,7 @@ struct Founding {
             end()
         }
         // A report only postpones, because it may concern a first map that the founder has lost in a crash.
-        if heartbeat.hearsCluster == true { (witness, earliest) = ((heartbeat.name, now), now + wait) }
+        if heartbeat.hearsCluster == true, isCandidate { (witness, earliest) = ((heartbeat.name, now), now + wait) }
         guard missing.contains(heartbeat.name) else { return }
         missing.removeAll { $0 == heartbeat.name }
         earliest = now + wait

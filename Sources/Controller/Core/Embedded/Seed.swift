@@ -19,8 +19,9 @@ struct Seed: Codable {
     init(_ store: StateStore, settings: ControllerSettings) {
         // The newest event is kept in any case, so that its number is not used again.
         let all: [ClusterEvent] = store.events.eventLog.events
-        let kept: [ClusterEvent] = all.filter { !$0.isRoutine || $0.id == all.last?.id }
-        (state, events) = (store.state, Array(kept.suffix(Self.maximumEvents)))
+        let kept: [ClusterEvent] = all.filter { !$0.isRoutine || $0.id == all.last?.id }.suffix(Self.maximumEvents)
+        let restores: [ClusterEvent] = RestoreReport.unfinished(in: all).filter { $0.id != all.last?.id }
+        (state, events) = (store.state, (kept + restores).sorted { $0.id < $1.id })
         state.settings = state.settings ?? SharedSettings(settings)
     }
 

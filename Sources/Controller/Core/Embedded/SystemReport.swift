@@ -12,9 +12,8 @@ struct SystemReport {
             let missing = system.everyone.filter { !canVote($0) }.map(view.name)
             let cause = missing.isEmpty ? "" : " (no heartbeat from \(missing.joined(separator: ", ")))"
             let message =
-                "No controller is active\(cause). Re-replication is paused. Start the missing nodes, or allow "
-                + "traffic to their peer and control ports. If "
-                + "their data is permanently lost, or a recovery was interrupted, run kv recover"
+                "No controller is active\(cause). Re-replication is paused until the missing nodes are back, or kv "
+                + "recover has run"
             return [Reason(.noController, message)]
         }
         // Nodes that are down have reasons of their own.

@@ -23,7 +23,11 @@ struct EventLog {
     /// numbers are not reused.
     init(stored: [ClusterEvent]) {
         let ordered: [ClusterEvent] = stored.sorted { $0.id < $1.id }
-        let routine = ordered.filter(\.isRoutine).suffix(EventLog.routineCapacity)
+        var routine: [ClusterEvent] = []
+        for event in ordered where event.isRoutine {
+            routine.append(event)
+            Self.trimRoutine(&routine)
+        }
         events = (ordered.filter { !$0.isRoutine }.suffix(EventLog.capacity) + routine).sorted { $0.id < $1.id }
         if let last = events.last { nextID = last.id + 16 }
     }
@@ -39,15 +43,24 @@ struct EventLog {
         (event.code, event.audit) = (code, audit)
         nextID += 1
         events.append(event)
-        let isRoutine: Bool = event.isRoutine
-        if events.count(where: { $0.isRoutine == isRoutine }) > (isRoutine ? Self.routineCapacity : Self.capacity),
-            let oldest = events.firstIndex(where: { $0.isRoutine == isRoutine })
+        // The stored copy of a removed event goes with the next write of its segment, or is dropped on loading.
+        if event.isRoutine {
+            Self.trimRoutine(&events)
+        } else if events.count(where: { !$0.isRoutine }) > Self.capacity,
+            let oldest = events.firstIndex(where: { !$0.isRoutine })
         {
-            // Its stored copy goes with the next write of its segment, or is dropped on loading.
             events.remove(at: oldest)
         }
         dirty.insert(EventLog.segment(of: event.id))
         return event
+    }
+
+    /// Removes the oldest event of the most frequent action and token, so that a flood displaces only its own kind.
+    private static func trimRoutine(_ events: inout [ClusterEvent]) {
+        let routine: [Int] = events.indices.filter { events[$0].isRoutine }
+        guard routine.count > routineCapacity else { return }
+        let groups = Dictionary(grouping: routine) { [events[$0].audit?.action, events[$0].audit?.token] }.values
+        if let oldest = groups.max(by: { ($0.count, $1[0]) < ($1.count, $0[0]) })?.first { events.remove(at: oldest) }
     }
 
     static func segment(of id: UInt64) -> UInt64 { id / segmentLength % segments }

@@ -6,16 +6,42 @@ import Logging
 /// Creates the first cluster map.
 struct Bootstrap {
     static let forbidden: String =
-        "No cluster is created, because cluster.allow_bootstrap is false. Restore the data directories. To create "
-        + "an empty cluster, set it to true, or run kv bootstrap if the controller is embedded"
+        "No cluster is created, because cluster.allow_bootstrap is false. Restore the data directories, or run kv "
+        + "bootstrap to create an empty cluster"
 
     private var firstContact: Int?
+    private var isRequested = false
+
+    static func belongsToCluster(_ name: String) -> String {
+        "The data directory of \(name) belongs to an existing cluster, so no new cluster is created. To create one "
+            + "after a total loss, start every process with an empty directory"
+    }
+
+    /// Why no cluster is created, however many nodes are running.
+    func obstacle(_ view: ClusterView) -> String? {
+        if view.settings.expectsCluster { return Self.belongsToCluster("the controller") }
+        // A founder has rules of its own for these reports.
+        if view.settings.mode == .separate,
+            let node = view.orderedMembers.first(where: { view.reports[$0.id]?.hearsCluster == true })
+        {
+            return Self.belongsToCluster(node.name)
+        }
+        return view.settings.allowsBootstrap || isRequested ? nil : Self.forbidden
+    }
+
+    /// Overrides `allow_bootstrap` for this process. All other conditions still apply.
+    mutating func request(_ view: ClusterView, need: RecoveryNeed?) -> BootstrapProgress {
+        let wasAllowed: Bool = view.settings.allowsBootstrap || isRequested
+        isRequested = true
+        let waiting = "A new cluster is created when the configured nodes are running."
+        return BootstrapProgress(wasAllowed: wasAllowed, obstacle: need?.reason ?? obstacle(view) ?? waiting)
+    }
 
     mutating func noteContact(now: Int) { firstContact = firstContact ?? now }
 
     /// Waits for all configured nodes; after a while for as many as a replica set and a majority need.
     func makeFirstMap(_ view: ClusterView, store: StateStore, now: Int) {
-        guard view.clusterMap == nil, let firstContact, !store.isReadOnly, view.settings.allowsBootstrap else { return }
+        guard view.clusterMap == nil, let firstContact, !store.isReadOnly, obstacle(view) == nil else { return }
         let present = view.orderedMembers.filter { view.detector.isLive($0.id) && !$0.isDraining }
         let isComplete = !view.settings.nodes.isEmpty && present.count >= view.settings.nodes.count
         let policy = PolicyStatus(view: view).wantedPolicy

@@ -45,9 +45,7 @@ struct Drains {
     /// - Parameter afterStop: whether the drained node stays a member while it runs. A later request can hasten a
     ///   removal, but not defer it.
     func remove(_ name: String, afterStop: Bool) throws(ControllerError) {
-        if store.clusterMap != nil, store.state.node(named: name) == nil, monitor.view.settings.nodes.contains(name) {
-            return try removeConfigured(name)
-        }
+        if store.clusterMap != nil, monitor.view.isAwaited(name) { return try removeAwaited(name) }
         let node = try monitor.view.member(name)
         if node.isRemoving {
             if node.isRemovalDeferred == true, !afterStop { try setDraining(node, removing: true) }
@@ -63,12 +61,14 @@ struct Drains {
             ClusterEvent.Figures(partitions: held))
     }
 
-    /// Stops waiting for a configured node that has never joined, or that a recovery has continued without.
-    private func removeConfigured(_ name: String) throws(ControllerError) {
+    private func removeAwaited(_ name: String) throws(ControllerError) {
         let id: NodeID = try NodeRegistry(store: store, monitor: monitor).reserveID()
         var record = NodeRecord(NodeInfo(id: id, name: name, address: "", peerAddress: "", incarnation: 0, boot: 0))
         record.isRemoved = true
-        try store.commit { [record] state, _ in state.nodes.append(record) }
+        try store.commit { [record] state, map in
+            state.nodes.append(record)
+            map?.forgetDropped(name)
+        }
         store.events.log(.nodeRemoved, .info, "\(name) was removed from the cluster", node: name)
     }
 

@@ -29,6 +29,8 @@ struct Admission {
     private var rivals = Rivals()
     /// Nodes that were refused because their folder is older than what is known of them, and partitions depend on it.
     private var outdated: Set<String> = []
+    /// Nodes that were rejected because a newer data directory has had their name.
+    private(set) var superseded: Set<String> = []
     /// Processes whose folders are not the members' latest, by name, and since when that is known.
     private var doubts: [String: (incarnation: UInt64, boot: UInt64, since: Int)] = [:]
     private(set) var rejections = Rejections()
@@ -52,6 +54,7 @@ struct Admission {
     mutating func admit(_ heartbeat: Heartbeat, _ view: ClusterView) -> Bool {
         if offers.removeValue(forKey: heartbeat.name)?.id == heartbeat.node { rivals.forget(heartbeat.name) }
         outdated.remove(heartbeat.name)
+        superseded.remove(heartbeat.name)
         doubts[heartbeat.name] = nil
         return rejections.accept(heartbeat, now: view.now, quietPeriod: view.settings.failAfterMilliseconds)
     }
@@ -75,9 +78,10 @@ struct Admission {
         }
         // After a recovery through a joined node, the stored settings may list only that node.
         let isEmbeddedMember = view.clusterMap?.system != nil && view.state.node(named: name)?.isRemoved == false
+        let wasConfigured: Bool = view.clusterMap?.dropped(named: name)?.launch?.isJoined == false
         // `Invitations` checks the names of nodes with a ticket.
         guard
-            heartbeat.ticket != nil || isInvited || isEmbeddedMember || view.settings.nodes.isEmpty
+            heartbeat.ticket != nil || isInvited || isEmbeddedMember || wasConfigured || view.settings.nodes.isEmpty
                 || view.settings.nodes.contains(name)
         else {
             if view.clusterMap?.system != nil, view.state.node(named: name) != nil {
@@ -101,7 +105,7 @@ struct Admission {
         }
         guard !view.isForeign(heartbeat) else {
             return "The data directory of \(name) belongs to another cluster (ID \(heartbeat.cluster), expected "
-                + "\(view.state.cluster)). To join this cluster, move the directory away. Keep it until you are "
+                + "\(view.state.cluster)). To join this cluster, move the directory away and run kv rejoin. Keep it until you are "
                 + "sure that its data is not needed."
         }
         return nil
@@ -123,10 +127,9 @@ struct Admission {
             return .refused(Invitations.removal(of: name))
         }
         if known.retired.contains(heartbeat.incarnation) {
+            superseded.insert(name)
             return .refused(
-                "This data directory of \(name) has been replaced by a newer one. Move it away to rejoin as a "
-                    + "new node."
-            )
+                "This data directory of \(name) has been replaced by a newer one. \(Advice.pointer)")
         }
         if known.isRemoved { return .new("it is new") }
         let defect: String? = whyNot(known, heartbeat, view)
@@ -148,7 +151,7 @@ struct Admission {
             outdated.insert(name)
             return .refused(
                 "\(name) cannot rejoin: \(reason), and partition \(partition) has no read quorum without it. "
-                    + "Restore its latest data directory or start the other nodes. If neither is possible, run kv "
+                    + "Restore its latest data directory or bring back the other nodes. If neither is possible, run kv "
                     + "recover")
         }
         return .new(reason)
@@ -221,7 +224,7 @@ struct Admission {
         return [
             "The data directories of \(outdated.joined(separator: ", ")) are outdated, and "
                 + "\(Wording.partitions(stuck)) cannot be read without them. Restore the latest directories or "
-                + "start the nodes that are down. If neither is possible, run kv recover"
+                + "bring back the nodes that are down. If neither is possible, run kv recover"
         ]
     }
 

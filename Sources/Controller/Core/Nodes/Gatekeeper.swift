@@ -38,6 +38,9 @@ final class Gatekeeper {
         }
         if let reply = recovery.question(to: heartbeat, monitor.view) ?? renewal(of: heartbeat) { return reply }
         if let need = recoveryNeed { return try bide(heartbeat, need, now: now) }
+        if let map = store.clusterMap, map.hasDiverged(from: heartbeat) {
+            return try reject(diverged: heartbeat, map, now: now)
+        }
         let isInvited: Bool = monitor.invitations.admits(heartbeat)
         if let reason = admission.objection(to: heartbeat, monitor.view, isInvited: isInvited) {
             return refuse(heartbeat, reason)
@@ -69,6 +72,8 @@ final class Gatekeeper {
         return nil
     }
 
+    func requestBootstrap() -> BootstrapProgress { bootstrap.request(monitor.view, need: recoveryNeed) }
+
     func forget(_ name: String) { admission.forget(name) }
 
     func tick(now: Int) {
@@ -83,6 +88,19 @@ final class Gatekeeper {
                 + "directory. Stop it. To use the copy instead, stop the other process and restart this one.",
             cluster: store.state.cluster, node: NodeID(0))
         reply.isCopy = true
+        return reply
+    }
+
+    /// A new ID would make the sender give up writes that may exist nowhere else, so an operator must choose.
+    /// - Throws: if it has been through a recovery of its own, because no verdict may stop its cluster.
+    private func reject(diverged heartbeat: Heartbeat, _ map: ClusterMap, now: Int) throws(ControllerError)
+        -> HeartbeatReply
+    {
+        intruders.note(diverged: heartbeat, now: now)
+        let reason = "\(heartbeat.name) has continued the cluster apart from this controller. \(Advice.pointer)"
+        guard !map.isDropped(by: heartbeat) else { throw ControllerError(.conflict, reason) }
+        var reply = HeartbeatReply(verdict: .refused, reason: reason, cluster: map.cluster, node: heartbeat.node)
+        reply.isDropped = true
         return reply
     }
 
@@ -184,8 +202,11 @@ final class Gatekeeper {
                 return document
             }
         } catch {
+            let hasFenced: Bool = recovery.hasFenced
             cancelRecovery()
-            throw error
+            guard hasFenced else { throw error }
+            throw ControllerError(
+                error.code, "The recovery had begun and is interrupted, so it must be repeated. \(error.message)")
         }
     }
 }

@@ -1,8 +1,10 @@
 import KVDocuments
+import KVPlacement
 import KVProtocols
 import Logging
 
-/// Reports running processes that are not this cluster's: copies of members, and nodes of other clusters.
+/// Reports running processes that are not this cluster's: copies of members, and nodes of other clusters or of
+/// another continuation of this one.
 ///
 /// They are kept apart from `Rejections`, because a rejection under a member's name counts against the member.
 struct Intruders {
@@ -10,6 +12,16 @@ struct Intruders {
 
     private var copies: [String: (address: String, at: Int)] = [:]
     private var strangers: [String: (cluster: UInt64, at: Int)] = [:]
+    private var diverged = Claimants()
+
+    mutating func note(diverged heartbeat: Heartbeat, now: Int) { diverged.note(heartbeat.name, now: now) }
+
+    /// The nodes of another continuation that the controller or any member has heard.
+    func divergedNames(_ view: ClusterView) -> [String] {
+        let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
+        let reported: [String] = live.flatMap { view.reports[$0.id]?.dropClaimants ?? [] }
+        return Array(Set(reported + diverged.names(now: view.now)).sorted().prefix(Self.maximumNamed))
+    }
 
     mutating func note(copy heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         let name: String = heartbeat.name

@@ -1,4 +1,5 @@
 import KVDocuments
+import KVPlacement
 import KVProtocols
 
 /// Permission for one node to join under a name. It is deleted when it is used.
@@ -9,10 +10,20 @@ struct Invitation: Hashable, Sendable, Codable {
     var expires: Int
     /// Set for a node that starts from a configuration file, possibly with the data directory of a removed node.
     var isConfigured: Bool?
+    /// Set if the node may take the place of a joined member that is down.
+    var isReplacing: Bool?
 
     /// Earlier releases read it as expired.
     var withdrawn: Invitation { Invitation(name: name, id: id, expires: 0, isConfigured: isConfigured) }
     var isWithdrawn: Bool { expires == 0 }
+}
+
+package enum InvitationKind: Sendable {
+    case new
+    /// For a node that starts from a configuration file instead of with `--join`.
+    case configured
+    /// Like `new`, but the name may also be that of a joined member that is down.
+    case replacing
 }
 
 /// Decides which names may join besides those of the configuration file.
@@ -31,6 +42,12 @@ struct Invitations {
 
     /// The standing of the sender, by all that the controller's state knows about its name.
     func standing(of heartbeat: Heartbeat) -> Standing {
+        // The name of a dropped node is still configured, or belongs to its successor.
+        let isOutside: Bool = view.clusterMap.map { $0.hasDropped(heartbeat) || $0.isDropped(by: heartbeat) } ?? false
+        return min(standingByName(of: heartbeat), isOutside ? .unknown : .member)
+    }
+
+    private func standingByName(of heartbeat: Heartbeat) -> Standing {
         let record: NodeRecord? = view.state.node(named: heartbeat.name)
         return heartbeat.credential.standing(among: record.flatMap { $0.isRemoved ? nil : [$0.info] } ?? []) { name in
             let invitation: Invitation? = all.first { $0.name == name }
@@ -42,7 +59,7 @@ struct Invitations {
     }
 
     /// Checks that the name is free and that the ticket, if any, is valid. Changes nothing.
-    func check(_ name: String, ticket: JoinTicket?, isConfigured: Bool = false) throws(ControllerError) -> JoinDocument
+    func check(_ name: String, ticket: JoinTicket?, kind: InvitationKind = .new) throws(ControllerError) -> JoinDocument
     {
         guard !store.isReadOnly else {
             throw ControllerError(.unavailable, "Nodes cannot join while changes are paused. See kv status")
@@ -51,21 +68,25 @@ struct Invitations {
         guard map.level >= ClusterLevel.enrollment else {
             throw ControllerError(.conflict, "Nodes cannot join this way during an upgrade. Run kv upgrade finish")
         }
-        let conflict: String? = ticket.flatMap(wrongCluster) ?? unavailable(name, isConfigured: isConfigured)
+        let conflict: String? =
+            ticket.flatMap(wrongCluster) ?? unavailable(name, replaces(name, ticket) ? .replacing : kind)
         if let reason = conflict ?? ticket.flatMap({ invalid($0, for: name) }) {
             throw ControllerError(.conflict, reason)
         }
         var document = JoinDocument(
             name: name, clusterID: String(map.cluster), partitions: map.partitions.count,
             template: view.settings.joinTemplate)
-        document.addresses = map.nodes.flatMap { [$0.address, $0.peerAddress, $0.controlAddress].compactMap { $0 } }
+        document.addresses = map.nodes.filter { $0.name != name }.flatMap {
+            [$0.address, $0.peerAddress, $0.controlAddress].compactMap { $0 }
+        }
         document.controllers = map.controllerAddresses
         return document
     }
 
     /// Replaces any earlier invitation for the name. Durable on return.
-    func invite(_ name: String, id: UInt64, seconds: Int, isConfigured: Bool) throws(ControllerError) -> JoinDocument {
-        var document = try check(name, ticket: nil, isConfigured: isConfigured)
+    func invite(_ name: String, id: UInt64, seconds: Int, kind: InvitationKind) throws(ControllerError) -> JoinDocument
+    {
+        var document = try check(name, ticket: nil, kind: kind)
         let others = all.filter { $0.name != name && $0.expires > wall }
         let ended = all.filter { $0.name != name && $0.expires <= wall }.suffix(Self.maximumEnded)
         guard others.count < Self.maximumCount else {
@@ -74,7 +95,8 @@ struct Invitations {
             )
         }
         let invitation = Invitation(
-            name: name, id: id, expires: wall + seconds * 1_000, isConfigured: isConfigured ? true : nil)
+            name: name, id: id, expires: wall + seconds * 1_000, isConfigured: kind == .configured ? true : nil,
+            isReplacing: kind == .replacing ? true : nil)
         try store.commit { state, _ in
             state.invitations = ended + others + [invitation]
             if state.nodes.count + others.count >= ControllerSettings.maximumNodes {
@@ -98,7 +120,7 @@ struct Invitations {
 
     static func removal(of name: String) -> String {
         "\(name) was removed from the cluster. Stop the process. To add it as a new node, run kv invite \(name) and "
-            + "start it with an empty data directory, or use kv scale."
+            + "join with that invitation and an empty data directory, or use kv scale."
     }
 
     /// Whether an administrator has admitted this node, which starts from a configuration file.
@@ -120,8 +142,25 @@ struct Invitations {
             if known.incarnation == heartbeat.incarnation { return nil }
             if known.invitation == ticket.invitation, !known.isRemoved { return nil }
         }
-        return (unavailable(heartbeat.name) ?? invalid(ticket, for: heartbeat.name)).map {
-            "\($0). Then join again with an empty data directory."
+        // `Admission` decides whether the cluster can do without the node that is replaced.
+        let conflict: String? = replaces(heartbeat.name, ticket) ? nil : unavailable(heartbeat.name, .new)
+        return (conflict ?? invalid(ticket, for: heartbeat.name)).map { "\($0). Then join again with that invitation." }
+    }
+
+    private func replaces(_ name: String, _ ticket: JoinTicket?) -> Bool {
+        all.contains { $0.name == name && $0.id == ticket?.invitation && $0.isReplacing == true }
+    }
+
+    /// Why a new node must not take this member's place; `nil` if it may.
+    static func obstacle(toReplacing member: NodeRecord, _ view: ClusterView) -> String? {
+        guard view.isJoined(member.info) else {
+            return "\(member.name) is in the configuration file, and needs no invitation. \(Advice.pointer)"
+        }
+        guard !view.detector.isLive(member.id) else {
+            return "\(member.name) is running. Stop it before you replace it"
+        }
+        return Dispensability.objection(to: .rejoin(doubtedSince: .min), member, view).map {
+            "\(member.name) cannot be replaced yet: \($0). \(Advice.pointer)"
         }
     }
 
@@ -141,13 +180,19 @@ struct Invitations {
             + "\(view.state.cluster)). Check the controller's address, or create a new invitation with kv invite"
     }
 
-    private func unavailable(_ name: String, isConfigured: Bool = false) -> String? {
+    private func unavailable(_ name: String, _ kind: InvitationKind) -> String? {
         if let known = view.state.node(named: name) {
             guard !known.isRemoved else { return nil }
+            if kind == .replacing { return Self.obstacle(toReplacing: known, view) }
             return "The name \(name) is taken by the node at \(known.address). Choose another name, or first run kv "
                 + "remove \(name)"
+                + (view.isJoined(known.info) ? ". To replace that node, run kv invite \(name) --replace" : "")
         }
-        if view.settings.nodes.contains(name), !isConfigured {
+        let wasJoined: Bool = view.clusterMap?.dropped(named: name).map(view.isJoined) ?? false
+        if kind == .replacing, view.clusterMap?.dropped(named: name) == nil {
+            return "The cluster has no joined node named \(name). Check the name, or invite it without --replace"
+        }
+        if view.settings.nodes.contains(name), kind != .configured, !wasJoined {
             return "The name \(name) is taken by a node in the configuration file. Choose another name"
         }
         guard view.state.nodes.count(where: { !isDisposable($0) }) >= ControllerSettings.maximumNodes else {

@@ -30,7 +30,8 @@ struct NodeRegistry {
             record.isRemoving = old.isRemoving && !old.isRemoved
             record.isRemovalDeferred = record.isRemoving ? old.isRemovalDeferred : nil
         }
-        if let old, !old.isRemoved {
+        // A new invitation replaces the node's certificate too.
+        if let old, !old.isRemoved, old.invitation == record.invitation {
             record.certifiedSince = old.certifiedSince
         } else if store.clusterMap?.level ?? 0 >= ClusterLevel.certificateDates {
             record.certifiedSince = heartbeat.certificateStart
@@ -47,6 +48,7 @@ struct NodeRegistry {
             map?.nodes.removeAll { $0.id == old?.id }
             map?.nodes.append(record.info)
             map?.nodes.sort { $0.id < $1.id }
+            map?.forgetDropped(record.name)
         }
         if let old, !old.isRemoved {
             let former = monitor.reports[old.id]?.backend ?? heartbeat.backend
@@ -78,6 +80,7 @@ struct NodeRegistry {
         new.controlAddress = heartbeat.controlAddress
         new.zone = heartbeat.zone
         new.weight = heartbeat.weight
+        new.launch = heartbeat.launch
         if new.info != old.info, !store.isReadOnly {
             try store.commit { [new] state, map in
                 state.nodes[index] = new

@@ -124,9 +124,9 @@ struct Recovery {
 
     /// Names the unknown nodes whose reports would call for a recovery if they were members.
     func notes(_ view: ClusterView) -> [String] {
-        guard need(view) == nil, let epoch = view.clusterMap?.epoch else { return [] }
+        guard need(view) == nil, let map = view.clusterMap else { return [] }
         let names: [String] = senders(of: view.state.cluster, view).filter {
-            $0.standing == .unknown && $0.heartbeat.mapEpoch > epoch
+            $0.standing == .unknown && $0.heartbeat.mapEpoch > map.epoch && !map.hasDiverged(from: $0.heartbeat)
         }.prefix(8).map(\.heartbeat.name)
         guard !names.isEmpty else { return [] }
         return [
@@ -159,10 +159,12 @@ struct Recovery {
             round, senders: senders(of: round.cluster, view, upAt: round.begunAt),
             own: view.state.cluster == round.cluster ? view.clusterMap : nil)
         try checkWhoAnswered(round, vetting, view)
-        let draft = try RecoveryDrafter(view: view, isNeeded: !reasons(view, admission).isEmpty).draft(
+        var draft = try RecoveryDrafter(view: view, isNeeded: !reasons(view, admission).isEmpty).draft(
             round, vetting, random: &random)
+        let advice = PlanAdvice(draft.answer, round.request)
         if round.request.isRehearsal {
             inquiry = nil
+            draft.answer.advice = advice.steps()
             return .rehearsed(draft.answer)
         }
         try vetting.requireDecisions()
@@ -174,8 +176,13 @@ struct Recovery {
             return .waiting
         }
         guard draft.highest <= round.fence else { throw ControllerError(.conflict, "Another recovery is in progress.") }
+        draft.answer.advice = advice.finalSteps(
+            Advice(view: view, map: draft.map, running: vetting.believed.values.map(\.heartbeat.node)))
         return .ready(draft)
     }
+
+    /// Whether the nodes have been asked to accept no older map, which a failure cannot undo.
+    var hasFenced: Bool { inquiry?.fence ?? 0 > 0 }
 
     /// Fenced nodes accept no older map, so aborting the second round makes another recovery necessary.
     mutating func abort(_ view: ClusterView) {
@@ -211,7 +218,7 @@ struct Recovery {
         let votes = Dictionary(grouping: known.isEmpty ? voters : known) { heard[$0]?.heartbeat.cluster ?? 0 }
         guard let most = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), most.key != 0 else {
             throw ControllerError(
-                .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start the nodes.")
+                .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start one that has its data.")
         }
         return most.key
     }
@@ -238,7 +245,7 @@ struct Recovery {
             try vetting.requireDecisions()
             guard round.answers.isEmpty else {
                 throw ControllerError(
-                    .conflict, "Cannot recover: every node that responded is excluded. Start a member.")
+                    .conflict, "Cannot recover: every node that responded is excluded. Start a member with its data.")
             }
             throw ControllerError(
                 .notReady,

@@ -27,17 +27,19 @@ struct RecoveryDraft {
         guard answer.needed || !answer.incomplete.isEmpty else {
             throw ControllerError(.conflict, "No recovery is needed: the controller's state matches all nodes.")
         }
-        guard request.acceptsLoss || answer.incomplete.isEmpty else {
-            let off =
-                answer.mustBeOff.isEmpty
-                ? ""
-                : " \(answer.processesToStop) must be stopped, and can only rejoin without "
-                    + "data."
+        guard request.plan ?? answer.plan == answer.plan else {
             throw ControllerError(
                 .conflict,
-                "The remaining replicas of \(Wording.partitions(answer.incomplete.count)) may lack the latest "
-                    + "writes or parts of transactions. Start the nodes that are down, or accept the loss: "
-                    + "repeat the command with --accept-loss.\(off)")
+                "The current plan has another ID, so its losses or the nodes to stop may differ. Run kv recover.")
+        }
+        guard request.acceptsLoss || answer.incomplete.isEmpty else {
+            let advice = PlanAdvice(answer, request)
+            let off: String = answer.mustBeOff.isEmpty ? "" : "stop \(answer.processesToStop), and "
+            throw ControllerError(
+                .conflict,
+                "Cannot recover without loss: \(advice.losses.joined(separator: "; ")). Transactions may be incomplete "
+                    + "there. Bring back the missing nodes, or \(off)repeat the command with "
+                    + advice.confirmation.joined(separator: " "))
         }
         guard request.acceptsLoss || answer.mustBeOff.allSatisfy(request.stopped.contains) else {
             let risk: String = answer.withoutQuorum == nil ? "run a controller" : "serve stale reads"
@@ -65,6 +67,12 @@ struct RecoveryDraft {
         next.invitations = store.state.invitations?.filter { next.node(named: $0.name) == nil }.map(\.withdrawn)
         next.tokens = store.state.tokens
         next.former = former
+        let wall: Int = store.clock.wall()
+        let earlier: LostPartitions? = store.state.cluster == map.cluster ? store.state.lost : nil
+        next.lost =
+            answer.lost.map {
+                LostPartitions(numbers: Set($0 + RestoreReport.unrestored(earlier, wall: wall)).sorted(), wall: wall)
+            } ?? earlier
         (next.policy, next.overriddenPolicy) = (policy, store.state.overriddenPolicy)
         next.nextNode = highestNode + Self.numbersLeftOut + UInt32.random(in: 0...1_000_000, using: &random)
         for heartbeat in departed where next.node(named: heartbeat.name) == nil {
@@ -76,14 +84,15 @@ struct RecoveryDraft {
         }
         try store.replace(next, map: map)
         let responders: Int = answer.nodes.count { [.answered, .putBack].contains($0.state) }
+        let advice = PlanAdvice(answer, RecoveryRequest())
+        let restore: [String] = (advice.restore?.commands ?? []).map { "to restore the lost partitions: \($0.run)" }
+        let effects: [String] =
+            answer.incomplete.isEmpty
+            ? ["no acknowledged writes were lost"] : advice.losses + ["their transactions may be incomplete"] + restore
         store.events.log(
             .alarmCleared, .warning,
-            "The cluster was recovered from \(responders) \(responders == 1 ? "node" : "nodes")"
-                + (answer.incomplete.isEmpty
-                    ? "; no acknowledged writes were lost"
-                    : "; the latest writes to \(Wording.partitions(answer.incomplete.count)) may be lost, "
-                        + "and their transactions may be incomplete"),
-            code: .recoveryNeeded)
+            (["The cluster was recovered from \(responders) \(responders == 1 ? "node" : "nodes")"] + effects)
+                .joined(separator: "; "), code: .recoveryNeeded)
         var answer = answer
         answer.done = true
         return answer

@@ -23,16 +23,7 @@ struct RecoveryDrafter {
             }.map(\.heartbeat.node))
         let plan = RecoveryPlan(
             epoch: epoch, maps: maps,
-            witnesses: ordered.map { answer in
-                RecoveryPlan.Witness(
-                    node: PlacementNode(
-                        id: answer.heartbeat.node, zone: answer.heartbeat.zone,
-                        // A node that has left the cluster only supplies its remaining data.
-                        accepts: newest.node(answer.heartbeat.node)?.isDraining == false,
-                        weight: answer.heartbeat.weight ?? PlacementNode.standardWeight
-                    ).excludingSiblings(view.settings.isolatesZones && newest.level >= ClusterLevel.zoneIsolation),
-                    isPutBack: putBack.contains(answer.heartbeat.node), holdings: answer.holdings)
-            })
+            witnesses: ordered.map { witness($0, in: newest, isPutBack: putBack.contains($0.heartbeat.node)) })
         let silent = newest.nodes.filter { node in !ordered.contains { $0.heartbeat.node == node.id } }
         // Silent nodes return as new members if the others have gone on without them.
         let kept = plan.incomplete.isEmpty ? silent.filter { !plan.absent.contains($0.id) } : []
@@ -52,6 +43,8 @@ struct RecoveryDrafter {
         map.level = max(maps.map(\.level).max() ?? 0, ClusterLevel.quorums)
         map.partitions = plan.partitions
         map.nodes = records.filter { !$0.isRemoved }.map(\.info).sorted { $0.id < $1.id }
+        let former: [NodeInfo] = silent.filter { !kept.contains($0) }
+        map.dropped = Self.dropped(former.filter { !request.excluded.contains($0.name) }, from: map)
         let numbers =
             maps.flatMap { $0.nodes.map(\.id) + $0.partitions.flatMap(\.everyone) } + ordered.map(\.heartbeat.node)
         let isAhead: Bool = request.included.contains { vetting.believed[$0]?.heartbeat.mapEpoch ?? 0 > ownEpoch }
@@ -64,12 +57,53 @@ struct RecoveryDrafter {
                 incomplete: Set(plan.incomplete + vetting.undecided.flatMap(\.claims)).sorted(),
                 mustBeOff: mustBeOff.map { name(of: $0, in: maps) }),
             map: map, records: records, departed: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
-            former: silent.filter { !kept.contains($0) }.map { FormerNode(id: $0.id, name: $0.name) },
+            former: former.map { FormerNode(id: $0.id, name: $0.name) },
             policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? policySaid(in: newest),
             highest: ordered.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
             highestNode: numbers.map(\.rawValue).reduce(view.state.nextNode, max))
-        if !plan.withoutQuorum.isEmpty { draft.answer.withoutQuorum = plan.withoutQuorum }
+        Self.describe(plan, of: ordered, newest, in: &draft.answer)
         return draft
+    }
+
+    private func witness(_ answer: Inquiry.Answer, in map: ClusterMap, isPutBack: Bool) -> RecoveryPlan.Witness {
+        let heartbeat: Heartbeat = answer.heartbeat
+        let node = PlacementNode(
+            id: heartbeat.node, zone: heartbeat.zone,
+            // A node that has left the cluster only supplies its remaining data.
+            accepts: map.node(heartbeat.node)?.isDraining == false,
+            weight: heartbeat.weight ?? PlacementNode.standardWeight
+        ).excludingSiblings(view.settings.isolatesZones && map.level >= ClusterLevel.zoneIsolation)
+        var witness = RecoveryPlan.Witness(node: node, isPutBack: isPutBack, holdings: answer.holdings)
+        witness.isLeftBehind = Self.isLeftBehind(heartbeat, map)
+        return witness
+    }
+
+    /// A node that is not in the map is outdated, but the map's own nodes are not.
+    private static func isLeftBehind(_ heartbeat: Heartbeat, _ map: ClusterMap) -> Bool {
+        guard let evidence = heartbeat.leftBehind, map.node(heartbeat.node) != nil else { return false }
+        return evidence.witness.map { map.node($0) != nil } ?? true
+    }
+
+    private static func dropped(_ nodes: [NodeInfo], from map: ClusterMap) -> [NodeInfo]? {
+        let earlier: [NodeInfo] = (map.dropped ?? []).filter { old in !nodes.contains { $0.name == old.name } }
+        let all: [NodeInfo] = (earlier + nodes).filter { map.node(named: $0.name) == nil }
+        return all.isEmpty ? nil : all.suffix(ClusterMap.maximumDropped)
+    }
+
+    private static func describe(
+        _ plan: RecoveryPlan, of answers: [Inquiry.Answer], _ map: ClusterMap, in document: inout RecoveryDocument
+    ) {
+        let leftBehind: [String] = answers.map(\.heartbeat).filter { isLeftBehind($0, map) }.map(\.name).sorted()
+        document.leftBehind = leftBehind.isEmpty ? nil : leftBehind
+        document.withoutQuorum = plan.withoutQuorum.isEmpty ? nil : plan.withoutQuorum
+        document.lost = plan.lost.isEmpty ? nil : plan.lost
+        let checksum: UInt32 = CRC32C.checksum(Array("\(document.incomplete) \(plan.lost) \(document.mustBeOff)".utf8))
+        document.plan = String(checksum, radix: 16)
+        guard document.incomplete.count < document.partitions else { return }
+        let silent: [String] = document.nodes.filter { $0.state == .silent }.map(\.name)
+        document.assumption =
+            "this assumes that the nodes that responded were not restored from copies unnoticed"
+            + (silent.isEmpty ? "" : ", and that no earlier recovery on \(Advice.list(silent)) has dropped them")
     }
 
     private func name(of node: NodeID, in maps: [ClusterMap]) -> String {
@@ -95,8 +129,8 @@ struct RecoveryDrafter {
         guard let newest = maps.max(by: { $0.epoch < $1.epoch }) else {
             throw ControllerError(
                 .notReady,
-                "Cannot recover: none of the nodes that responded has a cluster map. Start the nodes that are "
-                    + "down.")
+                "Cannot recover: none of the nodes that responded has a cluster map. Start the nodes that still "
+                    + "have their data.")
         }
         guard (newest.system == nil) == (view.settings.mode == .separate) else {
             let place = newest.system == nil ? "its separate controller" : "the control address of a node"

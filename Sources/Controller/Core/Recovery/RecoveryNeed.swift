@@ -32,7 +32,7 @@ enum RecoveryNeed: Hashable, Sendable {
             "A recovery was interrupted. Until it completes, no other changes are accepted by "
                 + "\(nodes.joined(separator: ", ")). Run kv recover again"
         case .noController:
-            "No controller is active. Start the nodes that are down. If they are permanently lost, run kv recover"
+            "No controller is active. \(Advice.pointer)"
         case .underWay:
             "A recovery is in progress (kv recover). Other changes are paused"
         }

@@ -12,6 +12,8 @@ public struct RecoveryRequest: Hashable, Sendable {
     public var excluded: [String] = []
     /// The names of nodes that the operator has made sure are stopped. `acceptsLoss` implies this for all nodes.
     public var stopped: [String] = []
+    /// The ID of the plan that the operator has read. Without it, `acceptsLoss` accepts any loss.
+    public var plan: String?
 
     public init(acceptsLoss: Bool = false, restored: [String] = [], isRehearsal: Bool = false) {
         self.acceptsLoss = acceptsLoss

@@ -45,6 +45,7 @@ struct Vetting {
                 if request.included.contains(name) { return true }
                 guard let map else { return answer.standing.permits(.testify) }
                 return answer.heartbeat.credential.standing(among: map.nodes).permits(.participate)
+                    && !map.isDropped(by: answer.heartbeat)
             }
         }
         var (believed, map): ([String: Inquiry.Answer], ClusterMap?) = (members(of: own), own)
@@ -81,10 +82,13 @@ struct Vetting {
         let all: Range<Int> = 0..<(map?.partitions.count ?? 1)
         let reported: [Int]? = holdings?.partitions.filter(\.hasRecords).map { Int($0.partition.rawValue) }
         let claims: [Int] = reported?.filter { map == nil || all.contains($0) } ?? Array(all)
-        let isBarred: Bool = sender.standing == .barred && !isListed
+        // The data of a dropped node was given up when it was dropped, unless it has served since.
+        let isDropped: Bool = map?.hasDropped(heartbeat) == true
+        let isBarred: Bool =
+            sender.standing == .barred && !isListed || isDropped && map?.hasDiverged(from: heartbeat) == false
         return Outsider(
             heartbeat: heartbeat, claims: claims, isUndecided: !isExcluded && !isBarred && !claims.isEmpty,
-            hasLeft: !isListed && (isExcluded || heartbeat.mapEpoch <= map?.epoch ?? 0))
+            hasLeft: !isListed && !isDropped && (isExcluded || heartbeat.mapEpoch <= map?.epoch ?? 0))
     }
 
     var undecided: [Outsider] { outsiders.filter(\.isUndecided) }

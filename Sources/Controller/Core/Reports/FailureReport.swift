@@ -29,20 +29,11 @@ struct FailureReport {
         let stuck: [Int] = map.partitions.indices.filter { !assessment.partitions[$0].health.hasQuorum }
         let missing: Set<NodeID> = Set(
             stuck.flatMap { map.partitions[$0].everyone }.filter { !view.detector.isLive($0) })
-        let isComplete: Bool = stuck.allSatisfy {
-            assessment.health.survivors(of: map.partitions[$0], in: $0) != .uncertain
-        }
+        // Only a recovery's plan can say what is lost, because it asks the nodes and names its assumptions.
         let advice: String =
-            if missing.isEmpty {
-                "Repair the disks or the network of the nodes that are degraded"
-            } else if !isComplete {
-                "Start the nodes that are down. If their data is permanently lost, run kv recover"
-            } else if missing.contains(where: { map.node($0) != nil }) {
-                "The other replicas have every acknowledged write. Start the nodes that are down, or continue "
-                    + "without them: kv recover"
-            } else {
-                "The other replicas have every acknowledged write. To replace the missing ones, run kv recover"
-            }
+            missing.isEmpty
+            ? "Repair the disks or the network of the nodes that are degraded"
+            : "That lasts until the missing nodes are back with their data, or kv recover has run"
         return Reason(.noQuorum, "\(effect.prefix(1).uppercased())\(effect.dropFirst()). \(advice)")
     }
 
@@ -58,7 +49,7 @@ struct FailureReport {
             // The outage has advice of its own.
             guard !held.isEmpty, held.allSatisfy({ assessment.partitions[$0].health.hasQuorum }) else { return nil }
             guard view.capacity(of: takers) >= map.policy.replicas else {
-                return "No other node can take the replicas of \(node.name). Start it, or add a node"
+                return "No other node can take the replicas of \(node.name). Bring it back, or add a node"
             }
             let left: Int = status.since + view.settings.replaceAfterMilliseconds - view.now
             guard status.condition == .down, left > 0 else { return nil }

@@ -10,6 +10,7 @@ struct HealthReport {
     let changes: PlannedChanges
     let assessment: Assessment
     let admission: Admission
+    let bootstrap: Bootstrap
     let intruders: Intruders
     let recovery: Recovery
     let alarm: LossAlarm
@@ -23,7 +24,9 @@ struct HealthReport {
         let unavailable = assessment.partitions.count { !$0.health.hasQuorum }
         let reasons = reasons(nodes, unavailable: unavailable)
         let verdict: HealthDocument.Verdict =
-            if recovery.need(view) != nil && view.settings.mode != .standIn || unavailable > 0 {
+            if recovery.need(view) != nil && view.settings.mode != .standIn || unavailable > 0
+                || !view.leftBehind.isEmpty
+            {
                 .failed
             } else if view.clusterMap == nil {
                 .starting
@@ -41,6 +44,11 @@ struct HealthReport {
             storable: storageFailure == nil, recoveryNeeded: reasons.contains { $0.code == .recoveryNeeded })
         health.reasonCodes = reasons.map(\.code)
         health.reasonNodes = reasons.map(\.node)
+        let steps: [AdviceDocument] = StatusAdvice(
+            view: view, wall: wall, reasons: reasons, admission: admission, alarmed: health.alarm ?? [],
+            diverged: intruders.divergedNames(view)
+        ).steps()
+        health.advice = steps.isEmpty ? nil : steps
         health.conditions = conditionDocuments()
         health.clusterID = view.clusterMap.map { String($0.cluster) }
         health.policy = view.clusterMap.map { PolicyStatus(view: view).document(of: $0, alarm: alarm) }
@@ -48,10 +56,14 @@ struct HealthReport {
         return health
     }
 
+    private var continuations: ContinuationReport {
+        ContinuationReport(view: view, diverged: intruders.divergedNames(view))
+    }
+
     private var failures: FailureReport { FailureReport(view: view, assessment: assessment, isHalted: alarm.isRaised) }
 
     private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
-        var reasons = SystemReport(view: view).reasons()
+        var reasons = continuations.reasons() + SystemReport(view: view).reasons()
         // A standby cannot tell whether the missing nodes will return.
         if view.settings.mode != .standIn {
             reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
@@ -60,8 +72,8 @@ struct HealthReport {
             reasons.append(Reason(.controllerStorageFailed, "The controller cannot save its state: \(storageFailure)"))
         }
         reasons += host.reasons + intruders.reasons + ZoneReport(view: view).reasons()
-        if view.clusterMap == nil, !view.settings.allowsBootstrap {
-            reasons.append(Reason(.nodeWaiting, Bootstrap.forbidden))
+        if view.clusterMap == nil, recovery.need(view) == nil, let obstacle = bootstrap.obstacle(view) {
+            reasons.append(Reason(.nodeWaiting, obstacle))
         }
         if let outage = failures.outage() { reasons.append(outage) }
         if alarm.isRaised {
@@ -143,7 +155,7 @@ struct HealthReport {
 
     private func notes() -> [String] {
         [
-            failures.notes(), changes.changeNotes(assessment), UpgradeStatus(view: view).notes(),
+            continuations.notes(), failures.notes(), changes.changeNotes(assessment), UpgradeStatus(view: view).notes(),
             PolicyStatus(view: view).notes(alarm: alarm),
             SystemReport(view: view).notes(), BackendChanges.notes(view), intruders.notes,
             ZoneReport(view: view).notes(assessment),

@@ -28,7 +28,7 @@ struct NodesReport {
     /// - Throws: `ControllerError.unknownNode`.
     func node(_ name: String) throws(ControllerError) -> NodeDocument {
         guard let record = view.state.members.first(where: { $0.name == name }) else {
-            guard view.settings.nodes.contains(name), view.state.node(named: name) == nil else {
+            guard view.isAwaited(name) else {
                 throw ControllerError(.unknownNode, "The cluster has no node named \(name).")
             }
             var answer = stranger(name) ?? waiting(name)
@@ -49,9 +49,12 @@ struct NodesReport {
 
     private func waiting(_ name: String) -> NodeDocument {
         let rejection = rejections[name].map { Reason(.nodeRejected, $0) }
+        let cause: String =
+            view.clusterMap?.dropped(named: name) == nil
+            ? "It has not sent its first heartbeat yet." : "A recovery has continued without it."
         return NodeDocument(
             name: name, state: rejection == nil ? .waiting : .failed,
-            because: [rejection ?? Reason(.nodeWaiting, "It has not sent its first heartbeat yet.")],
+            because: [rejection ?? Reason(.nodeWaiting, cause)],
             weight: PlacementNode.standardWeight)
     }
 

@@ -50,7 +50,8 @@ struct PlannedChanges {
 
     /// Remarks about planned changes in progress.
     func changeNotes(_ assessment: Assessment) -> [String] {
-        var notes = view.settings.nodes.filter(isBeingAdded).map {
+        // A dropped node must not simply be started, and has advice of its own.
+        var notes = view.settings.nodes.filter { isBeingAdded($0) && view.clusterMap?.dropped(named: $0) == nil }.map {
             "\($0) is configured but has not joined yet. Start it to add it to the cluster, or run kv remove \($0)"
         }
         let growing = assessment.partitions.count(where: \.isGrowing)

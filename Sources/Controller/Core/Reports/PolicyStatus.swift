@@ -34,7 +34,8 @@ struct PolicyStatus {
     /// Why the controller's configuration has no effect; `nil` if it has, or if it is unchanged since `kv policy`.
     var unapplied: String? {
         let configured: ReplicationPolicy = view.settings.policy
-        guard let map = view.clusterMap else { return nil }
+        // A standby lacks the record of `kv policy`, and would advise undoing it.
+        guard let map = view.clusterMap, view.settings.mode != .standIn else { return nil }
         if map.level < ClusterLevel.quorums, map.policy != wantedPolicy {
             return "The policy changes from \(Self.words(map.policy)) to \(Self.words(wantedPolicy)) when the "
                 + "upgrade is finished (kv upgrade)"

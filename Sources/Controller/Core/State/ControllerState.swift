@@ -31,6 +31,7 @@ struct ControllerState: Hashable, Sendable, Codable {
     var policy: ReplicationPolicy?
     /// The configuration's policy at that time, so that a later edit of the file is noticed.
     var overriddenPolicy: ReplicationPolicy?
+    var lost: LostPartitions?
 
     /// The record of a name, of a removed node too.
     func node(named name: String) -> NodeRecord? { nodes.first { $0.name == name } }
@@ -66,7 +67,15 @@ extension ControllerState {
         acknowledged = try container.decodeIfPresent([NodeID].self, forKey: .acknowledged) ?? []
         policy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .policy)
         overriddenPolicy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .overriddenPolicy)
+        lost = try container.decodeIfPresent(LostPartitions.self, forKey: .lost)
     }
+}
+
+/// The partitions that recoveries have continued without a replica of, until a restore covers them.
+struct LostPartitions: Hashable, Sendable, Codable {
+    let numbers: [Int]
+    /// The time of the last such recovery, in milliseconds since 1970.
+    let wall: Int
 }
 
 /// A node as the controller last knew it.
@@ -93,6 +102,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var invitation: UInt64?
     /// See `NodeInfo.certifiedSince`.
     var certifiedSince: Int?
+    var launch: NodeLaunch?
     /// Former incarnations of this node's folder, which must not return as this node.
     var retired: [UInt64] = []
 
@@ -123,6 +133,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
         controlAddress = heartbeat.controlAddress
         zone = heartbeat.zone
         weight = heartbeat.weight
+        launch = heartbeat.launch
     }
 
     /// A member that has not sent a heartbeat, with what a map says about it.
@@ -136,6 +147,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
         peerAddress = info.peerAddress
         controlAddress = info.controlAddress
         certifiedSince = info.certifiedSince
+        launch = info.launch
         zone = info.zone
         isDraining = info.isDraining
     }
@@ -146,6 +158,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
             zone: zone, isDraining: isDraining)
         info.controlAddress = controlAddress
         info.certifiedSince = certifiedSince
+        info.launch = launch
         return info
     }
 }

@@ -12,7 +12,7 @@ final class StateStore {
     let events: EventRecorder
 
     private var persistence: any StatePersistence
-    private let clock: ControllerClock
+    let clock: ControllerClock
     private var veto: () -> ControllerError? = { nil }
     private var isDirty = false
     private var lastSaved: Int

@@ -43,7 +43,7 @@ export function alarmLine() {
     const { left, count } = possible();
     const can = count
       ? `If they will not return, acknowledge the alarm to re-replicate ${plural(count, "partition")}.`
-      : `The remaining ${plural(left, "node")} cannot replace them. Restart one of the failed nodes.`;
+      : `The remaining ${plural(left, "node")} cannot replace them. Bring back one of the failed nodes.`;
     setText(text, `${list(lost)} failed at the same time, so re-replication is paused. ${can}`);
     press.hidden = !may("admin");
     press.disabled = count === 0;

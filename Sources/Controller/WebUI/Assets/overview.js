@@ -1,5 +1,6 @@
 // The first view: can keys be read and written, who holds what, how much is going on, what happened.
 
+import { adviceList } from "./advice.js";
 import { alarmLine } from "./alarm.js";
 import { conversions } from "./conversions.js";
 import { el, facts, link, panel, reconcile, setData, setText } from "./dom.js";
@@ -19,7 +20,8 @@ export function show(place, { signal }) {
   const detail = el("p", { id: "detail" });
   const notes = el("ul", { id: "notes", aria: { "aria-label": "Notes" } });
   const alarm = alarmLine();
-  const head = el("header", { className: "sentence" }, title, detail, notes, alarm.place);
+  const advice = adviceList();
+  const head = el("header", { className: "sentence" }, title, detail, notes, alarm.place, advice.place);
   const figures = el("div", { className: "figures" });
   const policy = panel("Replication", { className: "policy" }, figures);
   const happened = el("ol", { className: "incidents" });
@@ -47,6 +49,7 @@ export function show(place, { signal }) {
     if (shown !== String(entries)) figures.replaceChildren(facts(entries));
     shown = String(entries);
     alarm.render();
+    advice.render();
     // The alarm says the same of the same nodes, and more.
     detail.hidden = !alarm.place.hidden;
     if (told === cluster.events) return;

@@ -150,7 +150,7 @@ export function sentence() {
   const names = list([...away]);
   if (!partitions.length) {
     const detail = health.recovery_needed
-      ? "The controller lost its state. Run kv recover to rebuild it from the nodes."
+      ? "The controller has lost its state."
       : `It is created when the nodes have joined.${away.size ? ` Waiting for ${names}.` : ""}`;
     return { tone: "warn", label: "Not ready", title: "There is no cluster map yet.", detail };
   }

@@ -11,13 +11,26 @@ final class ClusterState {
         var identity: NodeIdentity
         var map: ClusterMap?
         var fence: UInt64 = 0
+        var leftBehind: LeftBehind?
+        var service: Service?
         var history = JournalHistory()
         var peerMarks: [JournalMark] = []
         var system = SystemImage()
     }
 
+    /// The last boot in which the node served under an ID.
+    struct Service: Hashable, Codable {
+        let node: NodeID
+        let boot: UInt64
+    }
+
     static let identityName = "identity"
     static let fenceName = "fence"
+    static let leftBehindName = "left_behind"
+    static let serviceName = "served"
+    static let leftBehindReason =
+        "this node has stopped serving: a recovery has continued the cluster without it. `kv status` shows how to "
+        + "bring it back"
     static let rollbackReason =
         "this node has stopped serving: its data directory was rolled back, and a peer remembers a later state. "
         + "Restore its latest data directory, or let the controller rebuild it; if that is not possible, run `kv recover`"
@@ -31,10 +44,14 @@ final class ClusterState {
     private var fencePosition: UInt64 = 0
     private(set) var controllerRefusal: String?
     private var lostMark: JournalMark?
+    private var dropEvidence: LeftBehind?
+    private var service: Service?
 
     init(_ stored: Stored, context: CoreContext) {
         (self.context, identity, map, fence) = (context, stored.identity, stored.map, stored.fence)
         lostMark = stored.history.lost
+        dropEvidence = stored.leftBehind
+        service = stored.service
     }
 
     var me: NodeID { identity.node }
@@ -42,7 +59,11 @@ final class ClusterState {
     var isFenceDurable: Bool { context.storage.durable >= fencePosition }
     var isRolledBack: Bool { lostMark?.belongs(to: identity) == true }
     /// Why the controller or a peer rejected this node, which then has no vote.
-    var refusal: String? { controllerRefusal ?? (isRolledBack ? Self.rollbackReason : nil) }
+    var refusal: String? {
+        controllerRefusal ?? (isRolledBack ? Self.rollbackReason : leftBehind == nil ? nil : Self.leftBehindReason)
+    }
+    var leftBehind: LeftBehind? { dropEvidence?.holds(for: me, map: map, fence: fence) == true ? dropEvidence : nil }
+    var servedBoot: UInt64? { service?.node == me ? service?.boot : nil }
     var isMapDurable: Bool { context.storage.durable >= mapPosition }
 
     func name(of node: NodeID?) -> String? {
@@ -52,6 +73,25 @@ final class ClusterState {
 
     func note(refusal: String?) { controllerRefusal = refusal }
     func note(lost mark: JournalMark) { lostMark = mark }
+
+    /// If a recovery has dropped this node, its data may now have writes that exist nowhere else.
+    func noteService() {
+        guard servedBoot != identity.boot else { return }
+        service = Service(node: me, boot: identity.boot)
+        context.save(service, as: Self.serviceName)
+    }
+
+    /// Stores the first report that a recovery has dropped this node. Returns whether it is new.
+    func noteDrop(by witness: NodeID?, wasServing: Bool) -> Bool {
+        let evidence = LeftBehind(node: me, witness: witness, mapEpoch: map?.epoch ?? 0, wasServing: wasServing)
+        guard leftBehind == nil || wasServing && leftBehind?.wasServing == false,
+            evidence.holds(for: me, map: map, fence: fence)
+        else { return false }
+        dropEvidence = evidence
+        context.save(evidence, as: Self.leftBehindName)
+        context.logger.error("\(Self.leftBehindReason)", metadata: ["kv.peer": "\(name(of: witness) ?? "controller")"])
+        return true
+    }
 
     /// Returns whether the map replaced the current one.
     func adopt(_ map: ClusterMap) -> Bool {

@@ -50,6 +50,10 @@ struct HeartbeatExchange: Sendable {
         heartbeat.clusterName = settings.clusterName
         (heartbeat.controlAddress, heartbeat.settingsChecksum) = (settings.controlAddress, settings.settingsChecksum)
         heartbeat.system = report.system
+        (heartbeat.dropped, heartbeat.leftBehind) = (report.map?.dropped?.map(\.id), report.leftBehind)
+        if report.isServing { heartbeat.isServing = true }
+        heartbeat.servedBoot = report.servedBoot
+        heartbeat.launch = settings.launch
         if report.fence > heartbeat.mapEpoch { heartbeat.pendingFence = report.fence }
         let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
         heartbeat.conditions = conditions.isEmpty ? nil : conditions
@@ -73,6 +77,8 @@ struct HeartbeatExchange: Sendable {
         let cluster = core.cluster
         if copies.isCopy { return .ignored }
         if reply.isRelay == true { return reply.cluster == cluster.identity.cluster ? .accepted : .ignored }
+        // A removed node can run a recovery of its own, which must not stop the cluster.
+        if reply.isDropped == true, let host = reply.ballot?.node, cluster.map?.node(host) == nil { return .ignored }
         // A separate controller that still responds runs on a copy of its directory from before its retirement.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
         if let ballot = reply.ballot { core.system.note(responder: ballot.node) }
@@ -99,6 +105,10 @@ struct HeartbeatExchange: Sendable {
             }
             return .accepted
         case .refused:
+            if reply.isDropped == true {
+                core.noteDrop(of: reply.node, by: reply.ballot?.node, wasServing: true)
+                return .wait(reply.nextMilliseconds)
+            }
             if reply.isCopy == true { copies.rejectAsCopy() }
             if cluster.refusal != reply.reason {
                 logger.error("the controller rejected this node", metadata: ["reason": "\(reply.reason)"])

@@ -23,6 +23,8 @@ extension NodeStorage {
         var stored = ClusterState.Stored(
             identity: identity, map: try savedMap(partitions: settings.partitions),
             fence: try decoded(UInt64.self, ClusterState.fenceName) ?? 0)
+        stored.leftBehind = try decoded(LeftBehind.self, ClusterState.leftBehindName)
+        stored.service = try decoded(ClusterState.Service.self, ClusterState.serviceName)
         stored.peerMarks = try decoded([JournalMark].self, PeerMarks.name) ?? []
         stored.history = try decoded(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
         stored.history.recordStart(boot: identity.boot, nonce: newIncarnation, found: durable)

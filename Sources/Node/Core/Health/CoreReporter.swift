@@ -25,7 +25,8 @@ struct CoreReporter {
             isLeaving: core.shutdown.hasBegun, operations: core.operations.count, counters: Self.counters(core),
             traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading,
             latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups },
-            aftermath: core.auditor.aftermath)
+            aftermath: core.auditor.aftermath, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
+            isServing: cluster.leftBehind?.wasServing ?? core.isServing)
     }
 
     /// The node's map and replicas, for a recovery of the cluster.

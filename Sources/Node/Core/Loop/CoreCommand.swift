@@ -61,6 +61,10 @@ struct CoreReport: Sendable {
     var latency = StorageLatency()
     var backupScans = 0
     var aftermath = CorruptionAftermath()
+    var leftBehind: LeftBehind?
+    var servedBoot: UInt64?
+    /// See `Heartbeat.isServing`.
+    var isServing = false
 }
 
 /// Counters since the start of the process.

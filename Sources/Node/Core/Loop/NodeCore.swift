@@ -152,6 +152,8 @@ final class NodeCore {
     /// Returns whether the controller is waiting for the change.
     private func noteStatus(of replica: Replica) -> Bool {
         operations.note(leader: replica.machine.leader, of: replica.partition)
+        // In the journal, this precedes the writes that the leader acknowledges from now on.
+        if replica.machine.leader != nil { cluster.noteService() }
         context.logger.debug(
             "partition status changed",
             metadata: [
@@ -163,6 +165,24 @@ final class NodeCore {
     }
 
     func report() -> CoreReport { reporter.report(on: self) }
+
+    /// Whether a partition of this node has a leader and a connected write quorum.
+    var isServing: Bool {
+        guard let map = cluster.map, cluster.leftBehind == nil else { return false }
+        let reachable: [NodeID] = peers.connected + [cluster.me]
+        return zip(replicas.partitions, map.partitions).contains { partition, membership in
+            replicas[partition]?.machine.leader != nil && membership.contains(cluster.me)
+                && membership.isWriteQuorum(reachable, policy: map.unsizedPolicy)
+        }
+    }
+
+    /// See `SystemPartition.noteDrop`.
+    func noteDrop(of node: NodeID, by witness: NodeID?, wasServing: Bool = false) {
+        guard node == cluster.me, cluster.noteDrop(by: witness, wasServing: wasServing || isServing) else {
+            return
+        }
+        replicas.stepAll(.resign)
+    }
 
     /// The violated invariants of all parts, between turns. For simulations: servers never call it.
     func checkInvariants() -> [String] {
@@ -284,7 +304,7 @@ final class NodeCore {
             operations.abandonAll()
         case .unreadable(let partition, let error):
             context.logger.error(
-                "failed to scan a partition: if this persists, replace the disk and start the node with an empty data directory",
+                "failed to scan a partition: if this persists, replace the disk, and bring the node back as `kv status` shows",
                 metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
         case .damagedState(let partition, let error):
             context.logger.warning(

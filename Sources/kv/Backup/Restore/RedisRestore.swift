@@ -25,6 +25,8 @@ final class RedisRestore {
     /// Call for each record of the target that `--replace` covers.
     func add(stored record: RedisRecord) { databases[record.database, default: .init()].add(record) }
 
+    func isPaused(_ key: Key) -> Bool { paused.contains { key.bytes.starts(with: $0.utf8) } }
+
     /// Whether the reclaimer or a client may change the record while the restore runs.
     func isUnprotected(_ record: RedisRecord) -> Bool {
         databases[record.database]?.isCertain == true && !paused.contains(record.database) && isWhole(record.database)

@@ -24,10 +24,10 @@ final class Restore {
     /// - Parameter prefix: of the keys to restore.
     init(
         _ source: RestoreSource, into target: RestoreTarget, mode: RestoreMode, prefix: [UInt8],
-        tokens: SnapshotTokens.Plan
+        partitions: PartitionSelection? = nil, tokens: SnapshotTokens.Plan
     ) {
         (self.source, self.target, self.mode, self.tokens) = (source, target, mode, tokens)
-        survey = SnapshotSurvey(scope: prefix, isExpiryExact: target.hasFullLevel)
+        survey = SnapshotSurvey(scope: prefix, partitions: partitions, isExpiryExact: target.hasFullLevel)
         writer = RestoreWriter(target, survey, mode: mode)
     }
 
@@ -47,10 +47,12 @@ final class Restore {
     func preview() async throws -> CommandFailure? {
         try source.keep()
         try readSnapshot()
-        let (table, different) = try await comparison.plan()
+        let (table, different, _) = try await comparison.plan()
         try await redis?.check()
         let created: String = Date(timeIntervalSince1970: Double(source.head.createdAt) / 1_000).ISO8601Format()
-        let keys: String = survey.scope.isEmpty ? "all keys" : "the prefix \(ImportReport.quoted(survey.scope))"
+        let keys: String =
+            (survey.scope.isEmpty ? "all keys" : "the prefix \(ImportReport.quoted(survey.scope))")
+            + (survey.partitions.map { " in the partitions \($0.description)" } ?? "")
         Output.line("\(keys) of cluster \(target.name), from a snapshot of \(source.head.name) created \(created)")
         table.print()
         var problems: [String] = skippedDatabases + tokens.preview()
@@ -68,7 +70,9 @@ final class Restore {
 
     /// - Parameter above: the first component of a version that the restored keys must exceed, besides their own.
     func run(above: UInt64?) async throws {
-        var floor = try RestoreFloor(target, above: max(above ?? 0, source.head.counter ?? 0), isRequired: above != nil)
+        var floor = try RestoreFloor(
+            target, above: max(above ?? 0, source.head.counter ?? 0), isRequired: above != nil,
+            scope: survey.auditParameters)
         do {
             try await apply(&floor)
         } catch {
@@ -85,10 +89,9 @@ final class Restore {
             ("written", counts.written), ("present", counts.present), ("deleted", counts.deleted),
             ("skipped", counts.gone + counts.different.count), ("rejected", counts.rejected),
         ]
-        let prefix: String? = survey.scope.isEmpty ? nil : String(decoding: survey.scope, as: UTF8.self)
         await SnapshotReport(client: target.client, target: target.options).send(
             "restore", outcome: outcome,
-            [("mode", mode.rawValue), ("prefix", prefix)] + numbers.map { ($0, String($1)) })
+            [("mode", mode.rawValue)] + survey.auditParameters + numbers.map { ($0, String($1)) })
     }
 
     private func apply(_ floor: inout RestoreFloor) async throws {
@@ -103,17 +106,43 @@ final class Restore {
                 "\(error.description). The restore stopped after \(counted(writer.counts.written, "key")), so "
                     + "transactions may be incomplete until you restore an intact copy")
         }
-        // This finds the target's Redis databases.
-        if mode == .replace { _ = try await comparison.plan() }
+        // This also finds the target's Redis databases.
+        let extra: [RestoreTarget.Obsolete] = mode == .replace ? try await comparison.plan().extra : []
         try await redis?.check()
-        try await floor.raise(above: survey.highestCounter)
-        try await redis?.pauseAll()
+        // The versions are raised first if possible, because a restore that fails there should change nothing.
+        var hasDeleted = false
+        func delete() async throws {
+            if !hasDeleted { try await deleteAndPause(extra) }
+            hasDeleted = true
+        }
+        try await floor.raise(above: survey.highestCounter, freeSpace: extra.isEmpty ? nil : delete)
+        try await delete()
         if source.canRewind {
             try source.rewind()
             while let frame = try source.next() { try await writer.write(frame, redis: redis) }
         }
         writer.endProgress()
         try await finish()
+    }
+
+    /// The deletes come before the writes, because on a full disk they make the space for those.
+    private func deleteAndPause(_ extra: [RestoreTarget.Obsolete]) async throws {
+        func delete(_ keys: [RestoreTarget.Obsolete]) async throws {
+            try await comparison.delete(keys, counting: &writer.counts.deleted)
+        }
+        try await delete(extra.filter { $0.redisRole == nil })
+        var remaining: [RestoreTarget.Obsolete] = extra.filter { $0.redisRole != nil && $0.redisRole != .root }
+        do {
+            try await redis?.pauseAll()
+        } catch let failure as CommandFailure where failure.isDiskFull {
+            // A pause is a write. Without one, only the keys that are a single record can go.
+            let values: [RestoreTarget.Obsolete] = remaining.filter { $0.redisRole == .value }
+            guard !values.isEmpty else { throw failure }
+            try await delete(values)
+            remaining.removeAll { $0.redisRole == .value }
+            try await redis?.pauseAll()
+        }
+        try await delete(remaining.filter { redis?.isPaused($0.key) == true })
     }
 
     /// Restores a pipe as it arrives, up to its first Redis record. The checks for those need all that follow.

@@ -10,15 +10,18 @@ struct RestoreComparison {
     /// `nil` if the snapshot came from a pipe and had no Redis records.
     let redis: RedisRestore?
 
-    /// What a restore would do, and the number of existing keys that differ.
-    func plan() async throws -> (table: Table, different: KeySample) {
+    /// What a restore would do, the existing keys that differ, and those that `--replace` deletes.
+    func plan() async throws -> (table: Table, different: KeySample, extra: [RestoreTarget.Obsolete]) {
+        var obsolete: [RestoreTarget.Obsolete] = []
         var (same, different, extra): (Int, KeySample, KeySample) = (0, KeySample(), KeySample())
         try await scan { stored, comparison in
             if mode == .replace, let record = RedisRecord(stored.entry) { redis?.add(stored: record) }
             switch comparison {
             case .same: same += 1
             case .different: different.add(stored.entry.key)
-            case .extra: extra.add(stored.entry.key)
+            case .extra:
+                extra.add(stored.entry.key)
+                if mode == .replace { obsolete.append(RestoreTarget.Obsolete(stored)) }
             case .ignored: break
             }
         }
@@ -27,14 +30,18 @@ struct RestoreComparison {
         table.add(mode == .keep ? "skip (different)" : "overwrite", String(different.count), different.description)
         if mode == .replace { table.add("delete", String(extra.count), extra.description) }
         table.add("none", String(same), "")
-        return (table, different)
+        return (table, different, obsolete)
     }
 
     /// Deletes the keys that the snapshot does not have, and returns their number.
     func deleteExtraKeys(counting deleted: inout Int) async throws {
         var extra: [RestoreTarget.Obsolete] = []
         try await scan { if $1 == .extra { extra.append(RestoreTarget.Obsolete($0)) } }
-        try await RestoreTarget.each(extra) { [target] in
+        try await delete(extra, counting: &deleted)
+    }
+
+    func delete(_ keys: [RestoreTarget.Obsolete], counting deleted: inout Int) async throws {
+        try await RestoreTarget.each(keys) { [target] in
             try await target.delete($0)
         } done: {
             if $1 { deleted += 1 }

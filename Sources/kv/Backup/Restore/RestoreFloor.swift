@@ -1,4 +1,5 @@
 import KVClient
+import KVProtocols
 import KVServer
 import KVSnapshot
 
@@ -8,10 +9,12 @@ import KVSnapshot
 struct RestoreFloor {
     private static let concurrency = 16
 
-    private let client: CommandClient
+    private let target: RestoreTarget
     /// `nil` if the cluster has no floors.
     private let support: BackupSupport?
     private let minimum: UInt64
+    /// Tells the audit trail which keys the restore covers.
+    private let scope: String
     private let startedAt = WallClock.milliseconds()
     private var floor: UInt64 = 0
 
@@ -19,9 +22,14 @@ struct RestoreFloor {
     private(set) var isAnnounced: Bool = false
 
     /// If the versions cannot be raised, that is a warning unless `isRequired` is set.
-    /// - Parameter minimum: a counter of the original that the snapshot's records may not show.
-    init(_ target: RestoreTarget, above minimum: UInt64, isRequired: Bool) throws(CommandFailure) {
-        (client, support, self.minimum) = (target.client, target.support, minimum)
+    /// - Parameters:
+    ///   - minimum: a counter of the original that the snapshot's records may not show.
+    ///   - scope: see `SnapshotSurvey.auditParameters`.
+    init(_ target: RestoreTarget, above minimum: UInt64, isRequired: Bool, scope: [(String, String?)] = [])
+        throws(CommandFailure)
+    {
+        self.scope = scope.compactMap { name, value in value.map { "&\(name)=\($0.percentEncoded)" } }.joined()
+        (self.target, support, self.minimum) = (target, target.support, minimum)
         guard support?.mayRaiseVersions != true else { return }
         let message =
             "cannot raise versions above those of the original cluster, so old ETags and fencing tokens are unsafe; "
@@ -32,8 +40,25 @@ struct RestoreFloor {
         Output.note("warning: \(message)")
     }
 
+    /// - Parameter freeSpace: called at most once, if the disks are too full for the elections that raise versions.
+    mutating func raise(above highest: UInt64, freeSpace: (() async throws -> Void)? = nil) async throws {
+        var deadline: ContinuousClock.Instant?
+        while true {
+            do { return try await raiseAll(above: highest) } catch let failure as CommandFailure
+                where failure.isDiskFull
+            {
+                guard .now < deadline ?? .now + WritePurpose.spaceTimeout else { throw failure }
+                if deadline == nil, let freeSpace {
+                    await announce()
+                    try await freeSpace()
+                }
+                deadline = deadline ?? .now + WritePurpose.spaceTimeout
+            }
+        }
+    }
+
     /// Covers all partitions, because keys that are not in the snapshot, such as released locks, also had versions.
-    mutating func raise(above highest: UInt64) async throws {
+    private mutating func raiseAll(above highest: UInt64) async throws {
         guard let support else { return }
         guard support.mayRaiseVersions else { return await announce() }
         let (counter, partitions): (UInt64, Int) = (max(highest, minimum), support.partitions)
@@ -42,12 +67,12 @@ struct RestoreFloor {
         }
         guard wanted > floor else { return }
         // Snapshot headers record the counter of partition 0, so it must not lag after an interrupted restore.
-        try await Self.raise(0, to: wanted, client)
+        try await Self.raise(0, to: wanted, target, scope: scope)
         isAnnounced = true
-        try await withThrowingTaskGroup(of: Void.self) { [client] group in
+        try await withThrowingTaskGroup(of: Void.self) { [target] group in
             for partition in 1..<partitions {
                 if partition > Self.concurrency { try await group.next() }
-                group.addTask { try await Self.raise(partition, to: wanted, client) }
+                group.addTask { try await Self.raise(partition, to: wanted, target) }
             }
             try await group.waitForAll()
         }
@@ -58,15 +83,37 @@ struct RestoreFloor {
     private mutating func announce() async {
         guard !isAnnounced else { return }
         isAnnounced = true
-        _ = try? await client.request(.post, "/restore/floor?partition=0&counter=1")
+        _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, scope: scope)
+    }
+
+    /// Releases before 0.5.0 reject the scope, and record a restore of all keys without it.
+    private static func post(_ path: String, _ client: CommandClient, scope: String) async throws(CommandFailure)
+        -> ServerAnswer
+    {
+        do { return try await client.request(.post, path + scope) } catch {
+            guard error.status == 400, !scope.isEmpty else { throw error }
+            return try await client.request(.post, path)
+        }
     }
 
     /// The request is idempotent, so an unknown outcome can be retried.
-    private static func raise(_ partition: Int, to counter: UInt64, _ client: CommandClient) async throws {
+    private static func raise(_ partition: Int, to counter: UInt64, _ target: RestoreTarget, scope: String = "")
+        async throws
+    {
+        let client: CommandClient = target.client
         try await Retry(for: .seconds(60)).run {
             "cannot raise the cluster's versions: \($0). Run the same command again to resume"
         } _: {
-            let answer = try await client.request(.post, "/restore/floor?partition=\(partition)&counter=\(counter)")
+            let answer: ServerAnswer
+            do throws(CommandFailure) {
+                answer = try await post(
+                    "/restore/floor?partition=\(partition)&counter=\(counter)", client, scope: scope)
+            } catch {
+                guard error.status == 503, var full = await target.fullDisk(in: partition) else { throw error }
+                full.isTransient = false
+                full.message = "cannot raise the cluster's versions: \(full.message). \(WritePurpose.spaceAdvice)"
+                throw full
+            }
             // A success status from a proxy or login page must not pass for a confirmation.
             _ = try client.decode(Confirmation.self, from: answer)
         }

@@ -17,8 +17,10 @@ struct RestoreTarget: Sendable {
         let version: KVProtocols.Version
         let valueHash: Int
         let expiresAt: UInt64
+        let redisRole: RedisRecord.Role?
 
         init(_ stored: Stored) {
+            redisRole = RedisRecord(stored.entry)?.role
             (key, version) = (stored.entry.key, stored.version)
             (valueHash, expiresAt) = (SnapshotIndex.hash(stored.entry.value), stored.entry.expiresAt)
         }
@@ -115,17 +117,37 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    /// Why the cluster rejects a value of this size; `nil` if it does not. The condition of the put can never hold.
+    /// A put with this condition passes the cluster's checks, but never writes.
+    private var impossible: KVProtocols.Version {
+        KVProtocols.Version(ballot: Ballot(counter: .max, node: NodeID(1)), sequence: .max)
+    }
+
+    /// The rejection of writes to a partition for lack of space; `nil` if they fail otherwise, or not at all.
+    func fullDisk(in partition: Int) async -> CommandFailure? {
+        let keys = (0..<1_000_000).lazy.map { Key(unchecked: Array("\($0)".utf8)) }
+        guard let count = support?.partitions,
+            let key = keys.first(where: { $0.partition(of: count).rawValue == partition })
+        else { return nil }
+        do throws(StoreError) {
+            try await store.put(key.description, [0], .ifVersion(impossible))
+            return nil
+        } catch {
+            return CommandFailure(error).isDiskFull ? CommandFailure(error) : nil
+        }
+    }
+
+    /// Why the cluster rejects a value of this size; `nil` if it does not.
     func rejection(of size: SnapshotSurvey.Size) async throws -> String? {
-        let impossible = KVProtocols.Version(ballot: Ballot(counter: .max, node: NodeID(1)), sequence: .max)
-        return try await retrying(size.key) {
+        try await retrying(size.key) {
             do throws(StoreError) {
                 try await store.put(
                     size.key.description, [UInt8](repeating: 0, count: size.length), .ifVersion(impossible))
             } catch {
                 if error.kind == .invalid { return error.message }
-                // A dry run needs no write permission.
-                guard error.kind == .conflict || error.kind == .refused else { throw error }
+                // A dry run needs no write permission, and a node checks the size before its free space.
+                guard error.kind == .conflict || error.kind == .refused || CommandFailure(error).isDiskFull else {
+                    throw error
+                }
             }
             return nil
         }

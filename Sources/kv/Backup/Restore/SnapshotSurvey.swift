@@ -24,6 +24,7 @@ final class SnapshotSurvey {
 
     /// The prefix of the keys to restore.
     let scope: [UInt8]
+    let partitions: PartitionSelection?
     var index: SnapshotIndex
     /// The Redis databases, by their prefixes.
     private(set) var databases: [String: Database] = [:]
@@ -34,9 +35,18 @@ final class SnapshotSurvey {
     private(set) var records: UInt64 = 0
     private var sharedBytes: [UInt8]?
 
-    init(scope: [UInt8], isExpiryExact: Bool) {
-        (self.scope, index) = (scope, SnapshotIndex(isExpiryExact: isExpiryExact))
+    init(scope: [UInt8], partitions: PartitionSelection? = nil, isExpiryExact: Bool) {
+        self.scope = scope
+        self.partitions = partitions
+        index = SnapshotIndex(isExpiryExact: isExpiryExact)
     }
+
+    /// The keys of this restore, as parameters for the audit trail.
+    var auditParameters: [(String, String?)] {
+        [("partitions", partitions?.label), ("prefix", scope.isEmpty ? nil : String(decoding: scope, as: UTF8.self))]
+    }
+
+    private func isSelected(_ key: Key) -> Bool { key.hasPrefix(scope) && partitions?.contains(key) != false }
 
     /// The longest prefix of all live keys; `nil` if there are none. A token that may write them may also list it.
     var commonPrefix: [UInt8]? {
@@ -61,7 +71,7 @@ final class SnapshotSurvey {
         let now: UInt64 = WallClock.milliseconds()
         for saved in frame {
             highestCounter = max(highestCounter, saved.record.version.ballot.counter)
-            guard saved.key.hasPrefix(scope) else { continue }
+            guard isSelected(saved.key) else { continue }
             records += 1
             if saved.isLive(at: now) { add(ImportEntry(saved)) }
         }
@@ -69,7 +79,7 @@ final class SnapshotSurvey {
 
     /// Whether the restore is responsible for a record of the snapshot or of the target.
     func covers(_ entry: ImportEntry) -> Bool {
-        entry.key.hasPrefix(scope) && !incomplete.contains { entry.key.bytes.starts(with: $0.utf8) }
+        isSelected(entry.key) && !incomplete.contains { entry.key.bytes.starts(with: $0.utf8) }
     }
 
     private func add(_ entry: ImportEntry) {

@@ -1,0 +1,195 @@
+package import KVDocuments
+import KVProtocols
+
+/// Every step that the status, `kv recover` and the console recommend in an incident. Other messages only point here.
+///
+/// No step for bringing back a node can create a cluster, or lets a dropped node serve its old data. The generated
+/// operator in Tests/System/Operator runs them all.
+package struct Advice {
+    typealias Command = AdviceDocument.Command
+
+    package static let pointer = "kv status shows the steps"
+    private static let maximumURLs = 3
+
+    let view: ClusterView
+    /// The map that the steps refer to, which is not yet the view's during a recovery.
+    let map: ClusterMap
+    /// The members that are known to be running.
+    let running: [NodeID]
+
+    // MARK: Nodes
+
+    /// The steps for a member that is down. They do not depend on whether it still has its data.
+    func restart(_ node: NodeInfo) -> [AdviceDocument] {
+        let (name, launch): (String, NodeLaunch?) = (node.name, node.launch)
+        let usually: String = launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
+        guard !view.isJoined(node) else {
+            let text =
+                "To bring back \(name), repair its network if it runs. If it is stopped and has its data, \(usually)"
+            return [AdviceDocument(when: .hasDirectory, [name], text, start(node))]
+        }
+        // Only the first node creates a cluster, but it does so as soon as the other configured nodes report.
+        let mayHelpCreate: Bool =
+            map.system != nil && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.isJoined))
+        let text: String =
+            "To bring back \(name), repair its network if it runs. If it is stopped, "
+            + (mayHelpCreate ? "first mark its directory, so that it cannot create a cluster, and then " : "") + usually
+        return [AdviceDocument(when: .canReturn, [name], text, (mayHelpCreate ? [rejoin(node)] : []) + start(node))]
+    }
+
+    /// The steps for a joined member that has lost its data directory.
+    func reinvite(_ node: NodeInfo) -> AdviceDocument {
+        AdviceDocument(
+            when: .lostDirectory, [node.name], "If \(node.name) has lost its data directory, invite it again",
+            invitation(node))
+    }
+
+    /// The steps for a node whose data directory, if it still has one, must never serve again.
+    func replace(_ node: NodeInfo) -> AdviceDocument {
+        let text: String =
+            "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
+            + "Its data is moved aside, not deleted"
+        let commands: [Command] = view.isJoined(node) ? invitation(node) : [rejoin(node, asNew: true)] + start(node)
+        return AdviceDocument(when: .canReturnAsNew, [node.name], text, commands)
+    }
+
+    static func remove(_ name: String) -> AdviceDocument {
+        AdviceDocument(
+            when: .willNotReturn, [name], "If \(name) will not return, remove it",
+            [Command("kv remove \(Wording.shellWord(name))")])
+    }
+
+    static func acknowledge(_ names: [String]) -> AdviceDocument {
+        AdviceDocument(
+            when: .dataIsGone, names, "If \(list(names)) will not return soon, allow re-replication",
+            [Command("kv alarm acknowledge")])
+    }
+
+    private func start(_ node: NodeInfo) -> [Command] {
+        let unknown: [String] =
+            view.isJoined(node) ? ["--data-dir", "DIR"] : ["--config", "FILE", "--name", node.name]
+        guard let arguments = node.launch == nil ? unknown : node.launch?.arguments else { return [] }
+        return [Self.command(["node"] + arguments, on: node)]
+    }
+
+    private func rejoin(_ node: NodeInfo, asNew: Bool = false) -> Command {
+        let options: [String] = ["--data-dir", node.launch?.directory ?? "DIR", "--url", urls(besides: node)]
+        return Self.command(["rejoin", node.name] + options + (asNew ? ["--as-new"] : []), on: node)
+    }
+
+    private func invitation(_ node: NodeInfo) -> [Command] {
+        let host = String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
+        let address: [String] = ["--address", host.filter { $0 != "[" && $0 != "]" }]
+        let options: [String] =
+            (node.launch?.arguments ?? ["--data-dir", "DIR"]) + (node.zone.isEmpty ? [] : ["--zone", node.zone])
+        return [
+            Self.command(["invite", node.name, "--replace"] + address),
+            Self.command(["node", "--join", "\(node.name).invite"] + options, on: node),
+        ]
+    }
+
+    private func urls(besides node: NodeInfo) -> String {
+        guard view.settings.mode != .separate else { return Self.url(view.settings.firstControlAddress, view.settings) }
+        let others: [NodeInfo] = map.nodes.filter { $0.name != node.name }
+        let ordered: [NodeInfo] = others.filter { running.contains($0.id) } + others.filter { !running.contains($0.id) }
+        return ordered.compactMap(\.controlAddress).prefix(Self.maximumURLs).map { Self.url($0, view.settings) }
+            .joined(separator: ",")
+    }
+
+    // MARK: The cluster
+
+    /// - Parameter names: the nodes whose return would make a recovery unnecessary.
+    static func plan(without names: [String]) -> AdviceDocument {
+        guard !names.isEmpty else {
+            return AdviceDocument(
+                when: .always, [], "Plan a recovery, which changes nothing yet", [Command("kv recover")])
+        }
+        return AdviceDocument(
+            when: .dataIsGone, names,
+            "If \(list(names)) cannot return with \(names.count == 1 ? "its" : "their") data, plan a recovery, which "
+                + "changes nothing yet", [Command("kv recover")])
+    }
+
+    /// It is limited to the lost partitions, because elsewhere it would bring back keys that were deleted since.
+    static func restore(_ lost: [Int], of count: Int) -> AdviceDocument {
+        let limit: [String] = lost.count == count ? [] : ["--partitions", Wording.ranges(lost, separator: ",")]
+        return AdviceDocument(
+            when: .hasBackup, [], "If you have a snapshot, restore the partitions that the recovery has lost",
+            [command(["snapshot", "restore"] + limit + ["FILE"])])
+    }
+
+    /// For nodes that a recovery has dropped: the cluster that they know of is elsewhere.
+    func follow(_ witness: NodeInfo) -> AdviceDocument {
+        let commands: [Command] = (witness.controlAddress.map { [$0] } ?? []).map { Self.status(at: $0, view.settings) }
+        return AdviceDocument(
+            when: .hasDirectory, [witness.name],
+            "The cluster continues with \(witness.name). Start it if it is down, and follow the steps that it shows",
+            commands)
+    }
+
+    func choose(over names: [String]) -> AdviceDocument {
+        AdviceDocument(
+            when: .keepOther, names,
+            "The steps above keep this continuation of the cluster. To keep that of \(Self.list(names)) instead, stop "
+                + "\(Self.list(map.nodes.map(\.name))), and follow the steps that kv status shows there")
+    }
+
+    // MARK: Without a cluster map
+
+    /// For a `kv status` that no process responds to.
+    package static var withoutResponse: [AdviceDocument] {
+        let commands: [Command] = [
+            command(["rejoin", "controller", "--data-dir", "DIR"]), command(["controller", "--config", "FILE"]),
+        ]
+        return [
+            AdviceDocument(
+                when: .existingCluster, [],
+                "If the cluster is down, start only the processes that still have their data, and run kv status again"),
+            AdviceDocument(
+                when: .lostDirectory, ["controller"], "If a separate controller has lost its data directory",
+                commands.map { Command($0.run, on: "controller") }),
+        ]
+    }
+
+    /// - Parameter member: the control address of a node that has a map, if one is known and can be trusted.
+    package static func withoutMap(
+        _ settings: ControllerSettings, awaited: [String], mayCreate: Bool, member: String? = nil
+    ) -> [AdviceDocument] {
+        let existing = AdviceDocument(
+            when: .existingCluster, [],
+            "If the cluster already existed, start only the nodes that still have their data, and follow the steps "
+                + "that kv status shows there. If there are none, restore a backup as docs/backups.md describes",
+            member.map { [status(at: $0, settings)] } ?? [])
+        guard mayCreate else { return [existing] }
+        let missing: String = awaited.isEmpty ? "start all its nodes" : "start \(list(awaited))"
+        let create = Self.command(["bootstrap", "--url", url(settings.firstControlAddress, settings)])
+        let new = AdviceDocument(
+            when: .newCluster, awaited,
+            "If this is a new cluster, \(missing)" + (settings.allowsBootstrap ? "" : ", and create it"),
+            settings.allowsBootstrap ? [] : [create])
+        return [new, existing]
+    }
+
+    /// For a wiped node that only this joined node contacts.
+    package static func trust(_ name: String, at address: String, _ settings: ControllerSettings) -> AdviceDocument {
+        AdviceDocument(
+            when: .isMember, [name], "If kv nodes against another node lists \(name), let this node join through it",
+            [command(["bootstrap", "--from", name, "--url", url(address, settings)])])
+    }
+
+    // MARK: Words
+
+    private static func status(at address: String, _ settings: ControllerSettings) -> Command {
+        command(["status", "--url", url(address, settings)])
+    }
+
+    private static func url(_ address: String, _ settings: ControllerSettings) -> String {
+        "\(settings.isSecured ? "https" : "http")://\(address)"
+    }
+
+    static func command(_ words: [String], on node: NodeInfo? = nil) -> Command {
+        Command((["kv"] + words).map(Wording.shellWord).joined(separator: " "), on: node?.name)
+    }
+
+    static func list(_ names: [String]) -> String { names.joined(separator: ", ") }
+}

@@ -1,0 +1,93 @@
+package import KVDocuments
+import KVProtocols
+
+/// Says what a recovery loses, and selects the steps before and after it.
+package struct PlanAdvice {
+    private let plan: RecoveryDocument
+    private let request: RecoveryRequest
+
+    package init(_ plan: RecoveryDocument, _ request: RecoveryRequest) {
+        self.plan = plan
+        self.request = request
+    }
+
+    /// One sentence for each kind of loss; empty if nothing is lost.
+    package var losses: [String] {
+        let lost: [Int] = plan.lost ?? []
+        let recent: [Int] = Array(Set(plan.incomplete).subtracting(lost))
+        let kinds: [(partitions: [Int], text: String)] = [
+            (lost, "all keys may be lost, because no complete replica is left,"),
+            (recent, "recent writes may be lost and deleted keys may reappear"),
+        ]
+        return kinds.filter { !$0.partitions.isEmpty }.map {
+            "\($0.text) in \($0.partitions.count) of \(plan.partitions) partitions: \(Wording.ranges($0.partitions))"
+        }
+    }
+
+    /// The options that confirm this plan, and no other.
+    var confirmation: [String] {
+        guard plan.incomplete.isEmpty else { return ["--accept-loss"] + (plan.plan.map { ["--plan", $0] } ?? []) }
+        return Self.option("stopped", plan.mustBeOff)
+    }
+
+    package var applyCommand: String { Self.recover(["--yes"] + confirmation + choices(request)).run }
+
+    /// The steps before the recovery.
+    func steps() -> [AdviceDocument] {
+        let unverified: [String] = names(in: [.unverified])
+        guard unverified.isEmpty else { return unverified.prefix(1).flatMap(decide) }
+        guard plan.needed || !plan.incomplete.isEmpty else { return [] }
+        var steps: [AdviceDocument] = []
+        if plan.assumption != nil {
+            var next: RecoveryRequest = request
+            next.restored = names(in: [.answered, .putBack])
+            steps.append(
+                AdviceDocument(
+                    when: .areOutdated, names(in: [.answered]), "If that is not so, plan with this command instead",
+                    [Self.recover(choices(next))]))
+        }
+        let text: String =
+            plan.mustBeOff.isEmpty ? "To apply this plan" : "To apply this plan, first stop \(plan.processesToStop)"
+        return steps + [AdviceDocument(when: .areStopped, plan.mustBeOff, text, [AdviceDocument.Command(applyCommand)])]
+    }
+
+    /// The steps after the recovery.
+    func finalSteps(_ advice: Advice) -> [AdviceDocument] {
+        let silent: [String] = names(in: [.silent])
+        let kept: [NodeInfo] = advice.map.nodes.filter { silent.contains($0.name) }
+        let dropped: [NodeInfo] = silent.compactMap(advice.map.dropped)
+        return kept.flatMap(advice.restart) + dropped.map(advice.replace) + (restore.map { [$0] } ?? [])
+    }
+
+    var restore: AdviceDocument? { plan.lost.map { Advice.restore($0, of: plan.partitions) } }
+
+    private func decide(about name: String) -> [AdviceDocument] {
+        var (including, excluding): (RecoveryRequest, RecoveryRequest) = (request, request)
+        including.included.append(name)
+        excluding.excluded.append(name)
+        return [
+            AdviceDocument(
+                when: .isMember, [name], "If you know that \(name) is a member, trust its data and tokens",
+                [Self.recover(choices(including))]),
+            AdviceDocument(
+                when: .isNotMember, [name],
+                "Otherwise ignore it. A node with an older map than the others has probably been removed",
+                [Self.recover(choices(excluding))]),
+        ]
+    }
+
+    private func names(in states: [RecoveryDocument.Node.State]) -> [String] {
+        plan.nodes.filter { states.contains($0.state) }.map(\.name)
+    }
+
+    private func choices(_ request: RecoveryRequest) -> [String] {
+        Self.option("restored", request.restored) + Self.option("include", request.included)
+            + Self.option("exclude", request.excluded)
+    }
+
+    private static func option(_ name: String, _ values: [String]) -> [String] {
+        values.isEmpty ? [] : ["--\(name)"] + values
+    }
+
+    private static func recover(_ options: [String]) -> AdviceDocument.Command { Advice.command(["recover"] + options) }
+}

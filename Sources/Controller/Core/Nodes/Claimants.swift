@@ -1,0 +1,16 @@
+/// The names of processes that have recently made a claim that is not believed.
+struct Claimants {
+    private static let maximumCount = 8
+    /// In milliseconds. It spans a few missed heartbeats.
+    private static let lifetime = 5_000
+
+    private var heardAt: [String: Int] = [:]
+
+    mutating func note(_ name: String, now: Int) {
+        heardAt = heardAt.filter { now < $0.value + Self.lifetime }
+        let name = String(name.prefix(63))
+        if heardAt[name] != nil || heardAt.count < Self.maximumCount { heardAt[name] = now }
+    }
+
+    func names(now: Int) -> [String] { heardAt.filter { now < $0.value + Self.lifetime }.keys.sorted() }
+}

@@ -1,0 +1,42 @@
+import KVDocuments
+import KVProtocols
+
+/// Reports that there is, or could be, a second cluster with this one's nodes.
+struct ContinuationReport {
+    let view: ClusterView
+    /// See `Intruders.divergedNames`.
+    let diverged: [String]
+
+    func reasons() -> [Reason] {
+        view.leftBehind.map { node in
+            let evidence: LeftBehind? = view.reports[node.id]?.leftBehind
+            let witness: String = evidence?.witness.map(view.name) ?? "A controller"
+            let writes: String = evidence?.wasServing == true ? " Both sides may have accepted writes since." : ""
+            return Reason(
+                .leftBehind,
+                "\(node.name) was left behind: \(witness) reports a recovery that has continued the cluster without "
+                    + "it.\(writes) It has stopped serving and keeps its data, and this status is outdated")
+        }
+    }
+
+    func notes() -> [String] { [divergence, creation].compactMap { $0 } }
+
+    private var divergence: String? {
+        guard !diverged.isEmpty else { return nil }
+        return "The cluster has two continuations: \(Advice.list(diverged)) continued apart from this one after a "
+            + "recovery. Both may have accepted writes, and both keep their data until you choose one"
+    }
+
+    private var creation: String? {
+        guard view.clusterMap != nil, view.settings.isNetworked else { return nil }
+        // A program that embeds a node has no configuration file to edit.
+        let founder: NodeRecord? = view.state.members.first {
+            $0.launch?.mayCreateCluster == true && $0.launch?.arguments != nil
+        }
+        let controller: String? = view.settings.allowsBootstrap ? "the controller" : nil
+        return (view.settings.mode == .separate ? controller : founder?.name).map {
+            "If the data directories are lost or not mounted, \($0) can create a new, empty cluster. Set "
+                + "\"allow_bootstrap\": false in the cluster section of its configuration, and restart it"
+        }
+    }
+}

@@ -1,0 +1,24 @@
+/// How a node is started. The cluster map has it, so that advice can name the commands for a node that is down.
+package struct NodeLaunch: Hashable, Sendable, Codable {
+    /// The absolute path of the data directory.
+    package let directory: String
+    /// The arguments of `kv node`; `nil` for a node inside another program.
+    package let arguments: [String]?
+    /// Whether the node joined with `kv node --join`.
+    package let isJoined: Bool
+    /// Whether it would create a cluster if it started with an empty directory.
+    package let mayCreateCluster: Bool
+
+    package init(directory: String, arguments: [String]?, isJoined: Bool, mayCreateCluster: Bool) {
+        self.directory = directory
+        self.arguments = arguments
+        self.isJoined = isJoined
+        self.mayCreateCluster = mayCreateCluster
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case directory, arguments
+        case isJoined = "joined"
+        case mayCreateCluster = "may_create_cluster"
+    }
+}

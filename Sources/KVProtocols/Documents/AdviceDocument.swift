@@ -1,0 +1,55 @@
+/// One thing that an operator can do, in `GET /health` and `/recover`. The entries are in order of preference.
+package struct AdviceDocument: Codable, Hashable, Sendable {
+    /// What the operator must know to be true, because the cluster cannot. `text` says the same.
+    package struct Condition: DocumentWord {
+        package let rawValue: String
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        package static let always: Condition = "always"
+        /// The node's machine is available, with or without its data directory.
+        package static let canReturn: Condition = "can_return"
+        /// Like `canReturn`, and the operator stops the node's process first.
+        package static let canReturnAsNew: Condition = "can_return_as_new"
+        package static let hasDirectory: Condition = "has_directory"
+        package static let lostDirectory: Condition = "lost_directory"
+        /// The nodes cannot return with their data.
+        package static let dataIsGone: Condition = "data_is_gone"
+        package static let willNotReturn: Condition = "will_not_return"
+        package static let newCluster: Condition = "new_cluster"
+        package static let existingCluster: Condition = "existing_cluster"
+        package static let isMember: Condition = "is_member"
+        package static let isNotMember: Condition = "is_not_member"
+        /// The operator chooses the other continuation of the cluster.
+        package static let keepOther: Condition = "keep_other"
+        /// The nodes are stopped, and the operator accepts the plan.
+        package static let areStopped: Condition = "are_stopped"
+        /// The nodes were restored from copies, or dropped by an earlier recovery.
+        package static let areOutdated: Condition = "are_outdated"
+        package static let hasBackup: Condition = "has_backup"
+    }
+
+    package struct Command: Codable, Hashable, Sendable {
+        /// A line for a POSIX shell. Words in capitals stand for paths that the cluster does not know.
+        package let run: String
+        /// The node on whose machine it runs. Absent for a command that runs wherever `kv status` does.
+        package let machine: String?
+
+        package init(_ run: String, on machine: String? = nil) {
+            self.run = run
+            self.machine = machine
+        }
+    }
+
+    package let when: Condition
+    /// The nodes that the condition is about.
+    package let nodes: [String]
+    package let text: String
+    package let commands: [Command]
+
+    package init(when: Condition, _ nodes: [String] = [], _ text: String, _ commands: [Command] = []) {
+        self.when = when
+        self.nodes = nodes
+        self.text = text
+        self.commands = commands
+    }
+}

@@ -1,0 +1,68 @@
+import KVController
+import KVControllerHTTP
+import KVNode
+import KVProtocols
+import KVSystem
+import Synchronization
+
+/// Copies a node's heartbeats to the nodes that might otherwise not learn that the cluster exists.
+///
+/// An empty node that receives one creates no second cluster, and tells the founder, which the cluster may be unable to
+/// reach. A dropped node that has kept its data stops serving.
+final class ClusterBeacon: ControllerLink {
+    /// With the timeout of a heartbeat, these limit the number of pending copies.
+    private static let interval = Duration.milliseconds(400)
+    private static let maximumReceivers = 8
+
+    private let base: FailoverControllerLink
+    private let expectsCluster: Bool
+    private let hosted: @Sendable () -> EmbeddedController?
+    private let dueAt = Mutex(ContinuousClock.now)
+
+    /// - Parameters:
+    ///   - expectsCluster: see `ControllerSettings.expectsCluster`.
+    ///   - hosted: the controller behind this node's control port, which receives the other nodes' copies.
+    init(_ base: FailoverControllerLink, expectsCluster: Bool, hosted: @escaping @Sendable () -> EmbeddedController?) {
+        self.base = base
+        self.expectsCluster = expectsCluster
+        self.hosted = hosted
+    }
+
+    func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
+        let addresses: [String] = receivers(of: heartbeat).compactMap(\.controlAddress)
+        if !addresses.isEmpty, takeTurn() {
+            var copy: Heartbeat = heartbeat
+            (copy.audit, copy.holdings) = (nil, nil)
+            for address in addresses.shuffled().prefix(Self.maximumReceivers) {
+                let link = base.link(address)
+                // The receiver is down or is not the controller, so an error is the expected result.
+                Task { [copy] in _ = try? await link.heartbeat(copy) }
+            }
+        }
+        var report: Heartbeat = heartbeat
+        if heartbeat.mapEpoch == 0, await hosted()?.hearsCluster == true || expectsCluster {
+            report.hearsCluster = true
+        }
+        if let names = hosted()?.dropClaimants, !names.isEmpty { report.dropClaimants = names }
+        return try await base.heartbeat(report)
+    }
+
+    private func receivers(of heartbeat: Heartbeat) -> [NodeInfo] {
+        let status: SystemStatus = base.directory.status
+        guard let map = status.map, map.system != nil, heartbeat.isCopy != true else { return [] }
+        // Every member contacts the dropped nodes, because those believe only the members of their old maps.
+        let dropped: [NodeInfo] = map.dropped ?? []
+        // The configuration of the nodes that are down does not list a joined node that runs the controller.
+        guard heartbeat.ticket != nil, status.term != nil else { return dropped }
+        return dropped + map.nodes.filter { $0.id != heartbeat.node && !status.connected.contains($0.id) }
+    }
+
+    private func takeTurn() -> Bool {
+        let now = ContinuousClock.now
+        return dueAt.locked { due in
+            guard now >= due else { return false }
+            due = now + Self.interval
+            return true
+        }
+    }
+}

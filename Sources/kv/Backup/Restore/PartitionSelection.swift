@@ -1,0 +1,38 @@
+import KVController
+import KVProtocols
+
+/// The partitions of the target cluster that a restore is limited to.
+struct PartitionSelection {
+    private let numbers: Set<Int>
+    private let count: Int
+
+    /// - Parameters:
+    ///   - text: numbers and ranges, as in `0-3,7`.
+    ///   - count: the number of partitions in the target; `nil` if its release cannot tell.
+    init(_ text: String, of count: Int?) throws(CommandFailure) {
+        guard let count else {
+            throw CommandFailure(.error, "--partitions needs cluster level 8; run `kv upgrade finish` first")
+        }
+        var numbers: Set<Int> = []
+        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
+            let bounds: [Int?] = part.split(separator: "-", omittingEmptySubsequences: false).map {
+                Int($0.trimmingPrefix(" "))
+            }
+            guard bounds.count <= 2, let first = bounds[0], let last = bounds[bounds.count - 1], first <= last,
+                last < count
+            else {
+                throw CommandFailure(
+                    .error, "--partitions takes numbers and ranges from 0 to \(count - 1), as in 0-3,7")
+            }
+            numbers.formUnion(first...last)
+        }
+        self.numbers = numbers
+        self.count = count
+    }
+
+    func contains(_ key: Key) -> Bool { numbers.contains(Int(key.partition(of: count).rawValue)) }
+
+    var description: String { Wording.ranges(Array(numbers), separator: ",") }
+
+    var label: String { Wording.label(ofPartitions: Array(numbers)) }
+}

@@ -1,0 +1,48 @@
+import FoundationEssentials
+import KVProtocols
+import KVSecurity
+import KVServer
+import KVStorage
+
+/// The data directory of a stopped process that returns to an existing cluster. The directory may be empty or missing.
+struct ExistingDirectory {
+    /// The absolute path.
+    let path: String
+
+    func hasData() throws -> Bool { try DataFolder.occupant(of: path) != nil || DataFolder.isBeingSetAside(path) }
+
+    /// Only nodes write one.
+    func hasJournal() throws -> Bool {
+        let journal = "\(path)/.kv/journal"
+        return try FileManager.default.fileExists(atPath: journal)
+            && !FileManager.default.contentsOfDirectory(atPath: journal).isEmpty
+    }
+
+    /// Changes nothing.
+    /// - Throws: if a process is using the directory, or if it holds something else than a node's data.
+    func check() throws {
+        guard try !hasData() else { return try DataFolder.claim(path).release() }
+        try DataFolder.requireOutsideOthers(path)
+        guard FileManager.default.fileExists(atPath: path) else { return }
+        let others: [String] = try FileManager.default.contentsOfDirectory(atPath: path).filter {
+            $0 != "lost+found" && !$0.hasPrefix(".kv")
+        }
+        guard others.isEmpty || FileManager.default.fileExists(atPath: "\(path)/.kv") else {
+            throw CommandFailure(.error, "\(path) is neither empty nor a data directory; check --data-dir")
+        }
+    }
+
+    /// Saves where the cluster is. That comes first, so that an interruption cannot leave an empty, unmarked directory.
+    /// - Returns: the path to which the data was moved, if any.
+    func mark(peers: [String], movingDataAside: Bool) throws -> String? {
+        // Root may be preparing the directory for a service's user.
+        var existing = URL(fileURLWithPath: path)
+        while !FileManager.default.fileExists(atPath: existing.path) { existing.deleteLastPathComponent() }
+        return try DirectoryOwner.creatingFiles(asOwnerOf: existing.path) {
+            for directory in [path, "\(path)/.kv"] { try SecurityFolder(path: directory).create() }
+            try KnownPeers(dataDirectory: path).save(peers)
+            for directory in [path, existing.path] { try SystemDisk(followsFolderLinks: true).syncFolder(directory) }
+            return try movingDataAside && hasData() ? DataFolder.setAside(path) : nil
+        }
+    }
+}

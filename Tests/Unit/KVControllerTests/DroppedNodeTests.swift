@@ -1,0 +1,81 @@
+import KVDocuments
+import KVProtocols
+import Testing
+
+@testable import KVController
+
+/// worker1 and worker4 have recovered the cluster without worker2 and worker3.
+@Suite struct DroppedNodeTests {
+    private var cluster: CoreCluster
+    private let old: ClusterMap
+
+    init() throws {
+        cluster = try CoreCluster()
+        old = try #require(cluster.core.clusterMap)
+        try cluster.fake.stop("worker2", "worker3")
+        try cluster.run(5_000)
+        #expect(try cluster.recover(RecoveryRequest(acceptsLoss: true)).done)
+        try cluster.run(3_000)
+    }
+
+    @Test mutating func `the map lists a dropped node until it returns or is removed`() throws {
+        #expect(cluster.core.clusterMap?.dropped?.map(\.name) == ["worker2", "worker3"])
+        try cluster.core.remove("worker3")
+        #expect(cluster.core.clusterMap?.dropped?.map(\.name) == ["worker2"])
+        try cluster.fake.start("worker2")
+        try cluster.run(2_000)
+        #expect(cluster.core.clusterMap?.dropped == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `a dropped node that has served keeps its identity until the operator chooses`(hasRestarted: Bool) throws {
+        var heartbeat = cluster.heartbeat(1)
+        if hasRestarted {
+            (heartbeat.servedBoot, heartbeat.boot) = (heartbeat.boot + 1, heartbeat.boot + 2)
+        } else {
+            heartbeat.isServing = true
+        }
+        let reply = try cluster.core.heartbeat(heartbeat)
+        #expect(reply.verdict == .refused && reply.isDropped == true && reply.node == heartbeat.node)
+        let health = cluster.core.health()
+        #expect(health.remarks.contains { $0.hasPrefix("The cluster has two continuations: worker2") })
+        #expect(health.advice?.contains { $0.when == .keepOther && $0.nodes == ["worker2"] } == true)
+    }
+
+    @Test mutating func `a dropped node's own recovery is only a note`() throws {
+        let members = try #require(cluster.core.clusterMap?.nodes.map(\.id))
+        var heartbeat = cluster.heartbeat(1)
+        (heartbeat.mapEpoch, heartbeat.dropped) = (90_000_000, members)
+        for _ in 0..<10 {
+            #expect(throws: ControllerError.self) { try cluster.core.heartbeat(heartbeat) }
+            try cluster.run(500)
+        }
+        let health = cluster.core.health()
+        #expect(!health.needsRecovery && health.verdict != .failed)
+        #expect(health.remarks.contains { $0.contains("two continuations") })
+        try cluster.core.remove("worker3")
+    }
+
+    @Test func `only a member at its own address is a witness`() {
+        var heartbeat = cluster.heartbeat(0)
+        #expect(old.isWitness(heartbeat))
+        heartbeat.peerAddress = "elsewhere:1"
+        #expect(!old.isWitness(heartbeat))
+        heartbeat = cluster.heartbeat(0)
+        heartbeat.node = NodeID(77)
+        #expect(!old.isWitness(heartbeat))
+    }
+
+    @Test func `evidence ends with a new ID, with its witness, or with a completed recovery`() {
+        let evidence = LeftBehind(node: NodeID(2), witness: NodeID(1), mapEpoch: old.epoch, wasServing: false)
+        #expect(evidence.holds(for: NodeID(2), map: old, fence: 0))
+        #expect(!evidence.holds(for: NodeID(9), map: old, fence: 0))
+        var map = old
+        map.nodes.removeAll { $0.id == NodeID(1) }
+        #expect(!evidence.holds(for: NodeID(2), map: map, fence: 0))
+        map = old
+        #expect(evidence.holds(for: NodeID(2), map: map, fence: 5_000_000), "the recovery has only begun")
+        map.epoch = 5_000_000
+        #expect(!evidence.holds(for: NodeID(2), map: map, fence: 5_000_000))
+    }
+}
