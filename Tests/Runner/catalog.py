@@ -143,6 +143,8 @@ SYSTEM = [
     system("credentials", "Joining", only="test_credentials.py"),
     system("policies", "Policies"),
     system("rollback", "Rollback"),
+    system("recovery", "Operator", only="test_procedures.py"),
+    Program(name="operator", groups="system", line="Tests/System/Operator/run 1,5,8,13"),
     system("monitoring", "Monitoring"),
     system("packages", "Packages"),
     system("heap", "Heap"),
@@ -163,6 +165,7 @@ SYSTEM = [
 ]
 TOOLS = [
     system("nemesis-checkers", "Nemesis", "tools"),
+    system("operator-checker", "Operator", "tools", only="test_ledger.py"),
     system("api-comparison", "Compatibility", "tools"),
     Python(name="runner", groups="tools", directory="Tests/Runner"),
     Python(name="benchmark-tools", groups="tools", directory="Tests/Bench"),
@@ -185,6 +188,7 @@ LONG = [
     long("fuzz", "Tests/Fuzz/run"),
     long("limits", "make limits"),
     long("kubernetes", "make kubernetes-test"),
+    long("operator-seeds", "Tests/System/Operator/run $seed...$((seed + 199)) --jobs 6"),
     long("backup-seeds", backup_seeds(200)),
     long("cluster-seeds-long", "make sim-cluster SEEDS=$seed...$((seed + 2999))"),
     *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),

@@ -1,0 +1,240 @@
+"""Incidents that the generated operator excludes, repaired as the product and the manual say."""
+
+import dataclasses
+import json
+import os
+import pathlib
+import random
+import re
+import shlex
+import shutil
+import tempfile
+import time
+import unittest
+
+from harness.http import SECURITY, request
+from harness.processes import end_all, output
+from harness.program import executable
+from harness.waiting import eventually
+from ledger import Ledger
+from machines import CLIENT_PORT, LoopbackBlock, Machines
+from responder import Operator
+from scenario import Scenario
+
+THREE = ("worker1", "worker2", "worker3")
+STANDARD = Scenario(THREE, THREE, True, False, True, (3, 2, 2), False, False, None)
+
+
+class Case(unittest.TestCase):
+    def create(self, **changes):
+        scenario = dataclasses.replace(STANDARD, **changes)
+        self.directory = self.enterContext(tempfile.TemporaryDirectory(prefix="kv-recovery-"))
+        self.addCleanup(SECURITY.__init__)
+        self.addCleanup(end_all)
+        self.machines = Machines(scenario, executable(), self.directory, LoopbackBlock(scenario.processes), print)
+        return self.machines
+
+    def start(self, **changes):
+        self.create(**changes).install()
+        self.await_healthy("worker1")
+
+    def await_healthy(self, through):
+        count = len(self.machines.scenario.nodes)
+        self.await_status(through, lambda health: health["verdict"] == "ok" and health["nodes"]["up"] == count)
+        self.kv("status --wait 60", through)
+
+    def await_status(self, through, condition):
+        seen = []
+
+        def look():
+            time.sleep(0.2)
+            seen.append(self.machines.health([through]))
+            return isinstance(seen[-1], dict) and condition(seen[-1]) and seen[-1]
+
+        return eventually(look, lambda: seen[-1])
+
+    def kv(self, line, through="worker1", status=0):
+        done = self.machines.kv(shlex.split(line), [through])
+        self.assertEqual(done.returncode, status, done.stdout + done.stderr)
+        return (done.stdout + done.stderr).strip()
+
+    def put(self, key, through):
+        eventually(lambda: self.machines.kv(["put", key, "x"], [through]).returncode == 0, f"a write of {key}")
+
+    def stop(self, *names):
+        for name in names:
+            self.machines.all[name].server.kill()
+
+    def restart(self, *names):
+        for name in names:
+            self.machines.all[name].start()
+
+    def recover(self, through):
+        self.await_status(through, lambda health: any("kv recover" in str(step) for step in health.get("advice", [])))
+        command = re.search("to apply this plan: kv (.*)", self.kv("recover", through))[1]
+        return self.kv(command, through)
+
+
+class DroppedNodeTests(Case):
+    def drop_two_nodes(self):
+        """Leaves all nodes stopped."""
+        self.start()
+        self.put("before", "worker1")
+        self.stop("worker2", "worker3")
+        self.assertIn("--as-new    # on the machine of worker2", self.recover("worker1"))
+        self.put("first", "worker1")
+        self.stop("worker1")
+
+    def diverge(self):
+        self.drop_two_nodes()
+        self.restart("worker2", "worker3")
+        self.put("second", "worker2")
+        # Neither is serving when the two sides meet.
+        self.stop("worker2", "worker3")
+        self.restart("worker1")
+        for name in ("worker2", "worker3"):
+            self.restart(name)
+            self.await_status("worker1", lambda health, name=name: f"{name} continued apart" in str(health["notes"]))
+        for name in ("worker2", "worker3"):
+            address = (self.machines.all[name].host, CLIENT_PORT)
+            eventually(lambda at=address: b"left_behind" in request(at, "GET", "/readyz")[2], f"{name} stops serving")
+
+    def bring_back(self, through, *names):
+        operator = Operator(self.machines, Ledger(), random.Random(0), reads_prose=False)
+        for name in names:
+
+            def steps(health, name=name):
+                return [s for s in health.get("advice", []) if (s["when"], s["nodes"]) == ("can_return_as_new", [name])]
+
+            self.assertTrue(operator.act(steps(self.await_status(through, steps))))
+        self.await_healthy(through)
+
+    def old_keys(self, name):
+        """The number of keys in the data that was moved aside."""
+        self.kv(f"snapshot save --data-dir {self.machines.all[name].directory}/.kv-old-lmdb old.kvsnap")
+        return json.loads(self.kv("snapshot inspect -o json old.kvsnap"))["records"]
+
+    def test_the_operator_keeps_the_recovered_continuation(self):
+        self.diverge()
+        text = self.kv("status")
+        for step in self.machines.health(["worker1"])["advice"]:
+            for line in (step["text"], *(command["run"] for command in step["commands"])):
+                self.assertIn(line, text)
+        url = self.machines.url("worker1")
+        self.assertIn(f"kv remove worker2 --url {url}\n", self.kv(f"status --url {url}") + "\n")
+        self.put("third", "worker1")
+        self.bring_back("worker1", "worker2", "worker3")
+        self.assertEqual(self.kv("list -o raw").split(), ["before", "first", "third"])
+        self.assertEqual(self.old_keys("worker2"), 2)
+
+    def test_the_operator_keeps_the_other_continuation(self):
+        self.diverge()
+        self.stop(*THREE)
+        self.restart("worker2", "worker3")
+        self.await_status("worker2", lambda health: str(health["reasons"]).count("was left behind") == 2)
+        self.assertNotEqual(self.machines.kv(["put", "lost", "x"], ["worker2"]).returncode, 0)
+        plan = self.kv("recover", "worker2")
+        self.assertIn("an earlier recovery has continued without worker2, worker3", plan)
+        self.assertNotIn("no acknowledged writes are missing", plan)
+        self.kv("recover --yes --stopped worker1", "worker2", status=1)
+        self.recover("worker2")
+        self.bring_back("worker2", "worker1")
+        self.assertEqual(self.kv("list -o raw").split(), ["before", "second"])
+        self.assertEqual(self.old_keys("worker1"), 2)
+
+
+class RejoinTests(Case):
+    def test_it_harms_no_directory(self):
+        self.start()
+        directory, url = self.machines.all["worker2"].directory, self.machines.url("worker1")
+        self.assertIn("in use", self.kv(f"rejoin worker2 --data-dir {directory} --as-new", status=1))
+        self.stop("worker2")
+        self.assertIn("is a member", self.kv(f"rejoin worker2 --data-dir {directory} --as-new --url {url}", status=1))
+        for words, status, text in (
+            (f"wroker2 --url {url}", 1, "has not confirmed"),
+            (f"worker2 --url {self.machines.url('worker2')}", 1, "has not confirmed"),
+            ("worker2", 64, "needs --url"),
+            ("controller", 1, "the data of a node"),
+        ):
+            self.assertIn(text, self.kv(f"rejoin {words} --data-dir {directory} --as-new", status=status))
+        self.assertIn("without --replace", self.kv("invite wroker2 --replace", status=1))
+        self.assertIn("neither empty nor", self.kv(f"rejoin worker2 --data-dir {self.directory}", status=1))
+        self.assertEqual(list(pathlib.Path(self.directory).glob("**/.kv-old-*")), [])
+
+    def test_a_marked_directory_creates_no_cluster_even_on_request(self):
+        for is_embedded in (True, False):
+            with self.subTest(is_embedded=is_embedded):
+                machines = self.create(nodes=THREE[:1], configured=THREE[:1], policy=(1, 1, 1), is_embedded=is_embedded)
+                founder = machines.scenario.founder
+                self.kv(f"rejoin {founder} --data-dir {machines.all[founder].directory}")
+                machines.install()
+                self.await_status(founder, lambda health: "belongs to an existing cluster" in str(health["reasons"]))
+                self.assertIn("existing cluster", self.kv("bootstrap --wait 6", founder, status=1))
+                end_all()
+
+
+class RestoreTests(Case):
+    def test_the_way_back_from_a_total_loss(self):
+        """docs/backups.md, with a read-only backup token and two joined nodes."""
+        self.start(configured=THREE[:1], is_secured=True, allows_bootstrap=False)
+        security, admin = f"{self.directory}/security", dict(self.machines.environment)
+        shutil.copytree(security, f"{security}.saved")
+        tokens = {
+            name: self.machines.kv(["security", "add", name, "--permissions", rights], ["worker1"]).stdout.strip()
+            for name, rights in (("backup", "read"), ("app", "write"))
+        }
+        self.put("greeting", "worker1")
+        self.kv("security save tokens.saved")
+        self.machines.environment["KV_TOKEN"] = tokens["backup"]
+        self.machines.require("snapshot save nightly.kvsnap")
+        self.stop(*THREE)
+        for lost in ("data", "security"):
+            shutil.rmtree(f"{self.directory}/{lost}")
+        os.rename(f"{security}.saved", security)
+        self.machines.environment = admin
+        self.machines.create_cluster()
+        self.await_healthy("worker1")
+        self.assertIn("kv security restore", self.kv("snapshot restore nightly.kvsnap"))
+        self.kv("security restore tokens.saved")
+        self.machines.environment["KV_TOKEN"] = tokens["app"]
+        eventually(lambda: self.machines.kv(["get", "greeting"], ["worker3"]).stdout.strip() == "x", "the app's token")
+
+    def test_a_restore_of_some_partitions_leaves_the_others(self):
+        self.start(nodes=THREE[:1], configured=THREE[:1], policy=(1, 1, 1))
+        keys = [f"k{number}" for number in range(12)]
+        for key in keys:
+            self.put(key, "worker1")
+        self.kv("snapshot save all.kvsnap")
+        self.kv("del --prefix k")
+        for wrong in ("8", "3-1", "1,,2", "x", "1-2-3"):
+            self.assertIn("from 0 to 7", self.kv(f"snapshot restore --partitions {wrong} all.kvsnap", status=1))
+        self.kv("snapshot restore --partitions 0-2,7 all.kvsnap")
+        chosen = [key for key in keys if json.loads(self.kv(f"map {key} -o json"))["partition"] in (0, 1, 2, 7)]
+        self.assertEqual(self.kv("list -o raw").split(), sorted(chosen))
+        self.assertTrue(0 < len(chosen) < len(keys))
+
+    def test_a_restore_on_a_full_disk(self):
+        machines = self.create(nodes=THREE[:1], configured=THREE[:1], policy=(1, 1, 1))
+        disk = f"{self.directory}/data"
+        os.mkdir(disk)
+        try:
+            output(["mount", "-t", "tmpfs", "-o", "size=330m", "none", disk])
+        except OSError as error:
+            self.skipTest(str(error))
+        self.addCleanup(output, ["umount", "--lazy", disk])
+        machines.install()
+        self.await_healthy("worker1")
+        self.put("kept", "worker1")
+        self.kv("snapshot save good.kvsnap")
+        self.kv("del kept")
+        address, headers = (machines.all["worker1"].host, CLIENT_PORT), {"Content-Type": "application/octet-stream"}
+        numbers = iter(range(100_000))
+
+        def is_full():
+            return request(address, "PUT", f"/kv/junk/{next(numbers)}", headers, bytes(900_000))[0] == 507
+
+        eventually(lambda: all(is_full() for _ in range(200)), "a full disk")
+        self.assertIn("Enlarge the disks or delete keys", self.kv("snapshot restore good.kvsnap", status=5))
+        self.assertIn("junk/", self.kv("snapshot restore --replace --dry-run good.kvsnap"))
+        self.kv("snapshot restore --replace --yes good.kvsnap")
+        self.assertEqual(self.kv("list -o raw"), "kept")
