@@ -144,7 +144,7 @@ SYSTEM = [
     system("policies", "Policies"),
     system("rollback", "Rollback"),
     system("recovery", "Operator", only="test_procedures.py"),
-    Program(name="operator", groups="system", line="Tests/System/Operator/run 1,5,8,13"),
+    Program(name="operator", groups="system", line="Tests/System/Operator/run 1,5,81,86"),
     system("monitoring", "Monitoring"),
     system("packages", "Packages"),
     system("heap", "Heap"),

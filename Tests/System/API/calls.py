@@ -176,9 +176,10 @@ def backups(ask, node):
     ask("GET", "/backup/page?partition=9999&id=1", 400, "bad_parameter")
     counts = "written=1&present=0&deleted=0&skipped=0&rejected=0"
     ask("POST", f"/backup/report?action=save&outcome=ok&keys=1&bytes=2&prefix=a&node={node}", 204)
-    ask("POST", f"/backup/report?action=restore&outcome=failed&mode=keep&{counts}", 204)
+    ask("POST", f"/backup/report?action=restore&outcome=failed&mode=keep&partitions=0-3,7&{counts}", 204)
+    ask("POST", "/backup/report?action=restore&outcome=ok&mode=keep&partitions=1+prefix=", 400, "bad_parameter")
     ask("POST", "/backup/report?action=restore&outcome=ok", 400, "bad_parameter")
-    ask("POST", f"/restore/floor?partition=0&counter=1&node={node}", 200)
+    ask("POST", f"/restore/floor?partition=0&counter=1&prefix=a&partitions=0&node={node}", 200)
     ask("POST", f"/restore/floor?partition=0&counter={2**61 + 1}", 400, "bad_parameter")
 
 
@@ -242,7 +243,8 @@ def cluster(ask):
     ask("GET", "/recover?include=worker1&exclude=worker1", 400, "bad_parameter")
     ask("GET", "/readyz/rollout", 200)
     ask("PUT", "/policy", 400, "bad_policy", body=b'{"replicas": 3, "writeQuorum": 3}', headers=JSON)
-    ask("GET", "/recover", 200)
+    plan = ask("GET", "/recover", 200).content["plan"]
+    ask("GET", f"/recover?plan={plan}", 200)
     ask("GET", "/recover?restored=worker1&accept_loss=true&include=worker2&exclude=worker3&stopped=worker3", 200)
     ask("GET", "/recover?exclude=nobody", 404, "unknown_node")
     ask("GET", "/recover?restored=nobody", 404, "unknown_node")
@@ -287,4 +289,6 @@ def losses(controller, left, dead):
     controller("POST", "/alarm/acknowledge", 200)
     controller("POST", "/recover", 409, "conflict")
     names = f"restored={left.name}&include={left.name}&exclude={dead}&stopped={dead}"
-    controller("POST", f"/recover?accept_loss=true&{names}", 200)
+    plan = controller("GET", f"/recover?{names}", 200).content["plan"]
+    controller("POST", f"/recover?accept_loss=true&plan=0&{names}", 409, "conflict")
+    controller("POST", f"/recover?accept_loss=true&plan={plan}&{names}", 200)

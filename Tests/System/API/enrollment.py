@@ -26,9 +26,11 @@ def ask_everything(folder, record):
     with cluster:
         ask = AdminCaller("controller", cluster.http["controller"][1], record)
         ask("POST", "/join?name=configured-node&configured=true", 200)
-        invited = ask("POST", "/join?name=new&ttl=600", 200).content
+        invited = ask("POST", "/join?name=new&ttl=600&replace=false", 200).content
         ask("GET", "/join?name=new&cluster_id={cluster_id}&invitation={invitation}".format(**invited), 200)
         ask("GET", "/join?name=new&invitation=1", 400, "bad_parameter")
+        ask("GET", "/join?name=other&replace=false", 200)
+        ask("GET", "/join?name=other&replace=true", 409, "conflict")
         ask("POST", "/join?name=worker1", 409, "conflict")
         eventually(lambda: ask.look("/tokens").status == 200, "the first tokens")
         reader = ask("POST", "/tokens?name=app&rights=read&prefix=jobs/", 200).content["token"]

@@ -132,7 +132,7 @@ class RedisTests(ReplaceCase):
 
         script = '(echo $BASHPID > pid; exec "$BINARY" snapshot restore --replace --yes a.kvsnap); exit'
         self.intercepted(script, b"saved", interrupt, 137)
-        self.assertIn("{redis}0/extra", records(self.target))
+        self.assertNotIn("{redis}0/extra", records(self.target), "the deletes precede the writes")
         self.redis.send(["MGET", "text", "extra"])
         self.assertIn("was interrupted", self.kv(f"{RESTORE} --overwrite a.kvsnap", 1))
         self.assertIn("is being restored", self.kv("kv put plain 1; kv snapshot save half.kvsnap"))

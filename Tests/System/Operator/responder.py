@@ -90,7 +90,8 @@ class Operator:
     def _follow(self, step: dict) -> bool:
         when, named = step["when"], [self.machines.all[name] for name in step["nodes"]]
         if when == "existing_cluster":
-            return self._turn_to_nodes_with_data()
+            is_repaired = "network" in step["text"] and self.machines.repair_network()
+            return self._turn_to_nodes_with_data() or is_repaired
         if when == "can_return_as_new":
             named[0].server.kill()
         if when in ("can_return", "can_return_as_new", "has_directory", "lost_directory"):

@@ -95,10 +95,17 @@ class Trial:
                 if self.operator.recoveries > recoveries and self.chance.random() < 0.6:
                     self.machines.return_late_machines()
                 time.sleep(0.7)
-            elif now - shown_at < 2 or not self.machines.return_late_machines():
-                time.sleep(0.4)
+            else:
+                self._wait(health, now - shown_at)
             if self.steps - first > MAXIMUM_STEPS or now - acted_at > PATIENCE:
                 raise Violation(f"the cluster is not repaired after {self.steps - first} steps: {health}")
+
+    def _wait(self, health: dict | str, idle_seconds: float) -> None:
+        is_ok = isinstance(health, dict) and health["verdict"] == "ok"
+        if idle_seconds >= 2 and not self.machines.return_late_machines() and is_ok:
+            # A cut that leaves the whole cluster on one side cannot be noticed, so it ends without advice.
+            self.machines.repair_network()
+        time.sleep(0.4)
 
     def _look(self) -> dict | str:
         health = self.machines.health(self.operator.endpoints)

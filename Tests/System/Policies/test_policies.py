@@ -95,7 +95,7 @@ class Failures(PolicyTest):
         self.assertEqual("may be lost" in plan, may_lose, plan)
         self.kv("recover", "--yes", status=1)
         options = f"--accept-loss --plan {self.cluster.ask('/recover')['plan']}" if may_lose else f"--stopped {VICTIM}"
-        self.assertIn(f"to apply this plan: kv recover --yes {options}\n", plan)
+        self.assertIn(f"to apply this plan: kv recover --yes {options} --url {self.cluster.url()}\n", plan)
         self.kv("recover", "--yes", *options.split())
 
     def test_1_1_1(self):

@@ -157,8 +157,9 @@ package struct Advice {
     ) -> [AdviceDocument] {
         let existing = AdviceDocument(
             when: .existingCluster, [],
-            "If the cluster already existed, start only the nodes that still have their data, and follow the steps "
-                + "that kv status shows there. If there are none, restore a backup as docs/backups.md describes",
+            "If the cluster already existed, start only the nodes that still have their data, or repair their network "
+                + "if they run. Then follow the steps that kv status shows there. If there are none, restore a "
+                + "backup as docs/backups.md describes",
             member.map { [status(at: $0, settings)] } ?? [])
         guard mayCreate else { return [existing] }
         let missing: String = awaited.isEmpty ? "start all its nodes" : "start \(list(awaited))"

@@ -26,7 +26,8 @@ struct StatusAdvice {
         // An outdated map would name the wrong nodes, and the recovery names those that it needs.
         if isStateOutdated { return [Advice.plan(without: [])] }
         var steps: [AdviceDocument] = down.prefix(Self.maximumNodes).flatMap { bringBack($0, advice) }
-        steps += dropped.filter { hasController || !view.isJoined($0) }.map(advice.replace)
+        // Only a controller can admit a new member.
+        if hasController { steps += dropped.map(advice.replace) }
         if !diverged.isEmpty { steps.append(advice.choose(over: diverged)) }
         if reasons.contains(where: { [.noQuorum, .noController, .recoveryNeeded].contains($0.code) }) {
             // Nodes that run, but with failing disks or links, need a repair and not a recovery.
