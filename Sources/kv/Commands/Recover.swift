@@ -139,6 +139,7 @@ struct Recover: AsyncParsableCommand {
                     + (isController ? "" : "; afterwards it can return only as a new, empty member"),
             ]
         }
+        if let remark = advice(document).remarkOnNumbers { lines.append(remark) }
         return lines + [
             "after recovery, only releases that support cluster level \(document.level) can run in this cluster",
             "to apply this plan: \(target.aim(advice(document).applyCommand))",

@@ -26,4 +26,5 @@ def for_plan(plan: dict) -> list[dict]:
         return [start(name) | {"when": "can_return_as_new"} for name in silent]
     stopped = " --stopped ".join(["", *plan["must_be_off"]])
     command = f"kv recover --yes{' --accept-loss' if plan['incomplete'] else stopped}"
-    return [step("are_stopped", plan["must_be_off"], command)] if plan["needed"] or plan["incomplete"] else []
+    named = [name for name in plan["must_be_off"] if " " not in name]
+    return [step("are_stopped", named, command)] if plan["needed"] or plan["incomplete"] else []

@@ -61,6 +61,17 @@ import Testing
         #expect(plan.incomplete == Array(0..<8) && plan.leftBehind == ["worker2"] && plan.lost == nil)
     }
 
+    @Test func `a node to stop that has only a number is explained`() throws {
+        var cluster = try CoreCluster()
+        try cluster.fake.stop("worker2", "worker3")
+        try cluster.run(5_000)
+        var plan = try cluster.recover(rehearsal)
+        #expect(PlanAdvice(plan, rehearsal).remarkOnNumbers == nil)
+        plan.mustBeOff.append("node 7")
+        let step = try #require(PlanAdvice(plan, rehearsal).steps().last)
+        #expect(step.nodes == ["worker2", "worker3"] && step.text.contains("node 7: a number is the former ID"))
+    }
+
     @Test(arguments: [
         ("/var/lib/kv", "/var/lib/kv"), ("", "''"), ("a b", "'a b'"), ("$(x)", "'$(x)'"), ("~", "'~'"),
         ("it's", #"'it'\''s'"#), ("'\u{301}", "''\\''\u{301}'"),

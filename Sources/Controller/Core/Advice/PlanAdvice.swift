@@ -24,6 +24,17 @@ package struct PlanAdvice {
         }
     }
 
+    /// A node that is no longer in the map has only its number, as in `node 3`. A name has no space.
+    private var numbered: [String] { plan.mustBeOff.filter { $0.contains(" ") } }
+
+    /// Explains the nodes to stop that have no name, if there are any.
+    package var remarkOnNumbers: String? {
+        guard !numbered.isEmpty else { return nil }
+        return
+            "\(Advice.list(numbered)): a number is the former ID of a node that was replaced or removed. It is stopped "
+            + "unless a process runs on that node's old data"
+    }
+
     /// The options that confirm this plan, and no other.
     var confirmation: [String] {
         guard plan.incomplete.isEmpty else { return ["--accept-loss"] + (plan.plan.map { ["--plan", $0] } ?? []) }
@@ -48,7 +59,9 @@ package struct PlanAdvice {
         }
         let text: String =
             plan.mustBeOff.isEmpty ? "To apply this plan" : "To apply this plan, first stop \(plan.processesToStop)"
-        return steps + [AdviceDocument(when: .areStopped, plan.mustBeOff, text, [AdviceDocument.Command(applyCommand)])]
+        let named: [String] = plan.mustBeOff.filter { !numbered.contains($0) }
+        let remark: String = remarkOnNumbers.map { " (\($0))" } ?? ""
+        return steps + [AdviceDocument(when: .areStopped, named, text + remark, [AdviceDocument.Command(applyCommand)])]
     }
 
     /// The steps after the recovery.
