@@ -92,5 +92,6 @@ def greeting(cluster, sender, receiver):
 def stored_node(directory, name):
     """A node's latest entry in the maps in a data directory. No route reveals its incarnation."""
     content = b"".join(path.read_bytes() for path in pathlib.Path(directory).glob("*.mdb"))
-    entries = re.findall(rb'\{"address":[^{}]*"draining"[^{}]*"name":"%s"[^{}]*\}' % name.encode(), content)
+    fields = rb"(?:[^{}]|\{[^{}]*\})*"
+    entries = re.findall(rb'\{"address":[^{}]*"draining"%s"name":"%s"[^{}]*\}' % (fields, name.encode()), content)
     return max((json.loads(entry) for entry in entries), key=lambda node: node["boot"], default=None)
