@@ -180,8 +180,8 @@ final class LocalReads {
             guard attempt == 1 || context.now < deadline else { return completion(nil) }
             let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
             guard let page = merge(led, request, mayBlock: mayBlock) else { break }
-            let barrier = Barrier(
-                page, count: led.count, unable: Set(partitions).subtracting(led), completion: completion)
+            let unable = Set(partitions).subtracting(led).union(operations.partitions(mayRenew: page.expired))
+            let barrier = Barrier(page, count: led.count, unable: unable, completion: completion)
             for partition in led {
                 let limit = operations.lacksSpace(in: partition) ? context.now + Self.fullBarrierMilliseconds : .max
                 operations.begin(

@@ -55,6 +55,18 @@ final class OperationRunner {
         disk.isAnyFull && replicas[partition].map { disk.lacksSpace(in: $0.machine.state.membership) } == true
     }
 
+    /// The partitions in which a write of one of these keys is pending since before the key expired. A write judges
+    /// expiry at its arrival, so it may still find the key, which was then never absent.
+    func partitions(mayRenew expired: [Key: UInt64]) -> Set<PartitionID> {
+        guard !expired.isEmpty else { return [] }
+        let renewing = router.all.filter { pending in
+            guard pending.operation.isWrite else { return false }
+            let arrival: UInt64 = context.wall - min(context.wall, now - min(now, pending.begunAt))
+            return pending.operation.keys.contains { expired[$0].map { arrival <= $0 } ?? false }
+        }
+        return Set(renewing.map(\.partition))
+    }
+
     // MARK: Starting
 
     func begin(

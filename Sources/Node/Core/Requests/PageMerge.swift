@@ -24,6 +24,8 @@ struct PageMerge {
     private var purgedKeys: Int = 0
 
     private(set) var entries: [KeyRecord] = []
+    /// The keys that were left out because they have expired, with the time of that in milliseconds since 1970.
+    private(set) var expired: [Key: UInt64] = [:]
     /// The key up to which the page is complete; `nil` if no keys follow.
     private(set) var reach: Key?
     /// Partitions that could not be read completely. Leaving out a corrupt record would claim that its key does not
@@ -53,6 +55,7 @@ struct PageMerge {
             else { break }
             if let found = entry.record {
                 let isLive = !found.isTombstone && (found.expiresAt == 0 || found.expiresAt > wall)
+                if !isLive, !found.isTombstone { expired[entry.key] = found.expiresAt }
                 if isLive, let record = request.values ? value(partition, entry.key) : found {
                     valueBytes += record.value?.count ?? 0
                     if valueBytes > PageBounds.valueBytes, !entries.isEmpty { return }

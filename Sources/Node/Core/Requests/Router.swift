@@ -66,6 +66,9 @@ struct Router {
 
     subscript(id: UInt64) -> PendingOperation? { operations[ID(id)] }
 
+    /// In no particular order.
+    var all: some Sequence<PendingOperation> { operations.values }
+
     /// Sorted, so that simulated runs repeat exactly.
     func ids(where isIncluded: (PendingOperation) -> Bool) -> [UInt64] {
         operations.compactMap { isIncluded($0.value) ? $0.key.number : nil }.sorted()

@@ -18,6 +18,8 @@ enum SeedChecks {
             Check("sync-on-full-disk") { try run(705, .fullDisks) },
             // The blocked commands together were a large request, after which all of them were woken again.
             Check("blocked-commands") { try run(960, .fullRedis) },
+            // A listing left out a key as expired, while a conditional write from before the expiry was waiting.
+            Check("listing-during-renewal") { try run(114, .crashes) },
             Check("rolling-restart", aRollingRestartDisconnectsNoSubscriber),
             Check("determinism", aSeedRepeatsInAnotherProcess),
         ]
