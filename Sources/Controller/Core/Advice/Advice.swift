@@ -4,7 +4,7 @@ import KVProtocols
 /// Every step that the status, `kv recover` and the console recommend in an incident. Other messages only point here.
 ///
 /// No step for bringing back a node can create a cluster, or lets a dropped node serve its old data. The generated
-/// operator in Tests/System/Operator runs them all.
+/// operator in Tests/System/Operator follows the steps that its incidents call for.
 package struct Advice {
     typealias Command = AdviceDocument.Command
 
