@@ -42,8 +42,9 @@ package protocol PartitionReader: AnyObject {
     /// - Throws: if the node is stopping.
     func read(_ keys: [Key]) throws -> [Record?]
     /// One page of live keys, and the last key examined, or `nil` at the end. `nil` if a record is unreadable.
+    /// - Parameter wall: the time by which the caller judges expiry, in milliseconds since 1970.
     /// - Throws: if the node is stopping.
-    func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)?
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)?
 }
 
 /// One leadership of one partition, as its application sees it.

@@ -1,5 +1,6 @@
 """Redis data with the rest of the product: HTTP, reclaiming, restarts, backups, full disks and upgrades."""
 
+import itertools
 import json
 import os
 import threading
@@ -26,6 +27,23 @@ def fill(connection):
 def contents(connection):
     commands = ("LRANGE list 0 -1", "SMEMBERS set", "HVALS hash", "ZRANGE zset 0 -1")
     return [sorted(reply) for reply in connection.pipeline(command.split() for command in commands)]
+
+
+class ExpiryTests(SharedCase):
+    def test_a_scan_lists_a_key_that_its_script_renews(self):
+        script = """
+            for _ = 1, 20000000 do end
+            return {#redis.call('KEYS', 'lease'), redis.call('PERSIST', 'lease')}"""
+
+        def is_renewed():
+            self.redis.call("SET", "lease", "x", "PX", next(lifetimes))
+            listed, renewed = self.redis.call("EVAL", script, 0)
+            self.assertEqual(listed, renewed)
+            return renewed
+
+        # The shortest lifetime that the script can renew ends while it runs.
+        lifetimes = itertools.count(20, 10)
+        eventually(is_renewed, "a renewal")
 
 
 class HTTPTests(SharedCase):

@@ -180,7 +180,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
         return keys.map { hiddenKeys.contains($0) ? nil : records[$0] }
     }
 
-    func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)? {
         if isJobCancelled { throw CancellationError() }
         if prefix.starts(with: Self.key("").bytes) { (now, listings) = (now + listingTime, listings + 1) }
         if isIncomplete { return ([], nil) }

@@ -202,7 +202,8 @@ import Testing
         listeners.subscribe(1, [(Topic(Array("__keyevent@0__:set".utf8), isPattern: false), 1)], at: (1, 0), now: 0)
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
         for count in commits {
-            let records = RecordSet(source: LeaderSource(partition, scans: .allowed), now: 0, limits: CommandLimits())
+            let records = RecordSet(
+                source: LeaderSource(partition, scans: .allowed(wall: 0)), now: 0, limits: CommandLimits())
             let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)
             for _ in 0..<count { keyspace.outbox.add(.event("del", key: key, database: 0, channels: .keyevent)) }
             notifier.publishResults(of: keyspace, now: 0)
@@ -221,7 +222,8 @@ import Testing
         let (listeners, key) = (Listeners(seed: 1, now: 0), Bytes(repeating: 107, count: 60 << 10))
         listeners.subscribe(1, [(Topic(Array("*".utf8), isPattern: true), 1)], at: (1, 0), now: 0)
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
-        let records = RecordSet(source: LeaderSource(partition, scans: .allowed), now: 0, limits: CommandLimits())
+        let records = RecordSet(
+            source: LeaderSource(partition, scans: .allowed(wall: 0)), now: 0, limits: CommandLimits())
         let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)
         for _ in 0..<600 { keyspace.outbox.add(.event("del", key: key, database: 0, channels: .keyevent)) }
         notifier.publishResults(of: keyspace, now: 0)

@@ -21,7 +21,7 @@ import Testing
     ) throws -> (reply: String, writes: Int) {
         var limits = CommandLimits()
         adjust(&limits)
-        let source = LeaderSource(partition, scans: .allowed)
+        let source = LeaderSource(partition, scans: .allowed(wall: 0))
         if onWorker { source.continueOnWorker(with: partition) }
         let records = RecordSet(source: source, now: partition.wall, limits: limits)
         var runner = RequestRunner(

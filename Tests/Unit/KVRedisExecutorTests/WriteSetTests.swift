@@ -358,7 +358,7 @@ import Testing
         let deleted = try #require(pending.write(of: FakePartition.key("pi")))
         marker.supersede(write: deleted.index, of: deleted.step)
         partition.store(marker.stored, at: Self.layout.root)
-        let base = LeaderSource(partition, scans: .allowed)
+        let base = LeaderSource(partition, scans: .allowed(wall: 0))
         base.continueOnWorker(with: partition)
         var (found, after): ([Key], Key?) = ([], nil)
         repeat {

@@ -71,10 +71,10 @@ final class ApplicationWorker: PartitionReader, Sendable {
         return try ask { [partition] reads, finish in reads.read(partition, keys, completion: finish) }
     }
 
-    func keys(prefix: [UInt8], after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)? {
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)? {
         try checkCancellation()
         let request = ListRequest(keysWith: prefix, after: after, limit: limit)
-        return try ask { [partition] reads, finish in reads.list(partition, request, completion: finish) }
+        return try ask { [partition] reads, finish in reads.list(partition, request, liveAt: wall, completion: finish) }
     }
 
     private func checkCancellation() throws {

@@ -135,8 +135,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     func read(_ keys: [Key]) -> [Record?] { reads.readNow(partition, keys) }
 
-    func keys(prefix: [UInt8], after: Key?, limit: Int) -> (keys: [Key], reach: Key?)? {
-        reads.listNow(partition, ListRequest(keysWith: prefix, after: after, limit: limit))
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) -> (keys: [Key], reach: Key?)? {
+        reads.listNow(partition, ListRequest(keysWith: prefix, after: after, limit: limit), liveAt: wall)
     }
 }
 

@@ -14,7 +14,7 @@ final class LocalReads {
     private enum Job {
         case record(PartitionID, Key, (Result<Record?, StorageError>) -> Void)
         case records(PartitionID, [Key], (Result<[Record?], StorageError>) -> Void)
-        case keys(PartitionID, ListRequest, (Result<KeyPage?, StorageError>) -> Void)
+        case keys(PartitionID, ListRequest, wall: UInt64, (Result<KeyPage?, StorageError>) -> Void)
         case localPage(ListRequest, @Sendable (ListReply) -> Void)
         case leaderPage([PartitionID], ListRequest, deadline: UInt64, @Sendable (PeerReply?) -> Void)
 
@@ -62,9 +62,10 @@ final class LocalReads {
 
     /// See `PartitionReader.keys`.
     func list(
-        _ partition: PartitionID, _ request: ListRequest, completion: @escaping (Result<KeyPage?, StorageError>) -> Void
+        _ partition: PartitionID, _ request: ListRequest, liveAt wall: UInt64,
+        completion: @escaping (Result<KeyPage?, StorageError>) -> Void
     ) {
-        run(.keys(partition, request, completion), attempt: 1)
+        run(.keys(partition, request, wall: wall, completion), attempt: 1)
     }
 
     /// Like `read`, but blocks on a slow backend.
@@ -80,12 +81,14 @@ final class LocalReads {
     }
 
     /// Like `list`, but blocks on a slow backend.
-    func listNow(_ partition: PartitionID, _ request: ListRequest) -> KeyPage? {
-        scan(partition, request, mayBlock: true).flatMap(Self.keys)
+    func listNow(_ partition: PartitionID, _ request: ListRequest, liveAt wall: UInt64) -> KeyPage? {
+        scan(partition, request, wall: wall, mayBlock: true).flatMap(Self.keys)
     }
 
-    private func scan(_ partition: PartitionID, _ request: ListRequest, mayBlock: Bool) -> PageMerge? {
-        merge([partition], request, mayBlock: mayBlock, maximumEntries: KeyScan.maximumEntries(forLimit: request.limit))
+    private func scan(_ partition: PartitionID, _ request: ListRequest, wall: UInt64, mayBlock: Bool) -> PageMerge? {
+        merge(
+            [partition], request, wall: wall, mayBlock: mayBlock,
+            maximumEntries: KeyScan.maximumEntries(forLimit: request.limit))
     }
 
     private static func keys(of page: PageMerge) -> KeyPage? {
@@ -142,7 +145,7 @@ final class LocalReads {
             switch job {
             case .record(_, _, let completion): completion(.failure(CoreLoop.stopped))
             case .records(_, _, let completion): completion(.failure(CoreLoop.stopped))
-            case .keys(_, _, let completion): completion(.failure(CoreLoop.stopped))
+            case .keys(_, _, _, let completion): completion(.failure(CoreLoop.stopped))
             case .localPage(_, let completion): completion(.nothing(of: context.settings.partitions))
             case .leaderPage(_, _, _, let completion): completion(nil)
             }
@@ -168,18 +171,18 @@ final class LocalReads {
                     || keys.count(where: { !context.storage.prefetch(partition, $0, value: true, lane: lane) }) == 0
             else { break }
             return completion(.success(readNow(partition, keys)))
-        case .keys(let partition, let request, let completion):
-            guard let page = scan(partition, request, mayBlock: mayBlock) else { break }
+        case .keys(let partition, let request, let wall, let completion):
+            guard let page = scan(partition, request, wall: wall, mayBlock: mayBlock) else { break }
             return completion(.success(Self.keys(of: page)))
         case .localPage(let request, let completion):
             let held = replicas.all.filter { $0.machine.isMember }.map(\.partition)
-            guard let page = merge(held, request, mayBlock: mayBlock) else { break }
+            guard let page = merge(held, request, wall: context.wall, mayBlock: mayBlock) else { break }
             let entries = page.entries.map { ListReply.Entry(key: $0.key, record: $0.record) }
             return completion(ListReply(entries: entries, reach: page.reach, incomplete: page.incomplete))
         case .leaderPage(let partitions, let request, let deadline, let completion):
             guard attempt == 1 || context.now < deadline else { return completion(nil) }
             let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
-            guard let page = merge(led, request, mayBlock: mayBlock) else { break }
+            guard let page = merge(led, request, wall: context.wall, mayBlock: mayBlock) else { break }
             let unable = Set(partitions).subtracting(led).union(operations.partitions(mayRenew: page.expired))
             let barrier = Barrier(page, count: led.count, unable: unable, completion: completion)
             for partition in led {
@@ -195,11 +198,11 @@ final class LocalReads {
 
     /// `nil` if reads have to finish first.
     private func merge(
-        _ partitions: [PartitionID], _ request: ListRequest, mayBlock: Bool,
+        _ partitions: [PartitionID], _ request: ListRequest, wall: UInt64, mayBlock: Bool,
         maximumEntries: Int = PageBounds.entriesLookedAt
     ) -> PageMerge? {
         let page = PageMerge(
-            partitions, request, storage: context.storage, wall: context.wall, mayBlock: mayBlock,
+            partitions, request, storage: context.storage, wall: wall, mayBlock: mayBlock,
             maximumEntries: maximumEntries)
         guard !context.prefetcher.hasMisses else { return nil }
         for (partition, error) in page.failures {

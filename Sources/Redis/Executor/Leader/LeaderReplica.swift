@@ -46,10 +46,10 @@ final class LeaderReplica {
     }
 
     func makeView() -> View {
-        let scans: LeaderSource.Scans =
-            incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed
-        let source = WatchedSource(LeaderSource(host.reader, scans: scans))
         let wall: UInt64 = host.wall
+        let scans: LeaderSource.Scans =
+            incompleteSince.map { host.now < $0 + Self.barrierPatience ? .deferred : .rejected } ?? .allowed(wall: wall)
+        let source = WatchedSource(LeaderSource(host.reader, scans: scans))
         let pending: PendingView? = writeSets.pending.map { PendingView($0, over: source, in: layout, wall: wall) }
         let records = RecordSet(source: pending ?? source, now: wall, limits: limits)
         records.isVouchedFor = pending?.isPending

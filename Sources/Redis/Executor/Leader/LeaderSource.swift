@@ -15,7 +15,9 @@ final class LeaderSource: RecordSource {
     }
 
     enum Scans {
-        case allowed, deferred, rejected
+        /// A scan judges expiry at the same time as the job's reads. It could otherwise omit a key that the job renews.
+        case allowed(wall: UInt64)
+        case deferred, rejected
     }
 
     private static let inlineBytes = 2 << 20
@@ -53,8 +55,10 @@ final class LeaderSource: RecordSource {
 
     func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
         if isInline { throw Interruption.needsWorker }
-        if scans == .deferred { throw Interruption.needsBarrier }
-        guard scans == .allowed, let page = try reader.keys(prefix: prefix, after: after, limit: limit) else {
+        if case .deferred = scans { throw Interruption.needsBarrier }
+        guard case .allowed(let wall) = scans,
+            let page = try reader.keys(prefix: prefix, after: after, limit: limit, liveAt: wall)
+        else {
             throw CommandAbort(CommandError("keys cannot be listed while the partition is being repaired; retry later"))
         }
         return page
