@@ -16,8 +16,7 @@ groups:
           summary: "Partitions without a leader: {{ $value }}"
           description: >-
             Their keys can be neither read nor written. A normal election takes less than a second. Run `kv status`,
-            and start the nodes that are down or restore their network. If their data is permanently lost, run
-            `kv recover`.
+            and follow the steps that it shows.
 
       # A leader can still serve reads when its partition has no write quorum.
       - alert: KVWritesUnavailable
@@ -29,8 +28,8 @@ groups:
         annotations:
           summary: "Partitions that reject writes: {{ $value }}"
           description: >-
-            Too few of their replicas can store a write. Run `kv status`, and start the nodes that are down, or repair
-            their disks or network.
+            Too few of their replicas can store a write. Run `kv status`, and bring back the nodes that are down as it
+            shows, or repair their disks or network.
 
       # Only the active controller reports kv_partitions, so this alert replaces those above when a majority is down.
       - alert: KVNoActiveController
@@ -42,9 +41,8 @@ groups:
         annotations:
           summary: No controller is active
           description: >-
-            Nothing is re-replicated, and unavailable keys raise no alert. Start the separate controller, or a majority
-            of the nodes if the controller is embedded. If `kv status` reports a healthy cluster, check that Prometheus
-            scrapes every control port.
+            Nothing is re-replicated, and unavailable keys raise no alert. Run `kv status`, and follow the steps that it
+            shows. If it reports a healthy cluster, check that Prometheus scrapes every control port.
 
       - alert: KVUnderReplicated
         expr: max by (job) (kv_partitions{job="kv", state="under_replicated"}) > 0
@@ -54,7 +52,7 @@ groups:
           summary: "Under-replicated partitions: {{ $value }}"
           description: >-
             Another failure may cause an outage. Run `kv status` to see whether the missing replicas are being rebuilt.
-            If they are not, start or add a node, or free disk space.
+            If they are not, bring back or add a node, or free disk space.
 
       - alert: KVZoneHoldsQuorum
         expr: |
@@ -79,8 +77,8 @@ groups:
         annotations:
           summary: "{{ $labels.node }} is down"
           description: >-
-            The node has been unreachable for longer than a restart takes. Check its machine and its log, and start it.
-            If it will not return, replace it or run `kv remove`.
+            The node has been unreachable for longer than a restart takes. Check its machine and its log. `kv status`
+            shows how to bring it back or remove it.
 
       # The target of a deleted pod disappears instead of failing, so only the controller notices. This alert waits
       # longer than KVNodeDown, and fires only if that alert does not account for all the nodes that are down.

@@ -148,8 +148,7 @@ final class FileFolders: Sendable {
             throw StorageError(
                 .damaged,
                 """
-                the file fails verification; restore the data directory, or wipe it so that the node is rebuilt \
-                from the other replicas
+                the file fails verification; restore the data directory, or \(StorageError.rebuildAdvice)
                 """, path: path)
         }
         return value

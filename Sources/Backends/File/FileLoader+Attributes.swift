@@ -30,8 +30,7 @@ extension FileLoader {
             """
             the key files have lost their extended attributes, which store their versions: the directory was \
             copied without them. Copy the original again with `cp -a`, `rsync -aX` or `tar --xattrs` (also \
-            needed when extracting), or move the data directory away so that the node is rebuilt from the other \
-            replicas
+            needed when extracting), or \(StorageError.rebuildAdvice)
             """,
             path: folders.values.path)
     }

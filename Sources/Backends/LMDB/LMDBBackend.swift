@@ -148,8 +148,7 @@ public final class LMDBBackend: StorageBackend {
             throw StorageError(
                 .damaged,
                 """
-                metadata \(name) fails verification; restore the data directory, or wipe it so that the node is \
-                rebuilt from the other replicas
+                metadata \(name) fails verification; restore the data directory, or \(StorageError.rebuildAdvice)
                 """, path: environment.path)
         }
         return bytes

@@ -66,14 +66,14 @@ struct LMDBError: Error {
                 .damaged,
                 """
                 data.mdb is truncated: it is shorter than its metadata specifies; restore the data directory, or \
-                wipe it so that the node is rebuilt from the other replicas
+                \(StorageError.rebuildAdvice)
                 """, path: path)
         case LMDBError.torn.code:
             return StorageError(
                 .damaged,
                 """
-                data.mdb is corrupt: its pages are inconsistent; restore the data directory, or wipe it so that \
-                the node is rebuilt from the other replicas
+                data.mdb is corrupt: its pages are inconsistent; restore the data directory, or \
+                \(StorageError.rebuildAdvice)
                 """, path: path)
         case kv_unreadable:
             return StorageError(
@@ -92,8 +92,7 @@ struct LMDBError: Error {
             return StorageError(
                 .damaged,
                 """
-                \(doing): the database file is corrupt; restore the data directory, or wipe it so that the node \
-                is rebuilt from the other replicas
+                \(doing): the database file is corrupt; restore the data directory, or \(StorageError.rebuildAdvice)
                 """, cause: text, path: path)
         case MDB_INVALID, MDB_VERSION_MISMATCH:
             return StorageError(

@@ -78,15 +78,14 @@ struct SQLiteError: Error {
             return StorageError(
                 .damaged,
                 """
-                \(doing): the database is corrupt; restore the data directory, or wipe it so that the node is \
-                rebuilt from the other replicas
+                \(doing): the database is corrupt; restore the data directory, or \(StorageError.rebuildAdvice)
                 """, cause: cause, path: path)
         case SQLITE_NOTADB:
             return StorageError(
                 .damaged,
                 """
-                \(doing): the file is not an SQLite database; restore the data directory, or wipe it so that the \
-                node is rebuilt from the other replicas
+                \(doing): the file is not an SQLite database; restore the data directory, or \
+                \(StorageError.rebuildAdvice)
                 """, cause: cause, path: path)
         case SQLITE_BUSY, SQLITE_LOCKED:
             return StorageError(

@@ -16,7 +16,7 @@ extension SQLiteWriter {
             .damaged,
             """
             the database is truncated: it is shorter than its header specifies; restore the data directory, or \
-            wipe it so that the node is rebuilt from the other replicas
+            \(StorageError.rebuildAdvice)
             """, path: file)
     }
 
@@ -36,8 +36,8 @@ extension SQLiteWriter {
         throw StorageError(
             .damaged,
             """
-            the database is corrupt: its pages are inconsistent; restore the data directory, or wipe it so that \
-            the node is rebuilt from the other replicas
+            the database is corrupt: its pages are inconsistent; restore the data directory, or \
+            \(StorageError.rebuildAdvice)
             """, cause: found, path: file)
     }
 

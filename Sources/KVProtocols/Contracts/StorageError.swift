@@ -38,6 +38,11 @@ public struct StorageError: Error, Sendable, CustomStringConvertible {
         self.path = path
     }
 
+    /// How to replace a node's data. A node that is simply started empty could create a second cluster.
+    package static let rebuildAdvice =
+        "stop the node, move its data directory away, and follow the steps that `kv status` shows to rebuild it from "
+        + "the other replicas"
+
     public var description: String {
         var text = "\(code.rawValue): \(message)"
         if !path.isEmpty { text += " [\(path)]" }

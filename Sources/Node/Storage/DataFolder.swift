@@ -164,8 +164,7 @@ public final class DataFolder: Sendable {
         throw StorageError(
             .damaged,
             """
-            the data directory has a journal, but its marker file is missing; move the data directory away so \
-            that the node is rebuilt from the other replicas
+            the data directory has a journal, but its marker file is missing; \(StorageError.rebuildAdvice)
             """, path: path)
     }
 

@@ -83,6 +83,6 @@ struct EngineCheck {
         .damaged,
         """
         the backend cannot find some of its own records because its files were modified; restore the data \
-        directory, or wipe it so that the node is rebuilt from the other replicas
+        directory, or \(StorageError.rebuildAdvice)
         """)
 }

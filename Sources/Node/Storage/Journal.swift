@@ -277,8 +277,7 @@ final class Journal {
         StorageError(
             .damaged,
             """
-            the journal is corrupt (\(what)) and acknowledged writes may be missing; move the data directory \
-            away so that the node is rebuilt from the other replicas
+            the journal is corrupt (\(what)) and acknowledged writes may be missing; \(StorageError.rebuildAdvice)
             """, path: path)
     }
 

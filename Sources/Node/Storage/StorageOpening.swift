@@ -81,7 +81,7 @@ struct StorageOpening {
             throw StorageError(
                 .damaged,
                 "the state of partition \(partition) is missing or outdated in the backend; restore the data directory, "
-                    + "or wipe it so that the node is rebuilt from the other replicas")
+                    + "or \(StorageError.rebuildAdvice)")
         }
         for partition in stale.sorted() { try settleDigest(of: partition) }
         // The disk still has to find space for them, so they count as any other unflushed writes.

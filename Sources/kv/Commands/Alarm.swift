@@ -32,7 +32,7 @@ struct ListAlarms: AsyncParsableCommand {
         for node in nodes { Output.line(node) }
         Output.note(
             nodes.isEmpty
-                ? "no alarm is active" : "re-replication is paused; restart these nodes or run `kv alarm acknowledge`")
+                ? "no alarm is active" : "re-replication is paused; `kv status` shows the steps")
     }
 }
 

@@ -48,7 +48,7 @@ struct CompactBackend: AsyncParsableCommand {
         let before = try await client.document(path, as: NodeDocument.self)
         // Without a heartbeat, an earlier change could later be mistaken for this one.
         guard before.lastHeartbeatMsAgo != nil else {
-            throw CommandFailure(.error, "\(name) is not up; start it first")
+            throw CommandFailure(.error, "\(name) is not up; `kv status` shows how to bring it back")
         }
         _ = try await client.request(.post, path + "/compact")
         Output.note("compacting \(name)")

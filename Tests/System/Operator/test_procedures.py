@@ -69,6 +69,16 @@ class Case(unittest.TestCase):
         for name in names:
             self.machines.all[name].start()
 
+    def follow(self, through, when, *names):
+        """Waits for this step in the status, and runs its commands."""
+
+        def steps(health):
+            return [s for s in health.get("advice", []) if (s["when"], sorted(s["nodes"])) == (when, list(names))]
+
+        operator = Operator(self.machines, Ledger(), random.Random(0), reads_prose=False)
+        self.assertTrue(operator.act(steps(self.await_status(through, steps))))
+        self.assertEqual([name for name, succeeded in operator.commands if not succeeded], [])
+
     def recover(self, through):
         self.await_status(through, lambda health: any("kv recover" in str(step) for step in health.get("advice", [])))
         command = re.search("to apply this plan: kv (.*)", self.kv("recover", through))[1]
@@ -100,13 +110,8 @@ class DroppedNodeTests(Case):
             eventually(lambda at=address: b"left_behind" in request(at, "GET", "/readyz")[2], f"{name} stops serving")
 
     def bring_back(self, through, *names):
-        operator = Operator(self.machines, Ledger(), random.Random(0), reads_prose=False)
         for name in names:
-
-            def steps(health, name=name):
-                return [s for s in health.get("advice", []) if (s["when"], s["nodes"]) == ("can_return_as_new", [name])]
-
-            self.assertTrue(operator.act(steps(self.await_status(through, steps))))
+            self.follow(through, "can_return_as_new", name)
         self.await_healthy(through)
 
     def old_keys(self, name):
@@ -144,6 +149,19 @@ class DroppedNodeTests(Case):
 
 
 class RejoinTests(Case):
+    def test_the_advice_for_a_corrupt_founder_creates_no_cluster(self):
+        self.start(configured=THREE[:1])
+        self.put("kept", "worker1")
+        self.stop("worker1")
+        founder = self.machines.all["worker1"]
+        os.remove(f"{founder.directory}/.kv/backend")
+        error = self.kv(shlex.join(founder.usual_command[1:]), status=1)
+        self.assertIn("move its data directory away, and follow the steps that `kv status` shows", error)
+        os.rename(founder.directory, f"{founder.directory}.old")
+        self.follow("worker2", "can_return", "worker1")
+        self.await_healthy("worker1")
+        self.assertEqual(self.kv("get kept"), "x")
+
     def test_it_harms_no_directory(self):
         self.start()
         directory, url = self.machines.all["worker2"].directory, self.machines.url("worker1")

@@ -54,7 +54,7 @@ import Testing
         try cluster.change("worker1") { $0.isUp = false }
         try await cluster.run(10_000)
         let down = await #expect(throws: ControllerError.self) { try await cluster.controller.compact("worker1") }
-        #expect(down?.message == "worker1 is not up. Start it first.")
+        #expect(down?.message == "worker1 is not up. kv status shows the steps")
 
         var old = try FakeCluster(["worker1"], policy: ReplicationPolicy.standard)
         try old.change("worker1") { $0.level = 8 }

@@ -23,7 +23,7 @@ struct BackendChanges {
     mutating func requestCompaction(of name: String, _ view: ClusterView, wall: Int) throws(ControllerError) -> Bool {
         let node = try view.member(name)
         guard view.detector.isLive(node.id), let report = view.reports[node.id] else {
-            throw ControllerError(.conflict, "\(name) is not up. Start it first.")
+            throw ControllerError(.conflict, "\(name) is not up. \(Advice.pointer)")
         }
         guard report.level ?? ClusterLevel.oldest >= ClusterLevel.compaction else {
             throw ControllerError(.conflict, "\(name) runs an older release, which cannot compact. Upgrade it first.")

@@ -77,7 +77,7 @@ extension NodeStorage {
 
     private static func unreadable(_ cause: String) -> StorageError {
         StorageError(
-            .damaged, "the stored cluster map is corrupt; restore the data directory or start with an empty one",
+            .damaged, "the stored cluster map is corrupt; restore the data directory, or \(StorageError.rebuildAdvice)",
             cause: cause)
     }
 }

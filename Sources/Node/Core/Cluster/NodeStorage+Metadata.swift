@@ -40,7 +40,9 @@ extension NodeStorage {
             return try JSONDecoder().decode(type, from: Data(bytes))
         } catch {
             throw StorageError(
-                .damaged, "the node's stored \(name) is corrupt; restore the data directory or start with an empty one",
+                .damaged,
+                "the node's stored \(name) is corrupt; restore the data directory, or "
+                    + StorageError.rebuildAdvice,
                 cause: "\(error)")
         }
     }
@@ -57,7 +59,7 @@ extension NodeStorage {
             throw StorageError(
                 .damaged,
                 "partition \(index) has data, but the backend has lost \(lacksState ? "its state" : "the node's identity"); "
-                    + "restore the data directory, or wipe it so that the node is rebuilt from the other replicas")
+                    + "restore the data directory, or \(StorageError.rebuildAdvice)")
         }
     }
 }

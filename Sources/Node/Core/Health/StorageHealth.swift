@@ -54,6 +54,6 @@ struct StorageHealth: Sendable {
         return "corrupt \(count == 1 ? "replica of partition" : "replicas of partitions") \(list) quarantined"
             + (isRebuilding
                 ? " until rebuilt from peers: check the disk"
-                : ", with no leader to rebuild from: if this persists, start the other replicas, restore a backup or run kv recover")
+                : ", with no leader to rebuild from: if this persists, bring back the other replicas, restore a backup or run kv recover")
     }
 }

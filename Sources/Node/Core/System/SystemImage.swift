@@ -124,7 +124,7 @@ struct SystemImage {
     private static func corrupt(_ cause: String) -> StorageError {
         StorageError(
             .damaged,
-            "this node's replica of the controller state is corrupt; restore the data directory or start with an "
-                + "empty one", cause: cause)
+            "this node's replica of the controller state is corrupt; restore the data directory, or "
+                + StorageError.rebuildAdvice, cause: cause)
     }
 }
