@@ -121,6 +121,21 @@ class RedisTests(ReplaceCase):
         self.kv(f"{REPLACE} a.kvsnap")
         self.assert_restored()
 
+    def test_a_restore_of_partitions_keeps_newer_writes(self):
+        fill(self.target, {"lost": b"saved", "rewritten": b"saved"})
+        self.kv("kv snapshot save b.kvsnap && kv del lost && kv put rewritten newer")
+        checked(self.redis, [["LSET", "list", 150, "newer"]])
+        restore = f"{RESTORE} --partitions 0-{len(self.target.ask('/map')['partitions']) - 1}"
+        self.assert_unchanged(f"{restore} --dry-run b.kvsnap", 1, "skipped the Redis database redis")
+        output = self.kv(f"{restore} - < b.kvsnap", 1)
+        self.assertNotIn("--overwrite", output)
+        self.assertEqual(self.kv("kv get lost").strip(), "saved")
+        self.assertEqual(self.redis.call("LINDEX", "list", 150), b"newer")
+        self.kv(f"{restore} b.kvsnap --yes {output.partition('repeat the command with')[2]}")
+        self.assert_restored()
+        self.assertIn("kept 1 key that already had another value", self.kv(f"{restore} b.kvsnap"))
+        self.assertEqual(self.kv("kv get rewritten").strip(), "newer")
+
     def test_clients_wait_for_an_interrupted_restore_to_be_repeated(self):
         checked(self.redis, [["DEL", "list"], ["SET", "text", "new"], ["SET", "extra", 1]])
         blocked = self.enterContext(Connection(self.target.redis()))

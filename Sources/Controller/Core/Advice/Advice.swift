@@ -111,11 +111,10 @@ package struct Advice {
     }
 
     /// It is limited to the lost partitions, because elsewhere it would bring back keys that were deleted since.
-    static func restore(_ lost: [Int], of count: Int) -> AdviceDocument {
-        let limit: [String] = lost.count == count ? [] : ["--partitions", Wording.ranges(lost, separator: ",")]
-        return AdviceDocument(
+    static func restore(_ lost: [Int]) -> AdviceDocument {
+        AdviceDocument(
             when: .hasBackup, [], "If you have a snapshot, restore the partitions that the recovery has lost",
-            [command(["snapshot", "restore"] + limit + ["FILE"])])
+            [command(["snapshot", "restore", "--partitions", Wording.ranges(lost, separator: ","), "FILE"])])
     }
 
     /// For nodes that a recovery has dropped: the cluster that they know of is elsewhere.

@@ -72,7 +72,7 @@ package struct PlanAdvice {
         return kept.flatMap(advice.restart) + dropped.map(advice.replace) + (restore.map { [$0] } ?? [])
     }
 
-    var restore: AdviceDocument? { plan.lost.map { Advice.restore($0, of: plan.partitions) } }
+    var restore: AdviceDocument? { plan.lost.map(Advice.restore) }
 
     private func decide(about name: String) -> [AdviceDocument] {
         var (including, excluding): (RecoveryRequest, RecoveryRequest) = (request, request)

@@ -36,7 +36,7 @@ struct StatusAdvice {
         }
         if !alarmed.isEmpty { steps.append(Advice.acknowledge(alarmed)) }
         let lost: [Int] = RestoreReport.unrestored(view.state.lost, wall: wall)
-        if !lost.isEmpty { steps.append(Advice.restore(lost, of: map.partitions.count)) }
+        if !lost.isEmpty { steps.append(Advice.restore(lost)) }
         let removable: [NodeRecord] = down.prefix(Self.maximumNodes).filter {
             Dispensability.objection(to: .drain, $0, view) == nil
         }

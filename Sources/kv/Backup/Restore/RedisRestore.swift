@@ -1,4 +1,5 @@
 import KVClient
+import KVController
 import KVProtocols
 import KVSnapshot
 
@@ -30,6 +31,24 @@ final class RedisRestore {
     /// Whether the reclaimer or a client may change the record while the restore runs.
     func isUnprotected(_ record: RedisRecord) -> Bool {
         databases[record.database]?.isCertain == true && !paused.contains(record.database) && isWhole(record.database)
+    }
+
+    /// Leaves out the databases that cannot be merged with the snapshot, so that they do not hold up the other keys.
+    /// - Returns: a message for each.
+    func skipConflicts(of source: RestoreSource) async throws -> [String] {
+        var messages: [String: String] = [:]
+        for name in databases.keys where isWhole(name) {
+            let root: ImportEntry? = try await Self.root(name, target)
+            if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
+            guard databases[name]?.isCertain == true, try await conflict(in: name, root: root) != nil else { continue }
+            databases[name] = nil
+            messages[name] =
+                "skipped \(Self.title(name)), because it has changed and cannot be merged with the snapshot. To return "
+                + "it to the snapshot, which discards all newer writes to it, repeat the command with --replace --prefix "
+                + Wording.shellWord(name)
+        }
+        try survey.exclude(databases: Set(messages.keys), of: source)
+        return messages.values.sorted()
     }
 
     /// Throws if the restore would leave a database unusable. It changes nothing.

@@ -19,6 +19,7 @@ final class Restore {
     private let writer: RestoreWriter
     private let tokens: SnapshotTokens.Plan
     private var redis: RedisRestore?
+    private var skippedDatabases: [String] = []
     private var isReported: Bool = false
 
     /// - Parameter prefix: of the keys to restore.
@@ -35,18 +36,11 @@ final class Restore {
         RestoreComparison(target: target, survey: survey, mode: mode, redis: redis)
     }
 
-    private var skippedDatabases: [String] {
-        survey.incomplete.sorted().map {
-            "skipped \(RedisRestore.title($0)), because the snapshot was saved while it was being restored; restore it "
-                + "from another snapshot"
-        }
-    }
-
     /// Makes every check and prints the changes, but writes nothing.
     /// - Returns: the failure that the restore would end with.
     func preview() async throws -> CommandFailure? {
         try source.keep()
-        try readSnapshot()
+        try await readSnapshot()
         let (table, different, _) = try await comparison.plan()
         try await redis?.check()
         let created: String = Date(timeIntervalSince1970: Double(source.head.createdAt) / 1_000).ISO8601Format()
@@ -61,7 +55,7 @@ final class Restore {
                 "the cluster would reject \(ImportReport.quoted(size.key.bytes)), the largest key: \(reason)")
         }
         guard problems.isEmpty else { return CommandFailure(.error, problems.joined(separator: "\n")) }
-        guard mode == .keep, different.count > 0 else { return nil }
+        guard mode == .keep, different.count > 0, !survey.expectsNewerWrites(mode) else { return nil }
         return CommandFailure(
             .preconditionFailed,
             "the restore would skip \(counted(different.count, "existing key")) and can leave parts of transactions; "
@@ -99,7 +93,7 @@ final class Restore {
         if mode == .replace { try source.keep() }
         do {
             try await stream(&floor)
-            if source.canRewind { try readSnapshot() }
+            if source.canRewind { try await readSnapshot() }
         } catch let error as SnapshotError where writer.counts.written > 0 {
             throw CommandFailure(
                 .error,
@@ -158,20 +152,26 @@ final class Restore {
         }
     }
 
-    private func readSnapshot() throws {
+    private func readSnapshot() async throws {
         try survey.read(source)
         redis = RedisRestore(target, survey, mode: mode, snapshot: source.head.createdAt &+ (source.end?.content ?? 0))
         if source.head.isPointInTime != true, survey.databases.values.contains(where: { $0.largestStructure != nil }) {
             Output.note("warning: the snapshot is not point-in-time, so large Redis collections in it can be corrupt")
         }
+        skippedDatabases = survey.incomplete.sorted().map {
+            "skipped \(RedisRestore.title($0)), because the snapshot was saved while it was being restored; restore it "
+                + "from another snapshot"
+        }
+        if let redis, survey.expectsNewerWrites(mode) { skippedDatabases += try await redis.skipConflicts(of: source) }
     }
 
     private func finish() async throws {
         if mode == .replace { try await comparison.deleteExtraKeys(counting: &writer.counts.deleted) }
         try await comparison.verify(&writer.counts, source: source)
-        let counts: RestoreCounts = writer.counts
+        var counts: RestoreCounts = writer.counts
         var problems: [String] = try await redis?.resumeAll(except: counts.damaged) ?? []
         Output.note(counts.summary(mode))
+        if survey.expectsNewerWrites(mode) { for note in counts.acceptNewerWrites() { Output.note(note) } }
         if counts.shortened > 0 {
             Output.note(
                 "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "

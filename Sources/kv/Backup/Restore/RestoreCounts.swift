@@ -39,6 +39,18 @@ struct RestoreCounts {
             + (rejected == 0 ? "" : ", \(rejected) rejected")
     }
 
+    /// Stops counting the writes of other clients as a failure, whose advice would overwrite them.
+    /// - Returns: notes that name their keys.
+    mutating func acceptNewerWrites() -> [String] {
+        let samples: [(keys: KeySample, text: String)] = [
+            (exchange(&different, with: KeySample()), "that already had another value or TTL"),
+            (exchange(&changed, with: KeySample()), "that another client changed during the restore"),
+        ]
+        return samples.filter { $0.keys.count > 0 }.map {
+            "kept \(counted($0.keys.count, "key")) \($0.text): \($0.keys)"
+        }
+    }
+
     /// `nil` if the restore has succeeded.
     /// - Parameter others: problems that the counts do not show.
     func failure(_ mode: RestoreMode, others: [String]) -> CommandFailure? {

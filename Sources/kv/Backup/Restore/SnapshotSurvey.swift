@@ -30,6 +30,7 @@ final class SnapshotSurvey {
     private(set) var databases: [String: Database] = [:]
     /// Those that were saved in the middle of a restore. They are left as they are in the target.
     private(set) var incomplete: Set<String> = []
+    private var excluded: Set<String> = []
     private(set) var highestCounter: UInt64 = 0
     private(set) var largest: Size?
     private(set) var records: UInt64 = 0
@@ -46,6 +47,9 @@ final class SnapshotSurvey {
         [("partitions", partitions?.label), ("prefix", scope.isEmpty ? nil : String(decoding: scope, as: UTF8.self))]
     }
 
+    /// A restore of lost partitions runs beside clients that have written since the recovery, and keeps those writes.
+    func expectsNewerWrites(_ mode: RestoreMode) -> Bool { mode == .keep && partitions != nil }
+
     private func isSelected(_ key: Key) -> Bool { key.hasPrefix(scope) && partitions?.contains(key) != false }
 
     /// The longest prefix of all live keys; `nil` if there are none. A token that may write them may also list it.
@@ -59,8 +63,14 @@ final class SnapshotSurvey {
     func read(_ source: RestoreSource) throws {
         while let frame = try source.next() { add(frame) }
         incomplete = Set(databases.filter { $1.root.flatMap { RedisRecord.job(inRoot: $0.value) } != nil }.keys)
-        guard !incomplete.isEmpty else { return }
-        for name in incomplete { databases[name] = nil }
+        try exclude(databases: incomplete, of: source)
+    }
+
+    /// Leaves these Redis databases as they are in the target.
+    func exclude(databases names: Set<String>, of source: RestoreSource) throws {
+        guard !names.isEmpty else { return }
+        excluded.formUnion(names)
+        for name in names { databases[name] = nil }
         try source.rewind()
         while let frame = try source.next() {
             for saved in frame where !covers(ImportEntry(saved)) { index.remove(saved.key) }
@@ -79,7 +89,7 @@ final class SnapshotSurvey {
 
     /// Whether the restore is responsible for a record of the snapshot or of the target.
     func covers(_ entry: ImportEntry) -> Bool {
-        isSelected(entry.key) && !incomplete.contains { entry.key.bytes.starts(with: $0.utf8) }
+        isSelected(entry.key) && !excluded.contains { entry.key.bytes.starts(with: $0.utf8) }
     }
 
     private func add(_ entry: ImportEntry) {
