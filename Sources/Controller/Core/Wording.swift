@@ -18,6 +18,21 @@ package enum Wording {
             .joined(separator: separator)
     }
 
+    /// Parses the result of `ranges`; `nil` for other text.
+    package static func ranges(in text: Substring) -> [ClosedRange<Int>]? {
+        var ranges: [ClosedRange<Int>] = []
+        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
+            let bounds: [Int?] = part.split(separator: "-", omittingEmptySubsequences: false).map {
+                Int($0.trimmingPrefix(" "))
+            }
+            guard bounds.count <= 2, let first = bounds[0], let last = bounds[bounds.count - 1], first <= last else {
+                return nil
+            }
+            ranges.append(first...last)
+        }
+        return ranges
+    }
+
     /// Identifies the partitions of a restore in the audit trail, within the 32 characters that a node accepts.
     package static func label(ofPartitions numbers: [Int]) -> String {
         let text: String = ranges(numbers, separator: ",")

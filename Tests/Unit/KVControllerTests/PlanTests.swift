@@ -21,8 +21,12 @@ import Testing
         let list = Wording.ranges(expected, separator: ",")
         #expect(restore?.commands.map(\.run) == ["kv snapshot restore --partitions \(list) FILE"])
         try cluster.run(5_000)
-        for target in ["mode=keep prefix=a", "mode=keep partitions=\(expected[0])-9", "mode=keep partitions=\(list)"] {
-            #expect(cluster.core.health().advice?.contains { $0 == restore } == true)
+        let restores = [
+            (expected, "mode=keep prefix=a"), (expected, "mode=keep partitions=\(expected[0])"),
+            (Array(expected.dropFirst()), "mode=keep partitions=0-7"),
+        ]
+        for (lost, target) in restores {
+            #expect(cluster.core.health().advice?.contains(Advice.restore(lost)) == true)
             let record = AuditRecord(
                 id: target, timeMs: 1, action: "snapshot.restore_end", target: target, token: nil, client: "", via: nil,
                 outcome: "ok")

@@ -26,6 +26,9 @@ import Testing
         ("prefix=a/b", "ok", "mode=keep prefix=a/", false), ("prefix=a/", "ok", "mode=keep prefix=a/b", true),
         ("partitions=1-2", "ok", "mode=keep partitions=1-2", false), ("partitions=1-2", "ok", "mode=keep", false),
         ("partitions=1-2", "ok", "mode=keep partitions=1", true),
+        ("partitions=1-2", "ok", "mode=keep partitions=0-3", false),
+        ("partitions=1~ab", "ok", "mode=keep partitions=1~ab", false),
+        ("partitions=1~ab", "ok", "mode=keep partitions=0-3", true),
     ])
     mutating func `only a complete restore of the same keys clears the note`(
         start: String, outcome: String, end: String, remains: Bool
@@ -34,6 +37,16 @@ import Testing
         #expect(isNoted)
         record("restore_end", outcome, end)
         #expect(isNoted == remains)
+    }
+
+    @Test mutating func `long prefixes are compared as far as they are recorded`() {
+        let shared = String(repeating: "p", count: 80)
+        func truncated(_ start: String) -> String { (start + shared + shared).prefix(199) + "…" }
+        record("restore", "started", truncated("prefix=\(shared)a"))
+        record("restore_end", "ok", truncated("mode=keep prefix=\(shared)b"))
+        #expect(isNoted)
+        record("restore_end", "ok", truncated("mode=keep prefix=\(shared)a"))
+        #expect(!isNoted)
     }
 
     @Test mutating func `another token's restores displace neither the note nor other events`() {

@@ -23,10 +23,9 @@ struct AuditEvents {
             action: record.action, client: record.client, outcome: record.outcome)
         (audit.target, audit.token, audit.via) = (record.target.isEmpty ? nil : record.target, record.token, record.via)
         store.events.append(audit, Self.message(of: record))
-        if let lost = store.state.lost, let event = store.events.eventLog.events.last,
-            RestoreReport.restores(lost, event)
-        {
-            store.commitLater { $0.lost = nil }
+        if let lost = store.state.lost, let event = store.events.eventLog.events.last {
+            let rest: LostPartitions? = RestoreReport.remainder(of: lost, after: event)
+            if rest != lost { store.commitLater { $0.lost = rest } }
         }
         return true
     }

@@ -10,9 +10,6 @@ enum RestoreReport {
 
     /// A start or an end, with the keys that its audit record names.
     private struct Report {
-        /// Audit records are truncated, and that of an end has more fields before its prefix.
-        private static let comparedLength = 64
-
         let event: ClusterEvent
         let time: String
         let prefix: [UInt8]
@@ -25,10 +22,22 @@ enum RestoreReport {
             self.event = event
             time = audit.time
             fields = parts[0].split(separator: " ")
-            prefix = Array(parts.dropFirst().joined().utf8.prefix(Self.comparedLength))
+            // A truncated record ends with an ellipsis, which is not part of the prefix.
+            let isTruncated: Bool = audit.target?.unicodeScalars.count == AuditRecord.maximumLength
+            prefix = Array(parts.dropFirst().joined().utf8.dropLast(isTruncated ? "…".utf8.count : 0))
         }
 
-        var partitions: Substring? { fields.first { $0.hasPrefix("partitions=") } }
+        /// See `Wording.label(ofPartitions:)`; `nil` stands for all.
+        var partitions: Substring? { fields.first { $0.hasPrefix("partitions=") }?.trimmingPrefix("partitions=") }
+
+        /// The label of a long list ends in a checksum, and includes only itself.
+        func includes(partitions label: Substring?) -> Bool {
+            guard let partitions, partitions != label else { return true }
+            guard let own = Wording.ranges(in: partitions), let others = label.flatMap(Wording.ranges(in:)) else {
+                return false
+            }
+            return others.allSatisfy { other in own.contains { other.clamped(to: $0) == other } }
+        }
 
         /// A restore that kept differing keys has failed by its exit code, but no key is missing.
         var isComplete: Bool {
@@ -39,7 +48,7 @@ enum RestoreReport {
 
         /// The two records can come from different nodes, so neither their order nor their clocks alone decide.
         func covers(_ start: Report) -> Bool {
-            start.prefix.starts(with: prefix) && [nil, start.partitions].contains(partitions)
+            start.prefix.starts(with: prefix) && includes(partitions: start.partitions)
                 && (event.id > start.event.id || time >= start.time)
         }
     }
@@ -51,12 +60,14 @@ enum RestoreReport {
         lost.flatMap { wall < $0.wall + lifetimeMilliseconds ? $0.numbers : nil } ?? []
     }
 
-    /// Whether the event is the end of a complete restore of all keys in these partitions.
-    static func restores(_ lost: LostPartitions, _ event: ClusterEvent) -> Bool {
+    /// The partitions that are still lost after the event, which may be the end of a restore.
+    static func remainder(of lost: LostPartitions, after event: ClusterEvent) -> LostPartitions? {
         guard let end = Report(event, action: "snapshot.restore_end"), end.isComplete, end.prefix.isEmpty else {
-            return false
+            return lost
         }
-        return [nil, "partitions=\(Wording.label(ofPartitions: lost.numbers))"].contains(end.partitions)
+        guard !end.includes(partitions: Wording.label(ofPartitions: lost.numbers)[...]) else { return nil }
+        let rest: [Int] = lost.numbers.filter { !end.includes(partitions: "\($0)") }
+        return rest.isEmpty ? nil : LostPartitions(numbers: rest, wall: lost.wall)
     }
 
     static func notes(_ events: [ClusterEvent], wall: Int) -> [String] {

@@ -13,20 +13,10 @@ struct PartitionSelection {
         guard let count else {
             throw CommandFailure(.error, "--partitions needs cluster level 8; run `kv upgrade finish` first")
         }
-        var numbers: Set<Int> = []
-        for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let bounds: [Int?] = part.split(separator: "-", omittingEmptySubsequences: false).map {
-                Int($0.trimmingPrefix(" "))
-            }
-            guard bounds.count <= 2, let first = bounds[0], let last = bounds[bounds.count - 1], first <= last,
-                last < count
-            else {
-                throw CommandFailure(
-                    .error, "--partitions takes numbers and ranges from 0 to \(count - 1), as in 0-3,7")
-            }
-            numbers.formUnion(first...last)
+        guard let ranges = Wording.ranges(in: text[...]), ranges.allSatisfy({ $0.upperBound < count }) else {
+            throw CommandFailure(.error, "--partitions takes numbers and ranges from 0 to \(count - 1), as in 0-3,7")
         }
-        self.numbers = numbers
+        numbers = Set(ranges.joined())
         self.count = count
     }
 
