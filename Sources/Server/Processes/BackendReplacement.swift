@@ -85,7 +85,7 @@ struct BackendReplacement {
             try ServerAddress("\(security.scheme)://\($0)")
         }
         let directory = configuration.backend.path
-        let id = try SavedClusterID(dataDirectory: directory).read() ?? Enrollment.read(in: directory)?.ticket.cluster
+        let id = try SavedIdentifier(clusterIDIn: directory).read() ?? Enrollment.read(in: directory)?.ticket.cluster
         let transport = Transport(Access(encryption: security.certificates?.client, token: nil))
         try await BackendReplacement.awaitOthers(
             clearFor: clearance, now: { .now }, obstacle: { await obstacle(transport, addresses, id) }, tell: tell,

@@ -10,7 +10,8 @@ struct EnrollmentReport: HeartbeatContributor {
     private let access: AccessControl?
     private let audit: AuditTrail
     private let peers: KnownPeers
-    private let clusterID: SavedClusterID
+    private let clusterID: SavedIdentifier<UInt64>
+    private let nodeName: SavedIdentifier<String>
     /// The node names and the controller's settings in the configuration.
     private let configured: (nodes: Set<String>, settings: String)
     private let logger: Logger
@@ -21,15 +22,20 @@ struct EnrollmentReport: HeartbeatContributor {
     ) throws(StorageError) {
         (self.access, self.audit, self.logger) = (access, audit, logger)
         ticket = try Enrollment.read(in: dataDirectory)?.ticket
-        (peers, clusterID) = (KnownPeers(dataDirectory: dataDirectory), SavedClusterID(dataDirectory: dataDirectory))
+        peers = KnownPeers(dataDirectory: dataDirectory)
+        clusterID = SavedIdentifier(clusterIDIn: dataDirectory)
+        nodeName = SavedIdentifier(nodeNameIn: dataDirectory)
         configured = (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedText())
     }
 
     func fill(_ heartbeat: inout Heartbeat) {
         do {
-            if heartbeat.mapEpoch > 0 { try clusterID.note(heartbeat.cluster) }
+            if heartbeat.mapEpoch > 0 {
+                try clusterID.note(heartbeat.cluster)
+                try nodeName.note(heartbeat.name)
+            }
         } catch {
-            logger.warning("failed to save the cluster ID", metadata: ["error": "\(error)"])
+            logger.warning("failed to save the cluster ID or the node's name", metadata: ["error": "\(error)"])
         }
         (heartbeat.ticket, heartbeat.tokens, heartbeat.audit) = (ticket, access?.report, audit.batch)
         // A joined node's cluster settings are a copy, not an operator's choice to compare with the controller's.

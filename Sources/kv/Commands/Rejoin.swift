@@ -66,6 +66,12 @@ struct Rejoin: AsyncParsableCommand {
             throw CommandFailure(
                 .error, "\(directory.path) has the data of a node, not of a controller; check --data-dir")
         }
+        if let owner = SavedIdentifier(nodeNameIn: directory.path).read(), owner != name {
+            throw CommandFailure(
+                .error,
+                "\(directory.path) has the data of \(owner), not of \(name); check the name, --data-dir and the machine"
+            )
+        }
         guard !urls.isEmpty else {
             throw ValidationError("--as-new needs --url, to check that \(name) is not a member")
         }

@@ -168,6 +168,9 @@ class RejoinTests(Case):
         self.assertIn("in use", self.kv(f"rejoin worker2 --data-dir {directory} --as-new", status=1))
         self.stop("worker2")
         self.assertIn("is a member", self.kv(f"rejoin worker2 --data-dir {directory} --as-new --url {url}", status=1))
+        self.assertIn("data of worker2", self.kv(f"rejoin worker3 --data-dir {directory} --as-new", status=1))
+        # The directories of earlier releases lack this file.
+        os.remove(f"{directory}/.kv/node-name")
         for words, status, text in (
             (f"wroker2 --url {url}", 1, "has not confirmed"),
             (f"worker2 --url {self.machines.url('worker2')}", 1, "has not confirmed"),

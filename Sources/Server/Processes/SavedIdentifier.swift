@@ -1,0 +1,30 @@
+import FoundationEssentials
+import KVProtocols
+import KVSystem
+import Synchronization
+
+/// A copy of a part of the node's identity that is readable without the backend, which may be corrupt or being replaced.
+package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable & Sendable>: Sendable {
+    private let path: String
+    private let noted = Mutex<Value?>(nil)
+
+    package init(clusterIDIn dataDirectory: String) where Value == UInt64 { path = "\(dataDirectory)/.kv/cluster-id" }
+    package init(nodeNameIn dataDirectory: String) where Value == String { path = "\(dataDirectory)/.kv/node-name" }
+
+    /// `nil` if the file is missing, as in a directory of an older release, or corrupt.
+    package func read() -> Value? {
+        let text = String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
+        guard let value = Value(String(text.prefix { $0 != " " })), text == Self.text(value) else { return nil }
+        return value
+    }
+
+    /// Accesses the disk once per value, so that a full or slow disk does not delay every heartbeat.
+    func note(_ value: Value) throws(StorageError) {
+        guard noted.locked({ $0 }) != value else { return }
+        noted.locked { $0 = value }
+        if read() != value { try FileReplacement.write(Array(Self.text(value).utf8), to: path) }
+    }
+
+    /// Without the checksum, a corrupt digit would prevent the node's rebuild.
+    private static func text(_ value: Value) -> String { "\(value) \(CRC32C.checksum(Array("\(value)".utf8)))\n" }
+}
