@@ -286,6 +286,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var isCopy: Bool?
     /// A recovery has dropped the receiver, which has continued to serve. It must not vote again.
     package var isDropped: Bool?
+    /// The rejection lasts only until the controller has heard enough other nodes to decide.
+    package var isProvisional: Bool?
     /// Live members that resolve this node's name but can't reach its peer address.
     public var missedBy: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.

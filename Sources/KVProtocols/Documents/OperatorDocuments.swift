@@ -100,13 +100,15 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
         package var state: State
         package var mapEpoch: UInt64?
         package var keys: UInt64?
+        /// Set for a silent node if a process without data is running under its name. That process can stay up.
+        package var empty: Bool?
 
         package init(name: String, state: State, mapEpoch: UInt64? = nil, keys: UInt64? = nil) {
             (self.name, self.state, self.mapEpoch, self.keys) = (name, state, mapEpoch, keys)
         }
 
         private enum CodingKeys: String, CodingKey {
-            case name, state, keys
+            case name, state, keys, empty
             case mapEpoch = "map_epoch"
         }
     }
@@ -138,7 +140,9 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     /// `mustBeOff` as text. A name that has responded stands for the process with its previous data directory.
     package var processesToStop: String {
         mustBeOff.map { name in
-            let isRunning: Bool = nodes.contains { $0.name == name && [.answered, .putBack].contains($0.state) }
+            let isRunning: Bool = nodes.contains {
+                $0.name == name && ([.answered, .putBack].contains($0.state) || $0.empty == true)
+            }
             return isRunning ? "the earlier process of \(name)" : name
         }.joined(separator: ", ")
     }

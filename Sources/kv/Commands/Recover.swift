@@ -64,10 +64,8 @@ struct Recover: AsyncParsableCommand {
         let document = try client.decode(RecoveryDocument.self, from: answer)
         var table = Table("node", "state", "map", "keys")
         for node in document.nodes {
-            table.add(
-                node.name, Recover.words[node.state.rawValue] ?? node.state.rawValue, Recover.text(node.mapEpoch),
-                Recover.text(node.keys)
-            )
+            let state: String? = node.empty == true ? "running without data" : Recover.words[node.state.rawValue]
+            table.add(node.name, state ?? node.state.rawValue, Recover.text(node.mapEpoch), Recover.text(node.keys))
         }
         table.print()
         let unverified: [String] = document.nodes.filter { $0.state == .unverified }.map { Terminal.printable($0.name) }

@@ -1,5 +1,7 @@
 """Clusters with an embedded controller."""
 
+import re
+import shlex
 import shutil
 
 from case import Case
@@ -39,6 +41,9 @@ class Embedded(Case):
         cluster.await_healthy()
         self.assertEqual(self.kv("get", "key"), "value")
 
+    def run_printed(self, output, start):
+        return self.kv(*shlex.split(re.search(f"kv ({start} .*)", output)[1]))
+
     def grow_from_one_node(self):
         cluster = self.start(EmbeddedCluster, nodes=1, secure=True)
         self.kv("put", "key", "value")
@@ -59,7 +64,8 @@ class Embedded(Case):
         active = cluster.await_active()
         cluster.servers["worker1"].start()
         self.until(lambda: "kv bootstrap --from" in str(cluster.ask("/health")["reasons"]), "the advice")
-        self.kv("bootstrap", "--from", active, "--url", self.url(cluster.control["worker1"]))
+        self.environment["KV_URL"] = self.url(cluster.control["worker1"])
+        self.run_printed(self.kv("status"), f"bootstrap --from {active}")
         cluster.await_healthy()
         self.assertEqual(self.kv("get", "key"), "value")
 
@@ -71,7 +77,7 @@ class Embedded(Case):
         self.until(lambda: "second of an existing" in str(cluster.ask("/health")["reasons"]), "its heartbeats")
         recover = ("recover", "--yes", "--accept-loss", "--url", self.url(cluster.control["worker1"]))
         self.kv(*recover, fails="cannot be verified as members: second")
-        self.kv(*recover, "--include", "second")
+        self.run_printed(self.run_printed(self.kv("recover", *recover[-2:]), "recover --include"), "recover --yes")
         self.environment["KV_URL"] = self.url(cluster.http["second"])
         self.until(lambda: cluster.ask("/kv/key", "second")["value"] == "value", "the key")
         self.until(lambda: cluster.ask("/kv/key", "worker1")["value"] == "value", "the founder in the cluster")

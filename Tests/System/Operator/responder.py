@@ -12,6 +12,9 @@ from ledger import Acceptance, Ledger
 from machines import Machines
 from scenario import NEVER, NOW
 
+COUNTED_WORDS = ("--yes", "--as-new", "--from", "--include", "--exclude", "--restored", "--stopped", "restore")
+"""They tell the forms of a command apart in the summary of a run."""
+
 
 class Operator:
     def __init__(self, machines: Machines, ledger: Ledger, chance: random.Random, reads_prose: bool):
@@ -145,7 +148,7 @@ class Operator:
 
     def _kv(self, words: list[str], on: str | None = None) -> str | None:
         done = self.machines.kv(words, self.endpoints, on)
-        name = " ".join([words[0], *(word for word in words if word in ("--yes", "--as-new", "restore"))])
+        name = " ".join([words[0], *(word for word in words if word in COUNTED_WORDS)])
         self.commands.append((name, done.returncode == 0))
         self.log(f"exit {done.returncode}: {done.stdout.strip()} {done.stderr.strip()}")
         if done.returncode == 0 and words[0] == "rejoin":
@@ -167,7 +170,7 @@ class Operator:
         return False
 
     def _apply(self, plan: dict, step: dict) -> bool:
-        responders = {node["name"] for node in plan["nodes"] if node["state"] != "silent"}
+        responders = {node["name"] for node in plan["nodes"] if node["state"] != "silent" or node.get("empty")}
         # A name that has responded stands for its previous directory, which no process here has.
         absent = [self.machines.all[name] for name in step["nodes"] if name not in responders]
         # The plan says: if a node still has its data, bring it back instead of recovering.

@@ -19,7 +19,7 @@ from harness.waiting import eventually
 from ledger import Ledger
 from machines import CLIENT_PORT, LoopbackBlock, Machines
 from responder import Operator
-from scenario import Scenario
+from scenario import NEVER, NOW, STOP, WIPE, Failure, Scenario
 
 THREE = ("worker1", "worker2", "worker3")
 STANDARD = Scenario(THREE, THREE, True, False, True, (3, 2, 2), False, False, None)
@@ -69,11 +69,12 @@ class Case(unittest.TestCase):
         for name in names:
             self.machines.all[name].start()
 
-    def follow(self, through, when, *names):
+    def follow(self, through, when, *names, command=""):
         """Waits for this step in the status, and runs its commands."""
 
         def steps(health):
-            return [s for s in health.get("advice", []) if (s["when"], sorted(s["nodes"])) == (when, list(names))]
+            offered = [step for step in health.get("advice", []) if command in str(step["commands"])]
+            return [step for step in offered if (step["when"], sorted(step["nodes"])) == (when, list(names))]
 
         operator = Operator(self.machines, Ledger(), random.Random(0), reads_prose=False)
         self.assertTrue(operator.act(steps(self.await_status(through, steps))))
@@ -148,6 +149,19 @@ class DroppedNodeTests(Case):
         self.assertEqual(self.old_keys("worker1"), 2)
 
 
+class AlarmTests(Case):
+    def test_the_loss_of_a_zone_with_half_the_nodes_is_acknowledged(self):
+        names = tuple(f"worker{number}" for number in range(1, 7))
+        machines = self.create(nodes=names, configured=names, rereplicates=True)
+        for name, zone in zip(names, "aabccc", strict=True):
+            machines.all[name].server.environment = {"KV_NODE_ZONE": zone}
+        machines.install()
+        self.await_healthy("worker1")
+        machines.strike([Failure(name, STOP, NEVER, False) for name in names[3:]])
+        self.follow("worker1", "data_is_gone", *names[3:], command="kv alarm")
+        self.await_status("worker1", lambda health: health["partitions"]["ok"] == health["partitions"]["total"])
+
+
 class RejoinTests(Case):
     def test_the_advice_for_a_corrupt_founder_creates_no_cluster(self):
         self.start(configured=THREE[:1])
@@ -161,6 +175,18 @@ class RejoinTests(Case):
         self.follow("worker2", "can_return", "worker1")
         self.await_healthy("worker1")
         self.assertEqual(self.kv("get kept"), "x")
+        self.assertNotIn("rejected this node", pathlib.Path(self.directory, "worker1.log").read_text())
+
+    def test_a_node_that_runs_without_data_needs_no_step(self):
+        self.start()
+        self.machines.strike([Failure("worker2", WIPE, NOW, True), Failure("worker3", WIPE, NOW, False)])
+        health = self.await_status("worker1", lambda health: "including 8 leaderless" in str(health["reasons"]))
+        self.assertNotIn("kv alarm", str(health))
+        result = self.recover("worker1")
+        self.assertRegex(result, "worker2 +running without data")
+        self.assertEqual(re.findall(r"kv rejoin (\w+)", result), ["worker3"])
+        self.follow("worker1", "can_return_as_new", "worker3")
+        self.await_healthy("worker1")
 
     def test_it_harms_no_directory(self):
         self.start()

@@ -78,6 +78,7 @@ import Testing
         reply.rollout = Rollout.Status(obstacle: "lagging")
         (reply.tokens, reply.ballot, reply.isRelay) = (ledger, Ballot(counter: 8, node: NodeID(9)), true)
         (reply.audited, reply.suspendsLinks, reply.isCopy, reply.isDropped) = (true, true, true, true)
+        reply.isProvisional = true
         try arrives(reply)
     }
 }

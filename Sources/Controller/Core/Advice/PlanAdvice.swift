@@ -66,7 +66,8 @@ package struct PlanAdvice {
 
     /// The steps after the recovery.
     func finalSteps(_ advice: Advice) -> [AdviceDocument] {
-        let silent: [String] = names(in: [.silent])
+        // A node that is running without data rejoins automatically.
+        let silent: [String] = plan.nodes.filter { $0.state == .silent && $0.empty != true }.map(\.name)
         let kept: [NodeInfo] = advice.map.nodes.filter { silent.contains($0.name) }
         let dropped: [NodeInfo] = silent.compactMap(advice.map.dropped)
         return kept.flatMap(advice.restart) + dropped.map(advice.replace) + (restore.map { [$0] } ?? [])

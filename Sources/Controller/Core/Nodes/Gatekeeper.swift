@@ -58,11 +58,13 @@ final class Gatekeeper {
             if suspendsLinks { reply.suspendsLinks = true }
             return reply
         case .unclear:
-            return HeartbeatReply(
+            var reply = HeartbeatReply(
                 verdict: .refused,
                 reason: "The node cannot rejoin yet: its data directory was replaced or rolled back, and too few other "
                     + "nodes have sent a heartbeat.",
                 cluster: store.state.cluster, node: NodeID(0))
+            reply.isProvisional = true
+            return reply
         }
         if admission.admit(heartbeat, monitor.view) {
             store.events.log(

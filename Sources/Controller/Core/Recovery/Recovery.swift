@@ -161,6 +161,10 @@ struct Recovery {
         try checkWhoAnswered(round, vetting, view)
         var draft = try RecoveryDrafter(view: view, isNeeded: !reasons(view, admission).isEmpty).draft(
             round, vetting, random: &random)
+        let empty: [String] = citizens(of: 0, view)
+        for (index, node) in draft.answer.nodes.enumerated() where node.state == .silent && empty.contains(node.name) {
+            draft.answer.nodes[index].empty = true
+        }
         let advice = PlanAdvice(draft.answer, round.request)
         if round.request.isRehearsal {
             inquiry = nil

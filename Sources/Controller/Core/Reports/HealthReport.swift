@@ -77,9 +77,10 @@ struct HealthReport {
         }
         if let outage = failures.outage() { reasons.append(outage) }
         if alarm.isRaised {
+            // Only an active controller can take an acknowledgement.
             let message =
-                "\(alarm.nodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is "
-                + "paused until they return or you acknowledge the alarm (kv alarm)"
+                "\(alarm.nodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is paused"
+                + (view.settings.mode == .standIn ? "" : " until they return or you acknowledge the alarm (kv alarm)")
             reasons.append(Reason(.massFailure, message))
         }
         reasons += nodes.compactMap(problem)
@@ -88,7 +89,9 @@ struct HealthReport {
         let incomplete = assessment.partitions.count(where: \.hasLostReplica)
         if incomplete > 0 {
             let message = "\(Wording.partitions(incomplete)) \(incomplete == 1 ? "is" : "are") under-replicated"
-            reasons.append(Reason(.underReplicated, message))
+            // The summary of the partitions counts these only as leaderless.
+            let both: Int = assessment.partitions.count { $0.hasLostReplica && $0.state == .leaderless }
+            reasons.append(Reason(.underReplicated, message + (both == 0 ? "" : ", including \(both) leaderless")))
         }
         reasons += linkReasons().map { Reason(.linkDown, $0) }
         return reasons + clocks.clockReasons(view).map { Reason(.clockSkew, $0) }

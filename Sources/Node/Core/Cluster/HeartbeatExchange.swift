@@ -111,7 +111,12 @@ struct HeartbeatExchange: Sendable {
             }
             if reply.isCopy == true { copies.rejectAsCopy() }
             if cluster.refusal != reply.reason {
-                logger.error("the controller rejected this node", metadata: ["reason": "\(reply.reason)"])
+                if reply.isProvisional == true {
+                    logger.notice(
+                        "waiting for the controller to admit this node", metadata: ["reason": "\(reply.reason)"])
+                } else {
+                    logger.error("the controller rejected this node", metadata: ["reason": "\(reply.reason)"])
+                }
                 cluster.note(refusal: reply.reason)
                 core.replicas.stepAll(.resign)
             }
