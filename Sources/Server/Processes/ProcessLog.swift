@@ -48,10 +48,14 @@ package struct LogLine {
         for (name, value) in fields {
             let isPlain =
                 !value.isEmpty && value.utf8.allSatisfy { $0 > 0x20 && $0 != 0x7F && $0 != UInt8(ascii: "\"") }
-            let shown = Terminal.printable(value)
-            line += " \(name)=" + (isPlain ? shown : "\"" + shown.split(separator: "\"").joined(separator: "'") + "\"")
+            line += " \(name)=" + Terminal.printable(isPlain ? value : Self.enclosed(value))
         }
         return line
+    }
+
+    /// Scalars are compared, because a quote can combine with the next one into a character.
+    private static func enclosed(_ value: String) -> String {
+        "\"" + value.unicodeScalars.map { $0 == "\"" || $0 == "\\" ? "\\\($0)" : String($0) }.joined() + "\""
     }
 
     /// One object: `time`, `level`, `message`, then the fields.

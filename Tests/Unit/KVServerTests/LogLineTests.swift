@@ -14,7 +14,8 @@ import Testing
     @Test func `text shows time, level, message and fields, quoting what holds spaces`() {
         #expect(
             line([("kv.node", "worker1"), ("error", "no \"space\" left")]).text
-                == "2026-01-31T12:34:56.789Z WARNING the disk is full kv.node=worker1 error=\"no 'space' left\"")
+                == "2026-01-31T12:34:56.789Z WARNING the disk is full kv.node=worker1 error=\"no \\\"space\\\" left\"")
+        #expect(line([("path", #""a\"#)]).text.hasSuffix(#" path="\"a\\""#))
     }
 
     @Test func `control characters of a field can't begin a line of their own`() {
