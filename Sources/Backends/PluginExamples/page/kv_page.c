@@ -337,7 +337,7 @@ static int32_t recover(kv_store *store, const uint8_t *log, uint64_t size, kv_er
             return ftruncate(store->file, (off_t)store->end) == 0 ? KV_OK : fail_of_system(error, "cannot truncate a torn batch");
         }
         if (!is_list) {
-            return fail(error, KV_DAMAGED, "page.log is corrupt; wipe the data directory to resync from other replicas");
+            return fail(error, KV_DAMAGED, "page.log is corrupt; move the data directory away, and follow `kv status`");
         }
         if (follow(store, frame + sizeof header, header.list_length, values) != 0) {
             return fail(error, KV_UNSUPPORTED, "there is not enough memory for the keys");

@@ -105,7 +105,7 @@ int32_t fail_of(kv_error *error, const Status &status, const std::string &doing)
     if (is_full(status)) return fail(error, KV_FULL, doing + ": the disk is full; free some space", text);
     if (status.IsCorruption()) {
         return fail(
-            error, KV_DAMAGED, doing + ": the data is corrupt; wipe the data directory to resync from other replicas",
+            error, KV_DAMAGED, doing + ": the data is corrupt; move the data directory away, and follow `kv status`",
             text);
     }
     return fail(error, KV_IO, doing + ": " + text);
@@ -282,7 +282,7 @@ int32_t read_acknowledged(kv_store *store, uint64_t *number, kv_error *error) {
 int32_t fail_of_lost_writes(kv_error *error, const std::string &cause = "") {
     return fail(
         error, KV_DAMAGED,
-        "the database has lost its latest writes; wipe the data directory to resync from other replicas", cause);
+        "the database has lost its latest writes; move the data directory away, and follow `kv status`", cause);
 }
 
 /* A process that was killed leaves files that the next one sees and no disk has. RocksDB reads them, and removes what they
