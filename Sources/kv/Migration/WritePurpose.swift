@@ -8,9 +8,7 @@ enum WritePurpose {
 
     /// How long a restore waits for disk space. Its deletes free theirs within a few flushes.
     static let spaceTimeout = Duration.seconds(12)
-    static let spaceAdvice =
-        "Enlarge the disks or delete keys, in a Redis database with DEL or FLUSHDB. Then run the same command again to "
-        + "resume"
+    static let spaceAdvice = "Enlarge the disks or delete keys. Then run the same command again to resume"
 
     var retryTimeout: Duration { self == .importing ? .seconds(30) : .seconds(60) }
 
@@ -36,8 +34,10 @@ enum WritePurpose {
         return try await retry.run {
             "\(name) could not be written: \($0). Run the same command again to resume"
         } _: {
+            // The client itself retries until its timeout.
+            let began: ContinuousClock.Instant = retry.now()
             do { return try await attempt() } catch var failure as CommandFailure where failure.isDiskFull {
-                let since: ContinuousClock.Instant = fullSince ?? retry.now()
+                let since: ContinuousClock.Instant = fullSince ?? began
                 fullSince = since
                 guard retry.now() - since >= Self.spaceTimeout else { throw failure }
                 failure.isTransient = false

@@ -4,6 +4,7 @@ import itertools
 import json
 import os
 import pathlib
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import configuration
@@ -68,6 +69,25 @@ class LargeWriteTests(Case):
             if redis.call("SET", key, LARGEST) != "OK":
                 return keys[:count]
         raise AssertionError("more was written than the disks can hold")
+
+    def test_a_restore_frees_disks_that_are_full_of_collections(self):
+        self.start_on_small_disks()
+        snapshot = [self.cluster.executable, "--url", self.cluster.url(), "snapshot"]
+        file = f"{self.cluster.folder}/good.kvsnap"
+        self.redis.pipeline([["DEL", *self.old_keys], ["RPUSH", "kept", "a", "b"]])
+        output([*snapshot, "save", file])
+        self.assertEqual(self.redis.call("DEL", "kept"), 1)
+        # Only the last megabytes need to be data.
+        for disk in self.disks.values():
+            with open(disk / "filler", "wb") as filler:
+                os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - 100 * MIB)
+
+        def is_full():
+            return all("OOM" in str(self.redis.call("RPUSH", "junk", b"j" * size)) for size in (500_000, 1))
+
+        eventually(lambda: any(is_full() for _ in range(50)), "full disks")
+        output([*snapshot, "restore", "--replace", "--yes", file])
+        self.assertEqual(self.redis.pipeline([["KEYS", "*"], ["LRANGE", "kept", 0, -1]]), [[b"kept"], [b"a", b"b"]])
 
     def empty(self, redis, writers):
         eventually(lambda: isinstance(redis.call("DEL", *self.old_keys), int), "DEL works")

@@ -130,6 +130,16 @@ import Testing
         #expect(node.outcome(of: .all(note)) == .refused(.full))
     }
 
+    @Test(arguments: [8, 9]) func `a full disk accepts a limited number of pauses from clients`(level: Int) throws {
+        let node = try SteppedCore(level: level)
+        node.core.turn([.storage(Self.full)])
+        for (key, bytes) in [("{db}!root", 65), ("{db}!r/1", 1), ("{db}!root/probe", 1), ("db}!root", 1)] {
+            #expect(node.outcome(of: .put(key, bytes: bytes)) == .refused(.full))
+        }
+        let accepted = (0..<300).count { node.outcome(of: .put("{db\($0)}!root", bytes: 32))?.isApplied == true }
+        #expect(accepted == (level == 9 ? DiskState.maximumPauses : 0))
+    }
+
     @Test func `a follower that takes only deletes also takes reclaim notes`() throws {
         let node = try SteppedCore()
         node.setFreeBytes(0)

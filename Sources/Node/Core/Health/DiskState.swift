@@ -9,6 +9,8 @@ final class DiskState {
     private static let noticeLifetime: UInt64 = 1_000
     /// In `Reserves.standardUnit`. The ballast covers smaller writes if the disk has filled up since it was measured.
     private static let largeWriteUnits = 8
+    /// Any client can send a pause, so only this many may use the reserves until the disks have space again.
+    static let maximumPauses = 256
 
     let monitor: DiskMonitor
     private let context: CoreContext
@@ -22,6 +24,7 @@ final class DiskState {
     private var peersTakingRemovals: Set<NodeID> = []
     private var lastNotice: (sentAt: UInt64, takesRemovals: Bool)?
     private var allowance: WriteAllowance
+    private var pauses = 0
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, probe: DiskProbe?) {
         (self.context, storage, self.cluster, self.peers) = (context, context.storage, cluster, peers)
@@ -58,6 +61,7 @@ final class DiskState {
     func announce() -> Bool {
         guard refusesWrites else {
             lastNotice = nil
+            if pauses > 0, !isAnyFull { pauses = 0 }
             return storage.isStuck
         }
         let takesRemovals = storage.spacePolicy(for: .max).takesRemovals(promisedBytes)
@@ -95,6 +99,16 @@ final class DiskState {
         if isRationed { write.fitsAllowance = allowance.fits(operation, in: partition) } else { allowance.renew() }
         let decision = policy.decide(asLeader: write)
         if isRationed, decision == .accept { allowance.charge(operation, in: partition) }
+        return decision == .full ? admitAsPause(operation) : decision
+    }
+
+    /// See `ReclaimNote.isPause`. Followers store it like any other note.
+    private func admitAsPause(_ operation: Operation) -> SpacePolicy.Decision {
+        guard case .put(let key, let value, _, _) = operation, ReclaimNote.isPause(key, value), acceptsNotes,
+            pauses < Self.maximumPauses
+        else { return .full }
+        let decision = policy(for: value.count).decide(asLeader: SpacePolicy.Write(.notes, bytes: value.count))
+        if decision == .accept { pauses += 1 }
         return decision
     }
 

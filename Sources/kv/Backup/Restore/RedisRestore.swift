@@ -26,8 +26,6 @@ final class RedisRestore {
     /// Call for each record of the target that `--replace` covers.
     func add(stored record: RedisRecord) { databases[record.database, default: .init()].add(record) }
 
-    func isPaused(_ key: Key) -> Bool { paused.contains { key.bytes.starts(with: $0.utf8) } }
-
     /// Whether the reclaimer or a client may change the record while the restore runs.
     func isUnprotected(_ record: RedisRecord) -> Bool {
         databases[record.database]?.isCertain == true && !paused.contains(record.database) && isWhole(record.database)
@@ -90,6 +88,8 @@ final class RedisRestore {
         // A binary without the Redis trait has no marker.
         guard target.hasFullLevel, !pause.marker.isEmpty else { return }
         let names: [String] = databases.filter { isWhole($0) && ($1.isCertain || mode == .replace) }.keys.sorted()
+        // A full disk accepts a pause, but without deletes the restore could not end it.
+        for name in names where mode != .replace { try await target.requireSpace(beside: RedisRecord.root(of: name)) }
         for name in names where databases[name]?.isCertain == true {
             Output.note("\(Self.title(name)) returns LOADING until the restore has finished; if it stops, run it again")
         }

@@ -70,6 +70,9 @@ final class Restore {
         do {
             try await apply(&floor)
         } catch {
+            if !isReported, writer.counts.deleted > 0 {
+                Output.note("the restore is incomplete: \(writer.counts.summary(mode))")
+            }
             if floor.isAnnounced { await report(.interrupted) }
             throw error
         }
@@ -125,18 +128,8 @@ final class Restore {
             try await comparison.delete(keys, counting: &writer.counts.deleted)
         }
         try await delete(extra.filter { $0.redisRole == nil })
-        var remaining: [RestoreTarget.Obsolete] = extra.filter { $0.redisRole != nil && $0.redisRole != .root }
-        do {
-            try await redis?.pauseAll()
-        } catch let failure as CommandFailure where failure.isDiskFull {
-            // A pause is a write. Without one, only the keys that are a single record can go.
-            let values: [RestoreTarget.Obsolete] = remaining.filter { $0.redisRole == .value }
-            guard !values.isEmpty else { throw failure }
-            try await delete(values)
-            remaining.removeAll { $0.redisRole == .value }
-            try await redis?.pauseAll()
-        }
-        try await delete(remaining.filter { redis?.isPaused($0.key) == true })
+        try await redis?.pauseAll()
+        try await delete(extra.filter { $0.redisRole != nil && $0.redisRole != .root })
     }
 
     /// Restores a pipe as it arrives, up to its first Redis record. The checks for those need all that follow.

@@ -136,6 +136,17 @@ struct RestoreTarget: Sendable {
         }
     }
 
+    /// Throws if the key's partition keeps rejecting values for lack of space.
+    func requireSpace(beside key: Key) async throws {
+        try await retrying(key) {
+            do throws(StoreError) {
+                try await store.put("\(key)/probe", [0], .ifVersion(impossible))
+            } catch {
+                guard error.kind == .conflict else { throw error }
+            }
+        }
+    }
+
     /// Why the cluster rejects a value of this size; `nil` if it does not.
     func rejection(of size: SnapshotSurvey.Size) async throws -> String? {
         try await retrying(size.key) {
