@@ -115,7 +115,12 @@ struct Recover: AsyncParsableCommand {
                 "an earlier recovery has continued without \(names.joined(separator: ", ")), so every write since "
                     + "then is missing here")
         }
-        if document.lost != nil { lines.append("only a backup can bring those keys back; restore it afterwards") }
+        if !document.incomplete.isEmpty { lines.append("a lock whose key is lost can get a second holder") }
+        if let lost = document.lost {
+            lines.append(
+                "only a backup can bring back the keys of the partitions \(Wording.ranges(lost)); stop their clients "
+                    + "until you have restored it, because the restore would undo their deletes")
+        }
         if let assumption = document.assumption { lines.append(assumption) }
         // The last line has the step that applies the plan.
         let alternatives: [String] =

@@ -113,7 +113,9 @@ package struct Advice {
     /// It is limited to the lost partitions, because elsewhere it would bring back keys that were deleted since.
     static func restore(_ lost: [Int]) -> AdviceDocument {
         AdviceDocument(
-            when: .hasBackup, [], "If you have a snapshot, restore the partitions that the recovery has lost",
+            when: .hasBackup, [],
+            "If you have a snapshot, restore the partitions that the recovery has lost. That keeps newer values, but "
+                + "brings back the keys that were deleted since the snapshot, even after the recovery",
             [command(["snapshot", "restore", "--partitions", Wording.ranges(lost, separator: ","), "FILE"])])
     }
 

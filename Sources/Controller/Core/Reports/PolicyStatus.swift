@@ -23,9 +23,12 @@ struct PolicyStatus {
     func document(of map: ClusterMap, alarm: LossAlarm) -> PolicyDocument {
         let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? wantedPolicy : map.policy
         let takers: Int = takers
+        // A standby lacks the record of `kv policy`, and infers it as a recovery does.
+        let isCommanded: Bool =
+            view.state.policy != nil || view.settings.mode == .standIn && policy != view.settings.policy
         var document = PolicyDocument(
             replicas: policy.replicas, writeQuorum: policy.write, readQuorum: policy.read,
-            source: view.state.policy == nil ? .configuration : .command, nodes: takers,
+            source: isCommanded ? .command : .configuration, nodes: takers,
             partitionsLeft: map.partitions.count { !isInForce(policy, in: $0, takers: takers) })
         (document.pending, document.unapplied) = (pendingChange(in: map, alarm: alarm), unapplied)
         return document
