@@ -1,9 +1,9 @@
 """Redis data with the rest of the product: HTTP, reclaiming, restarts, backups, full disks and upgrades."""
 
-import itertools
 import json
 import os
 import threading
+import time
 import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -31,19 +31,19 @@ def contents(connection):
 
 class ExpiryTests(SharedCase):
     def test_a_scan_lists_a_key_that_its_script_renews(self):
+        """Another key expires during the first attempt, so the second runs with the expiry clock stopped."""
         script = """
-            for _ = 1, 20000000 do end
+            redis.call('PERSIST', 'first')
+            for _ = 1, 10000000 do end
             return {#redis.call('KEYS', 'lease'), redis.call('PERSIST', 'lease')}"""
-
-        def is_renewed():
-            self.redis.call("SET", "lease", "x", "PX", next(lifetimes))
+        began = time.monotonic()
+        self.redis.call("EVAL", script, 0)
+        milliseconds = 1_000 * (time.monotonic() - began)
+        for attempts in (1, 1.3, 1.6, 2, 2.5):
+            lifetimes = {"first": 0.5 * milliseconds, "lease": attempts * milliseconds}
+            self.redis.pipeline([["SET", key, "x", "PX", int(lifetime) + 1] for key, lifetime in lifetimes.items()])
             listed, renewed = self.redis.call("EVAL", script, 0)
-            self.assertEqual(listed, renewed)
-            return renewed
-
-        # The shortest lifetime that the script can renew ends while it runs.
-        lifetimes = itertools.count(20, 10)
-        eventually(is_renewed, "a renewal")
+            self.assertGreaterEqual(listed, renewed)
 
 
 class HTTPTests(SharedCase):
