@@ -3,7 +3,7 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// A copy of a part of the node's identity that is readable without the backend, which may be corrupt or being replaced.
+/// A copy of a part of the node's identity that is readable while the backend is closed, corrupt or being replaced.
 package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable & Sendable>: Sendable {
     private let path: String
     private let noted = Mutex<Value?>(nil)
