@@ -145,15 +145,20 @@ public final class DataFolder: Sendable {
     /// A folder without a marker must be empty, because the file backend would take any file in it for a key.
     private static func requireOwn(_ path: String, _ disk: any StorageDisk) throws(StorageError) {
         var names = try disk.names(in: path)
+        var cure = "choose an empty directory"
         if names.contains(".kv") {
             let hidden = try disk.names(in: "\(path)/.kv")
             if [markerName, asideName, convertingName].contains(where: hidden.contains) { return }
             names.removeAll(where: try keptEntries(in: path, disk).contains)
+            if hidden.contains("journal") {
+                cure =
+                    "if it was one, its file .kv/\(markerName) is missing: restore it, or \(StorageError.rebuildAdvice)"
+            }
         }
         guard let first = names.filter({ isContent($0) }).sorted().first else { return }
         throw StorageError(
             .foreign,
-            "the directory is not a data directory and already contains '\(first)'; choose an empty directory",
+            "the directory is not a data directory and already contains '\(first)'; \(cure)",
             path: path)
     }
 
@@ -188,7 +193,7 @@ public final class DataFolder: Sendable {
                 .foreign,
                 """
                 the data directory belongs to the backend '\(marker.type)', but '\(type)' is configured; set the \
-                backend type to '\(marker.type)', run `kv backend convert`, or choose an empty directory
+                backend type to '\(marker.type)', run `kv backend convert`, or \(StorageError.rebuildAdvice)
                 """, path: path)
         }
         return marker

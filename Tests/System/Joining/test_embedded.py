@@ -77,7 +77,7 @@ class Embedded(Case):
         self.until(lambda: "second of an existing" in str(cluster.ask("/health")["reasons"]), "its heartbeats")
         recover = ("recover", "--yes", "--accept-loss", "--url", self.url(cluster.control["worker1"]))
         self.kv(*recover, fails="cannot be verified as members: second")
-        self.run_printed(self.run_printed(self.kv("recover", *recover[-2:]), "recover --include"), "recover --yes")
+        self.run_printed(self.kv("recover", "--include", "second", *recover[-2:]), "recover --yes")
         self.environment["KV_URL"] = self.url(cluster.http["second"])
         self.until(lambda: cluster.ask("/kv/key", "second")["value"] == "value", "the key")
         self.until(lambda: cluster.ask("/kv/key", "worker1")["value"] == "value", "the founder in the cluster")
