@@ -129,6 +129,8 @@ class RedisTests(ReplaceCase):
         self.assert_unchanged(f"{restore} --dry-run b.kvsnap", 1, "skipped the Redis database redis")
         output = self.kv(f"{restore} - < b.kvsnap", 1)
         self.assertNotIn("--overwrite", output)
+        eventually(lambda: "snapshot.restore_end" in str(self.target.ask("/events")), "the report of the restore")
+        eventually(lambda: "has not reported that it is complete" in self.kv("kv status"), "the reminder")
         self.assertEqual(self.kv("kv get lost").strip(), "saved")
         self.assertEqual(self.redis.call("LINDEX", "list", 150), b"newer")
         self.kv(f"{restore} b.kvsnap --yes {output.partition('repeat the command with')[2]}")

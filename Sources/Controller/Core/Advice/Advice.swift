@@ -34,6 +34,7 @@ package struct Advice {
         let text: String =
             "To bring back \(name), repair its network if it runs. If it is stopped, "
             + (mayHelpCreate ? "first mark its directory, so that it cannot create a cluster, and then " : "") + usually
+            + (mayHelpCreate ? Self.requiredRelease(on: node) : "")
         return [AdviceDocument(when: .canReturn, [name], text, (mayHelpCreate ? [rejoin(node)] : []) + start(node))]
     }
 
@@ -48,7 +49,7 @@ package struct Advice {
     func replace(_ node: NodeInfo) -> AdviceDocument {
         let text: String =
             "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
-            + "Its data is moved aside, not deleted"
+            + "Its data is moved aside, not deleted" + Self.requiredRelease(on: node)
         let commands: [Command] = view.isJoined(node) ? invitation(node) : [rejoin(node, asNew: true)] + start(node)
         return AdviceDocument(when: .canReturnAsNew, [node.name], text, commands)
     }
@@ -180,6 +181,11 @@ package struct Advice {
     }
 
     // MARK: Words
+
+    /// Earlier releases lack `kv rejoin`, and cannot join with a second invitation.
+    private static func requiredRelease(on node: NodeInfo) -> String {
+        node.launch == nil ? ". These commands need kv 0.5.0 or later on its machine" : ""
+    }
 
     private static func status(at address: String, _ settings: ControllerSettings) -> Command {
         command(["status", "--url", url(address, settings)])

@@ -170,7 +170,10 @@ final class Restore {
                 "warning: shortened the TTL of \(counted(counts.shortened, "key")) to 100 years; longer ones need "
                     + "cluster level \(RestoreTarget.fullLevel)")
         }
-        await report(counts.failure(mode, others: problems + skippedDatabases) == nil ? .ok : .failed)
+        // The status must keep its reminder while a lost database is missing.
+        let unsuccessful: AuditRecord.Outcome =
+            survey.expectsNewerWrites(mode) && !skippedDatabases.isEmpty ? .interrupted : .failed
+        await report(counts.failure(mode, others: problems + skippedDatabases) == nil ? .ok : unsuccessful)
         // This comes last, because it can revoke the token that runs the restore.
         problems += await tokens.apply()
         if let failure = counts.failure(mode, others: problems + skippedDatabases) { throw failure }

@@ -42,7 +42,7 @@ struct RestoreFloor {
 
     /// - Parameter freeSpace: called at most once, if the disks are too full for the elections that raise versions.
     mutating func raise(above highest: UInt64, freeSpace: (() async throws -> Void)? = nil) async throws {
-        var deadline: ContinuousClock.Instant?
+        var deadline: ContinuousClock.Instant? = freeSpace == nil ? .now + WritePurpose.spaceTimeout : nil
         while true {
             do { return try await raiseAll(above: highest) } catch let failure as CommandFailure
                 where failure.isDiskFull
