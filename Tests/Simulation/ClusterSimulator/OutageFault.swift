@@ -132,7 +132,13 @@ final class OutageFault {
     }
 
     private func compare(_ state: StateDocument, tolerated: Int?) {
-        var (reads, writes) = (attempt("kept", writing: false), attempt("probe", writing: true))
+        // Late heartbeats can cross a cut, and the report then describes the nodes on both sides.
+        let controller = cluster.controller.leader?.process.name ?? ControllerHost.name
+        let heard = cluster.hosts.filter { host in
+            !cluster.network.isCut(from: host.name, to: controller)
+                || state.nodes.contains { $0.name == host.name && $0.state != .down }
+        }
+        var (reads, writes) = (attempt("kept", writing: false, at: heard), attempt("probe", writing: true, at: heard))
         // Without a quorum, a leader that is not synced can serve only the keys that it happens to know.
         for (index, partition) in cluster.scenario.partitionIDs.enumerated() where !writes[index] {
             let machines = cluster.hosts.compactMap { $0.process?.core.replicas[partition]?.machine }

@@ -20,6 +20,8 @@ enum SeedChecks {
             Check("blocked-commands") { try run(960, .fullRedis) },
             // A listing left out a key as expired, while a conditional write from before the expiry was waiting.
             Check("listing-during-renewal") { try run(114, .crashes) },
+            // Late heartbeats showed a working partition beyond a cut, where the test sent no request.
+            Check("heartbeats-across-a-cut") { try run(208_922_335_000_105, .controllerLoss) },
             Check("rolling-restart", aRollingRestartDisconnectsNoSubscriber),
             Check("determinism", aSeedRepeatsInAnotherProcess),
         ]
