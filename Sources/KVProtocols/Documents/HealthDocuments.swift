@@ -50,6 +50,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var active: String?
     /// The nodes that replicate the embedded controller's state. It needs a majority of them.
     package var controllerNodes: [String]?
+    /// Set while that state is moving to other nodes, or is about to. It then still needs its previous replicas.
+    package var controllerMoving: Bool?
     /// Absent when there are none.
     package var conditions: [ConditionDocument]?
     /// These three are absent without a cluster map, and in older releases.
@@ -72,6 +74,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions, active
         case policy, unavailable, redundancy, advice
         case controllerNodes = "controller_nodes"
+        case controllerMoving = "controller_moving"
         case reasonCodes = "reason_codes"
         case reasonNodes = "reason_nodes"
         case workersCount = "workers_count"

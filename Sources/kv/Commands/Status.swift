@@ -11,8 +11,8 @@ struct Status: AsyncParsableCommand {
         abstract: "Show cluster health, problems first.",
         discussion: """
             By default, exits with status 0 even if the cluster is unhealthy. With --wait, exits with 0 only when \
-            the health status is ok, all nodes are up and all partitions are fully replicated. It is then safe to \
-            stop the next node. Use --wait 0 to check once.
+            the health status is ok, all nodes are up, and all partitions and the controller's state are fully \
+            replicated. It is then safe to stop the next node. Use --wait 0 to check once.
             """)
 
     @OptionGroup var target: TargetOptions
@@ -64,7 +64,7 @@ struct Status: AsyncParsableCommand {
         health.policyLines.forEach(Output.line)
         if let replicas = health.controllerNodes {
             let line = "controller: \(health.active ?? "none"), replicated on \(replicas.joined(separator: ", "))"
-            Output.line(Terminal.printable(line))
+            Output.line(Terminal.printable(line) + (health.controllerMoving == true ? " (moving)" : ""))
         }
         nodes.table.print()
         guard let advice = health.advice else { return }
@@ -103,7 +103,7 @@ extension HealthDocument {
             return
                 "\(partitions.total - partitions.ok) of \(partitions.total) partitions are moving or under-replicated"
         }
-        return nil
+        return controllerMoving == true ? "the controller's state is moving to other nodes" : nil
     }
 }
 

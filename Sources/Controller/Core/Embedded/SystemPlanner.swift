@@ -8,6 +8,9 @@ struct SystemPlanner {
     /// The nodes that can run a controller. Only those that are `.up` become new replicas.
     let nodes: [MovePlanner.Node]
 
+    /// The number of replicas if this many nodes can each take one.
+    static func size(for hosts: Int) -> Int { hosts >= 5 ? 5 : hosts >= 3 ? 3 : 1 }
+
     /// The membership of a new partition; `nil` if there is no node for it.
     /// - Parameter recovery: the epoch of a recovery. All replicas then start empty, with ballots above it.
     func initial(recovery: UInt64? = nil) -> Membership? {
@@ -43,7 +46,7 @@ struct SystemPlanner {
         let fillers: [NodeID] =
             Self.onePerZone(nodes.filter { !$0.isDraining }).count < 3
             ? [] : Self.onePerZone(pool + leaving).dropFirst(pool.count).map(\.id)
-        let size = pool.count >= 5 ? 5 : pool.count + fillers.count >= 3 ? 3 : 1
+        let size = Self.size(for: max(pool.count, min(3, pool.count + fillers.count)))
         var chosen: [MovePlanner.Node] = []
         func cost(_ index: Int) -> (Int, Int, Int, Int) {
             let node = pool[index]

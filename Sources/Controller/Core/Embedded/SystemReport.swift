@@ -32,6 +32,21 @@ struct SystemReport {
         ]
     }
 
+    /// See `HealthDocument.controllerMoving`. A move lasts until the new replicas have the map that ends it, because
+    /// until then they elect no controller without the previous ones.
+    func isMoving(_ memory: VerdictMemory) -> Bool {
+        guard view.settings.mode != .standIn, let map = view.clusterMap, let system = map.system else { return false }
+        let epoch: UInt64 = memory.epoch(ofSystemIn: map)
+        if system.isJoint || system.members.contains(where: { canVote($0) && view.reports[$0]?.mapEpoch ?? 0 < epoch })
+        {
+            return true
+        }
+        let hosts: [NodeRecord] = view.state.members.filter {
+            $0.controlAddress != nil && !$0.isDraining && canVote($0.id) && !view.isDegraded($0.id)
+        }
+        return system.members.count < SystemPlanner.size(for: view.capacity(of: hosts))
+    }
+
     /// Why the system partition needs the node; `nil` if a majority of working replicas remains without it.
     func objection(toLosing name: String) -> String? {
         guard let system = view.clusterMap?.system, let node = view.state.node(named: name)?.id, system.contains(node),

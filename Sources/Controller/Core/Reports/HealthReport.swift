@@ -50,6 +50,7 @@ struct HealthReport {
         ).steps()
         health.advice = steps.isEmpty ? nil : steps
         health.conditions = conditionDocuments()
+        if SystemReport(view: view).isMoving(changes.verdictMemory) { health.controllerMoving = true }
         health.clusterID = view.clusterMap.map { String($0.cluster) }
         health.policy = view.clusterMap.map { PolicyStatus(view: view).document(of: $0, alarm: alarm) }
         (health.unavailable, health.redundancy) = (assessment.unavailable, assessment.redundancy)

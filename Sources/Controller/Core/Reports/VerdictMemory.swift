@@ -14,6 +14,8 @@ struct VerdictMemory {
     private(set) var replicas: ReplicaGaps
     /// When the map last changed, and to which epoch.
     private(set) var map: (epoch: UInt64, since: Int)
+    /// The system partition's membership, and the epoch of the first map in which this process saw it.
+    private var system: (membership: Membership?, mapEpoch: UInt64) = (nil, 0)
     /// Until this time a configured node without a heartbeat counts as one that a person is adding.
     let addingUntil: Int
 
@@ -30,5 +32,11 @@ struct VerdictMemory {
         gaps.step(isLed: leaders.map { $0 != nil }, now: now)
         replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
         if let epoch = view.clusterMap?.epoch, epoch != map.epoch { map = (epoch, now) }
+        if let current = view.clusterMap { system = (current.system, epoch(ofSystemIn: current)) }
+    }
+
+    /// A node whose map has at least this epoch knows the current membership of the system partition.
+    func epoch(ofSystemIn current: ClusterMap) -> UInt64 {
+        current.system == system.membership ? system.mapEpoch : current.epoch
     }
 }

@@ -9,7 +9,9 @@ struct Check {
         self.run = run
     }
 
-    static var all: [Check] { SeedChecks.all + SlowLinkChecks.all + LeftBehindChecks.all + ExtremeMessageChecks.all }
+    static var all: [Check] {
+        SeedChecks.all + SlowLinkChecks.all + LeftBehindChecks.all + GrowthChecks.all + ExtremeMessageChecks.all
+    }
 }
 
 struct CheckFailure: Error, CustomStringConvertible {
