@@ -42,10 +42,18 @@ class Runner:
     def text(self, file):
         return (self.root / file).read_text()
 
+    def manifest(self):
+        """The list's package. As in Package.swift, the imports of the inlined modules are public by default."""
+        text, marker, rest = self.settings["package"].lstrip().partition("// INLINED")
+        if marker:
+            text += re.search(r"^let inlined = \[[^]]*\]\n", self.text("Package.swift"), re.MULTILINE)[0]
+            text += "for target in package.targets where inlined.contains(target.name) { target.swiftSettings = [] }"
+        return text + rest
+
     def prepare(self, changes):
         """Puts the sources into the scratch folder, with these changes. What stays the same keeps its time and is not
         built again; what is of no use any more goes."""
-        wanted = self.sources() | {"Package.swift": self.settings["package"].lstrip().encode()} | changes
+        wanted = self.sources() | {"Package.swift": self.manifest().encode()} | changes
         for room in self.settings["rooms"]:
             for path in list((self.folder / room).rglob("*")):
                 if path.is_file() and str(path.relative_to(self.folder)) not in wanted:
