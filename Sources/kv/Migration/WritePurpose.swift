@@ -8,7 +8,16 @@ enum WritePurpose {
 
     /// How long a restore waits for disk space. Its deletes free theirs within a few flushes.
     static let spaceTimeout = Duration.seconds(12)
-    static let spaceAdvice = "Enlarge the disks or delete keys. Then run the same command again to resume"
+
+    /// Makes a rejection for lack of space the final failure of a restore.
+    static func lackOfSpace(_ rejection: CommandFailure, _ effect: String) -> CommandFailure {
+        var failure: CommandFailure = rejection
+        failure.isTransient = false
+        failure.message =
+            "\(effect): too many disks are full or read-only, and `kv status` names them. Enlarge the disks or delete "
+            + "keys. Then run the same command again to resume"
+        return failure
+    }
 
     var retryTimeout: Duration { self == .importing ? .seconds(30) : .seconds(60) }
 
@@ -36,13 +45,11 @@ enum WritePurpose {
         } _: {
             // The client itself retries until its timeout.
             let began: ContinuousClock.Instant = retry.now()
-            do { return try await attempt() } catch var failure as CommandFailure where failure.isDiskFull {
+            do { return try await attempt() } catch let failure as CommandFailure where failure.isDiskFull {
                 let since: ContinuousClock.Instant = fullSince ?? began
                 fullSince = since
                 guard retry.now() - since >= Self.spaceTimeout else { throw failure }
-                failure.isTransient = false
-                failure.message = "\(name) could not be written: \(failure.message). \(Self.spaceAdvice)"
-                throw failure
+                throw Self.lackOfSpace(failure, "\(name) could not be written")
             }
         }
     }

@@ -13,7 +13,8 @@ enum Reference {
 
     static let exitStatus: Entries = [
         ("0", "Success."), ("1", "Error."), ("3", "The key does not exist."), ("4", "A condition failed."),
-        ("5", "No quorum. Nothing was written, and it is safe to retry."), ("6", "The outcome of a write is unknown."),
+        ("5", "No quorum. The failed write was not applied, and it is safe to retry."),
+        ("6", "The outcome of a write is unknown."),
         ("7", "`kv lock` lost its lock."), ("64", "Usage error."),
     ]
 

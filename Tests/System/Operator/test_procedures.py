@@ -36,7 +36,7 @@ class Case(unittest.TestCase):
 
     def start(self, **changes):
         self.create(**changes).install()
-        self.await_healthy("worker1")
+        self.await_healthy(self.machines.scenario.founder)
 
     def await_healthy(self, through):
         count = len(self.machines.scenario.nodes)
@@ -260,7 +260,7 @@ class RestoreTests(Case):
         self.assertEqual(self.kv("list -o raw").split(), sorted(chosen))
         self.assertTrue(0 < len(chosen) < len(keys))
 
-    def test_a_restore_on_a_full_disk(self):
+    def start_on_a_small_disk(self):
         machines = self.create(nodes=THREE[:1], configured=THREE[:1], policy=(1, 1, 1))
         disk = f"{self.directory}/data"
         os.mkdir(disk)
@@ -271,14 +271,34 @@ class RestoreTests(Case):
         self.addCleanup(output, ["umount", "--lazy", disk])
         machines.install()
         self.await_healthy("worker1")
+        return pathlib.Path(disk)
+
+    def status_of_put(self, key, size):
+        address = (self.machines.all["worker1"].host, CLIENT_PORT)
+        return request(address, "PUT", f"/kv/{key}", {"Content-Type": "application/octet-stream"}, bytes(size))[0]
+
+    def test_a_full_disk_accepts_a_limited_number_of_pauses_each_time(self):
+        disk = self.start_on_a_small_disk()
+        for _ in range(2):
+            eventually(lambda: self.status_of_put("key", 900_000) == 200, "free space")
+            self.await_healthy("worker1")
+            with open(disk / "filler", "wb") as filler:
+                os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (30 << 20))
+            self.await_status("worker1", lambda health: "writes resume at" in str(health["reasons"]))
+            pauses = [self.status_of_put("%7Bdb%7D!root", 20) for _ in range(257)]
+            self.assertEqual(self.status_of_put("key", 1), 507)
+            self.assertEqual(pauses, [200] * 256 + [507])
+            (disk / "filler").unlink()
+
+    def test_a_restore_on_a_full_disk(self):
+        self.start_on_a_small_disk()
         self.put("kept", "worker1")
         self.kv("snapshot save good.kvsnap")
         self.kv("del kept")
-        address, headers = (machines.all["worker1"].host, CLIENT_PORT), {"Content-Type": "application/octet-stream"}
         numbers = iter(range(100_000))
 
         def is_full():
-            return request(address, "PUT", f"/kv/junk/{next(numbers)}", headers, bytes(900_000))[0] == 507
+            return self.status_of_put(f"junk/{next(numbers)}", 900_000) == 507
 
         eventually(lambda: all(is_full() for _ in range(200)), "a full disk")
         self.assertIn("Enlarge the disks or delete keys", self.kv("snapshot restore good.kvsnap", status=5))

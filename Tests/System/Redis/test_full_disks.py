@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import configuration
@@ -17,7 +18,7 @@ LARGEST = b"v" * 8 * MIB
 
 
 class LargeWriteTests(Case):
-    def start_on_small_disks(self, databases=("redis",)):
+    def start_on_small_disks(self, databases=("redis",), old_megabytes=60):
         options = {"extra": lambda name: {}, "listener": {"timeout_ms": 5_000}, "databases": databases}
         cluster = new_cluster(3, {"partitions": 16}, **options)
         self.disks = {name: pathlib.Path(cluster.folder, f"disk-{name}") for name in cluster.nodes}
@@ -35,7 +36,7 @@ class LargeWriteTests(Case):
         self.cluster = self.watch(self.enterContext(cluster))
         self.databases = {name: self.connect(cluster.redis(database=name)) for name in databases}
         self.redis = self.databases[databases[0]]
-        self.old_keys = [f"old{number}" for number in range(60 // len(databases))]
+        self.old_keys = [f"old{number}" for number in range(old_megabytes // len(databases))]
         for redis, key in itertools.product(self.databases.values(), self.old_keys):
             self.assertEqual(redis.call("SET", key, b"o" * MIB), "OK")
         eventually(self.has_reserves, "each journal has its reserve")
@@ -88,6 +89,30 @@ class LargeWriteTests(Case):
         eventually(lambda: any(is_full() for _ in range(50)), "full disks")
         output([*snapshot, "restore", "--replace", "--yes", file])
         self.assertEqual(self.redis.pipeline([["KEYS", "*"], ["LRANGE", "kept", 0, -1]]), [[b"kept"], [b"a", b"b"]])
+
+    def test_a_restore_that_cannot_fit_resumes_after_a_failover_and_with_more_space(self):
+        self.start_on_small_disks(old_megabytes=0)
+        snapshot = [self.cluster.executable, "--url", self.cluster.url(), "snapshot"]
+        file = f"{self.cluster.folder}/good.kvsnap"
+        self.assertEqual(self.redis.call("RPUSH", "kept", "a", "b"), 2)
+        output([*snapshot, "save", file])
+        self.redis.pipeline([["DEL", "kept"], ["RPUSH", "junk", "j"]])
+        followers = self.cluster.followers()
+        self.fill(self.cluster.nodes)
+        eventually(lambda: "OOM" in str(self.redis.call("SET", "key", b"v" * MIB)), "full disks")
+        restore = [*snapshot, "restore", "--replace", "--yes", file]
+        done = subprocess.run(restore, capture_output=True, text=True)
+        self.assertEqual(done.returncode, 5, done.stderr)
+        self.assertIn("disks are full", done.stderr)
+        (leader,) = set(self.cluster.nodes) - set(followers)
+        self.cluster.servers[leader].kill()
+        for disk in self.disks.values():
+            (disk / "filler").unlink()
+        self.cluster.servers[leader].start()
+        redis = self.connect(self.cluster.redis(followers[0]))
+        eventually(lambda: "LOADING" in str(redis.call("KEYS", "*")), "the database is still paused")
+        output(restore)
+        self.assertEqual(redis.pipeline([["KEYS", "*"], ["LRANGE", "kept", 0, -1]]), [[b"kept"], [b"a", b"b"]])
 
     def empty(self, redis, writers):
         eventually(lambda: isinstance(redis.call("DEL", *self.old_keys), int), "DEL works")

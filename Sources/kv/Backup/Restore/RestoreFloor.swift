@@ -96,24 +96,33 @@ struct RestoreFloor {
         }
     }
 
-    /// The request is idempotent, so an unknown outcome can be retried.
+    /// A slow request fails only after every node has tried it, and does not say why. So probes run beside it.
     private static func raise(_ partition: Int, to counter: UInt64, _ target: RestoreTarget, scope: String = "")
         async throws
     {
-        let client: CommandClient = target.client
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { try await request(partition, counter, target.client, scope: scope) }
+            group.addTask {
+                while true {
+                    try await Task.sleep(for: .seconds(1))
+                    guard let full = await target.fullDisk(in: partition) else { continue }
+                    throw WritePurpose.lackOfSpace(full, "cannot raise the cluster's versions")
+                }
+            }
+            defer { group.cancelAll() }
+            try await group.next()
+        }
+    }
+
+    /// The request is idempotent, so an unknown outcome can be retried.
+    private static func request(_ partition: Int, _ counter: UInt64, _ client: CommandClient, scope: String)
+        async throws
+    {
         try await Retry(for: .seconds(60)).run {
             "cannot raise the cluster's versions: \($0). Run the same command again to resume"
         } _: {
-            let answer: ServerAnswer
-            do throws(CommandFailure) {
-                answer = try await post(
-                    "/restore/floor?partition=\(partition)&counter=\(counter)", client, scope: scope)
-            } catch {
-                guard error.status == 503, var full = await target.fullDisk(in: partition) else { throw error }
-                full.isTransient = false
-                full.message = "cannot raise the cluster's versions: \(full.message). \(WritePurpose.spaceAdvice)"
-                throw full
-            }
+            let answer: ServerAnswer = try await post(
+                "/restore/floor?partition=\(partition)&counter=\(counter)", client, scope: scope)
             // A success status from a proxy or login page must not pass for a confirmation.
             _ = try client.decode(Confirmation.self, from: answer)
         }

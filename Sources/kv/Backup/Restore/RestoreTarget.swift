@@ -117,9 +117,20 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    /// A put with this condition passes the cluster's checks, but never writes.
-    private var impossible: KVProtocols.Version {
-        KVProtocols.Version(ballot: Ballot(counter: .max, node: NodeID(1)), sequence: .max)
+    /// Sends a put that passes through the cluster's checks, but never writes.
+    /// - Throws: the reason why a real put would fail.
+    private func probe(_ key: String, length: Int = 1) async throws(StoreError) {
+        let impossible = KVProtocols.Version(ballot: Ballot(counter: .max, node: NodeID(1)), sequence: .max)
+        func send(through store: StoreClient) async throws(StoreError) {
+            do { try await store.put(key, [UInt8](repeating: 0, count: length), .ifVersion(impossible)) } catch {
+                guard error.kind == .conflict else { throw error }
+            }
+        }
+        // The client retries a full disk until its timeout, but a slow link may need all of that time.
+        do { try await send(through: store.withTimeout(min(store.timeout, .seconds(1)))) } catch {
+            guard CommandFailure(error).isTransient, !CommandFailure(error).isDiskFull else { throw error }
+            try await send(through: store)
+        }
     }
 
     /// The rejection of writes to a partition for lack of space; `nil` if they fail otherwise, or not at all.
@@ -129,7 +140,7 @@ struct RestoreTarget: Sendable {
             let key = keys.first(where: { $0.partition(of: count).rawValue == partition })
         else { return nil }
         do throws(StoreError) {
-            try await store.put(key.description, [0], .ifVersion(impossible))
+            try await probe(key.description)
             return nil
         } catch {
             return CommandFailure(error).isDiskFull ? CommandFailure(error) : nil
@@ -138,27 +149,18 @@ struct RestoreTarget: Sendable {
 
     /// Throws if the key's partition keeps rejecting values for lack of space.
     func requireSpace(beside key: Key) async throws {
-        try await retrying(key) {
-            do throws(StoreError) {
-                try await store.put("\(key)/probe", [0], .ifVersion(impossible))
-            } catch {
-                guard error.kind == .conflict else { throw error }
-            }
-        }
+        try await retrying(key) { try await probe("\(key)/probe") }
     }
 
     /// Why the cluster rejects a value of this size; `nil` if it does not.
     func rejection(of size: SnapshotSurvey.Size) async throws -> String? {
         try await retrying(size.key) {
             do throws(StoreError) {
-                try await store.put(
-                    size.key.description, [UInt8](repeating: 0, count: size.length), .ifVersion(impossible))
+                try await probe(size.key.description, length: size.length)
             } catch {
                 if error.kind == .invalid { return error.message }
                 // A dry run needs no write permission, and a node checks the size before its free space.
-                guard error.kind == .conflict || error.kind == .refused || CommandFailure(error).isDiskFull else {
-                    throw error
-                }
+                guard error.kind == .refused || CommandFailure(error).isDiskFull else { throw error }
             }
             return nil
         }
