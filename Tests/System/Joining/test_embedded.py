@@ -41,8 +41,8 @@ class Embedded(Case):
         cluster.await_healthy()
         self.assertEqual(self.kv("get", "key"), "value")
 
-    def run_printed(self, output, start):
-        return self.kv(*shlex.split(re.search(f"kv ({start} .*)", output)[1]))
+    def run_printed(self, output, start, **expected):
+        return self.kv(*shlex.split(re.search(f"kv ({start} .*)", output)[1]), **expected)
 
     def grow_from_one_node(self):
         cluster = self.start(EmbeddedCluster, nodes=1, secure=True)
@@ -77,7 +77,9 @@ class Embedded(Case):
         self.until(lambda: "second of an existing" in str(cluster.ask("/health")["reasons"]), "its heartbeats")
         recover = ("recover", "--yes", "--accept-loss", "--url", self.url(cluster.control["worker1"]))
         self.kv(*recover, fails="cannot be verified as members: second")
-        self.run_printed(self.kv("recover", "--include", "second", *recover[-2:]), "recover --yes")
+        choices = self.kv("recover", *recover[-2:])
+        self.run_printed(choices, "recover --exclude", fails="no node with data")
+        self.run_printed(self.run_printed(choices, "recover --include"), "recover --yes")
         self.environment["KV_URL"] = self.url(cluster.http["second"])
         self.until(lambda: cluster.ask("/kv/key", "second")["value"] == "value", "the key")
         self.until(lambda: cluster.ask("/kv/key", "worker1")["value"] == "value", "the founder in the cluster")

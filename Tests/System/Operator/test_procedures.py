@@ -19,7 +19,7 @@ from harness.waiting import eventually
 from ledger import Ledger
 from machines import CLIENT_PORT, LoopbackBlock, Machines
 from responder import Operator
-from scenario import NEVER, NOW, STOP, WIPE, Failure, Scenario
+from scenario import NEVER, NOW, ROLLBACK, STOP, WIPE, Failure, Scenario
 
 THREE = ("worker1", "worker2", "worker3")
 STANDARD = Scenario(THREE, THREE, True, False, True, (3, 2, 2), False, False, None)
@@ -147,6 +147,23 @@ class DroppedNodeTests(Case):
         self.bring_back("worker2", "worker1")
         self.assertEqual(self.kv("list -o raw").split(), ["before", "second"])
         self.assertEqual(self.old_keys("worker1"), 2)
+
+
+class PlanTests(Case):
+    def test_an_operator_who_knows_of_a_rollback_rejects_the_assumption(self):
+        self.start(nodes=THREE[:1], configured=THREE[:1], policy=(1, 1, 1), is_embedded=False)
+        self.put("kept", "controller")
+        self.machines.all["worker1"].copy_directory()
+        self.put("lost", "controller")
+        self.machines.strike([Failure("worker1", ROLLBACK, NOW, True), Failure("controller", WIPE, NOW, True)])
+        self.await_status("controller", lambda health: health["recovery_needed"])
+        first = self.kv("recover", "controller")
+        self.assertIn("were not restored from copies unnoticed", first)
+        second = self.kv(re.search("kv (recover --restored .*)", first)[1], "controller")
+        self.assertRegex(second, "recent writes may be lost.* 8 of 8 partitions")
+        self.kv(re.search("to apply this plan: kv (.*)", second)[1], "controller")
+        self.await_healthy("controller")
+        self.assertEqual(self.kv("list -o raw", "controller"), "kept")
 
 
 class AlarmTests(Case):
