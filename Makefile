@@ -8,7 +8,10 @@ SOURCES := Sources Tests Package.swift $(wildcard Examples/*/Package.swift Examp
 
 # Without it the order of the package's trait flags changes from run to run, and everything is compiled anew every other
 # time. It is for the compiler's driver alone: tests and servers run with random hashing, as users do.
-BUILD := SWIFT_DETERMINISTIC_HASHING=1 swift build
+STABLE_FLAGS := SWIFT_DETERMINISTIC_HASHING=1
+
+# The compiler is faster with its heap on huge pages, which many systems provide only on request.
+BUILD := $(STABLE_FLAGS) GLIBC_TUNABLES=glibc.malloc.hugetlb=1 swift build
 
 # Debug information and the index only serve debuggers and editors, and slow the build down. The argument is the build directory.
 build_debug = TEST_INDEX_STORE="$$(swift build --show-bin-path --scratch-path $1)/index/store" \
