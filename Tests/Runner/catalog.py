@@ -17,6 +17,7 @@ GROUPS = {
     "slow": "conformance of the other backends, a backend as an outside package, and the largest requests",
     "all": "`make test-all`: the groups unit, extended, tools, system, simulation and slow",
     "seeds": "both simulators and the nemesis, with the seeds that --seed selects",
+    "simulated-seeds": "those of them that need no real process or clock",
     "long": "`make test-long`",
     "faults": "slow Python suites that the long jobs run",
 }
@@ -119,6 +120,7 @@ UNIT = [
 SYSTEM = [
     cluster("cluster", "system"),
     system("redis", "Redis", python="redis-clients"),
+    system("recovery", "Operator", only="test_procedures.py"),
     system("backend-example", "Backends", "slow", only="test_example.py"),
     system("backend-contract", "Backends", omit="test_example.py"),
     system("library-examples", "Library", omit="test_imports.py"),
@@ -143,7 +145,6 @@ SYSTEM = [
     system("credentials", "Joining", only="test_credentials.py"),
     system("policies", "Policies"),
     system("rollback", "Rollback"),
-    system("recovery", "Operator", only="test_procedures.py"),
     Program(name="operator", groups="system", line="Tests/System/Operator/run 1,5,81,86"),
     system("monitoring", "Monitoring"),
     system("packages", "Packages"),
@@ -175,8 +176,8 @@ TOOLS = [
     Python(name="cost-check", groups="tools", directory="Tests/Bench/Cost"),
 ]
 SEEDS = [
-    seeded("new-cluster-seeds", "seeds", f"{SIMULATOR} run $seed...$((seed + 149))"),
-    seeded("new-seeds", "seeds", ".build/release/kv-sim run --seeds $seed...$((seed + 4999))"),
+    seeded("new-cluster-seeds", "seeds simulated-seeds", f"{SIMULATOR} run $seed...$((seed + 149))"),
+    seeded("new-seeds", "seeds simulated-seeds", ".build/release/kv-sim run --seeds $seed...$((seed + 4999))"),
     seeded("new-nemesis-seed", "seeds", "Tests/System/Nemesis/run --seed $seed --seconds 90 --backend mixed"),
 ]
 LONG = [

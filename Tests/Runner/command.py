@@ -24,6 +24,7 @@ def parser_for(description: str) -> argparse.ArgumentParser:
     parser.add_argument("--seed", type=int, help="the first seed of the random tests")
     parser.add_argument("--seconds", type=int, help="how long the Python client's test kills nodes")
     parser.add_argument("--jobs", type=int, help="suites at a time; the default depends on the cores")
+    parser.add_argument("--background", action="store_true", help="use only the CPU time that other work leaves")
     parser.add_argument("--products", type=pathlib.Path, default=Options.products, help="of the Swift test build")
     parser.add_argument("--list", action="store_true", help="list the named suites, or all groups")
     return parser
@@ -163,5 +164,6 @@ def main(description: str) -> int:
         patterns=tuple(given.patterns),
         seed=given.seed,
         unittest_options=tuple(unknown),
+        is_background=given.background,
     )
     return run(chosen, options, given.jobs, left_out(given.names, chosen))

@@ -17,6 +17,10 @@ from suites import ROOT, Options, Suite
 PORTS = range(12_000, 32_000)
 MAXIMUM_JOBS = 16
 STOP_SECONDS = 30
+# Linux may divide the CPU among sessions before it looks at the priority of a process, and each suite has its own.
+LOWEST_PRIORITY = '[ ! -w /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec nice -n 19 "$@"'
+BACKGROUND_SLOWDOWN = 2
+"""How many times its usual limit a suite may take if it gets only idle CPU time."""
 NAMESPACE = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
 
 
@@ -42,7 +46,8 @@ class Job:
         own = {"TEST_PORTS": ports, "PYTHONUNBUFFERED": "1"}
         own |= {} if options.seed is None else {"TEST_SEED": str(options.seed)}
         # A shell reports a missing program in the log, like any other failure.
-        command = ["sh", "-c", 'exec "$@"', "sh", *suite.command(options)]
+        command = ["sh", "-c", LOWEST_PRIORITY if options.is_background else 'exec "$@"', "sh", *suite.command(options)]
+        self._limit: float = 60 * suite.minutes * (BACKGROUND_SLOWDOWN if options.is_background else 1)
         with self._log.open("wb") as output:
             self._process = subprocess.Popen(
                 [*(network_prefix() if suite.has_own_network else []), *command],
@@ -62,7 +67,7 @@ class Job:
         if self._shown:
             sys.stdout.buffer.write(self._shown.read())
             sys.stdout.flush()
-        if status is None and seconds < 60 * self.suite.minutes:
+        if status is None and seconds < self._limit:
             return None
         self.stop()
         # The totals of children grow when one is reaped, and no other was reaped since `before`.

@@ -16,6 +16,7 @@ class Options:
     patterns: tuple[str, ...] = ()
     seed: int | None = None
     unittest_options: tuple[str, ...] = ()
+    is_background: bool = False
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)

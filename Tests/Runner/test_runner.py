@@ -61,6 +61,10 @@ class RunTests(unittest.TestCase):
         for text in ("", "import os; os._exit(0)", "import missing"):
             self.assertEqual(self.run_suites(self.python(text), program("good", "true"))[0], 1, text)
 
+    def test_background_suites_have_the_lowest_priority_and_can_fail(self):
+        suites = program("yields", "test $(nice) = 19"), program("bad", "false")
+        self.assertEqual(self.run_suites(*suites, is_background=True), (1, "1 passed, 1 failed, 0 skipped"))
+
     def test_a_missing_build_fails(self):
         self.assertEqual(self.run_suites(SWIFT, products=self.directory), (1, "0 passed, 1 failed, 0 skipped"))
 
@@ -136,7 +140,7 @@ class CatalogTests(unittest.TestCase):
         script = (ROOT / ".ci/run").read_text()
         steps = re.search(r"step: \[(.*?)\]", (ROOT / ".github/workflows/ci.yml").read_text())[1]
         self.assertCountEqual([*steps.split(", "), "long"], re.findall(r"^step_(\w+)\(", script, re.MULTILINE))
-        groups = re.findall(r"Tests/run (\w+)", script)
+        groups = re.findall(r"Tests/run (\w[\w-]*)", script)
         self.assertEqual(catalog.select(["short", *groups]), catalog.select(["short", "all", "seeds"]))
 
     def test_names_are_unique(self):
