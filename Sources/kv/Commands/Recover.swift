@@ -59,7 +59,12 @@ struct Recover: AsyncParsableCommand {
         let parameters: [(String, String?)] =
             [("accept_loss", acceptLoss ? "true" : nil), ("plan", plan)]
             + (lists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
-        let answer = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
+        let answer: ServerAnswer
+        do throws(CommandFailure) {
+            answer = try await client.request(yes ? .post : .get, target.query("/recover", parameters))
+        } catch {
+            throw target.aim(error)
+        }
         if output.output == .json { return answer.printJSON() }
         let document = try client.decode(RecoveryDocument.self, from: answer)
         var table = Table("node", "state", "map", "keys")

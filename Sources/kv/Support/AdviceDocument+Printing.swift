@@ -18,4 +18,12 @@ extension TargetOptions {
         guard let url, !command.contains(" --url ") else { return command }
         return "\(command) --url \(Wording.shellWord(url))"
     }
+
+    /// The same for each `kv recover` that a server's error has between backticks.
+    func aim(_ failure: CommandFailure) -> CommandFailure {
+        var aimed: CommandFailure = failure
+        aimed.message = failure.message.split(separator: "`", omittingEmptySubsequences: false).enumerated()
+            .map { $0 % 2 == 1 && $1.hasPrefix("kv recover") ? aim(String($1)) : String($1) }.joined(separator: "`")
+        return aimed
+    }
 }

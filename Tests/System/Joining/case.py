@@ -44,7 +44,7 @@ class Case(unittest.TestCase):
         done = subprocess.run(command, capture_output=True, text=True, env=environment, cwd=self.folder, timeout=120)
         self.assertEqual(done.returncode != 0, fails is not None, done.stderr)
         self.assertIn(fails or "", done.stderr)
-        return done.stdout.strip()
+        return (done.stdout + (done.stderr if fails else "")).strip()
 
     def rejected(self, message, source, *options):
         self.kv("node", "--join", source, "--data", "rejected", *options, fails=message)

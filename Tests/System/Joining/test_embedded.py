@@ -42,7 +42,7 @@ class Embedded(Case):
         self.assertEqual(self.kv("get", "key"), "value")
 
     def run_printed(self, output, start, **expected):
-        return self.kv(*shlex.split(re.search(f"kv ({start} .*)", output)[1]), **expected)
+        return self.kv(*shlex.split(re.search(f"kv ({start} [^`\n]*)", output)[1]), **expected)
 
     def grow_from_one_node(self):
         cluster = self.start(EmbeddedCluster, nodes=1, secure=True)
@@ -77,8 +77,8 @@ class Embedded(Case):
         self.until(lambda: "second of an existing" in str(cluster.ask("/health")["reasons"]), "its heartbeats")
         recover = ("recover", "--yes", "--accept-loss", "--url", self.url(cluster.control["worker1"]))
         self.kv(*recover, fails="cannot be verified as members: second")
-        choices = self.kv("recover", *recover[-2:])
-        self.run_printed(choices, "recover --exclude", fails="no node with data")
+        choices = self.kv("recover", *recover[-2:], fails="cannot be verified")
+        self.run_printed(choices, "recover --exclude", fails="Cannot recover")
         self.run_printed(self.run_printed(choices, "recover --include"), "recover --yes")
         self.environment["KV_URL"] = self.url(cluster.http["second"])
         self.until(lambda: cluster.ask("/kv/key", "second")["value"] == "value", "the key")

@@ -41,12 +41,11 @@ package struct PlanAdvice {
         return Self.option("stopped", plan.mustBeOff)
     }
 
-    package var applyCommand: String { Self.recover(["--yes"] + confirmation + choices(request)).run }
+    package var applyCommand: String { Self.recover(["--yes"] + confirmation + Self.choices(request)).run }
 
     /// The steps before the recovery.
     func steps() -> [AdviceDocument] {
-        let unverified: [String] = names(in: [.unverified])
-        guard unverified.isEmpty else { return unverified.prefix(1).flatMap(decide) }
+        if let name = names(in: [.unverified]).first { return Self.decide(about: name, in: request) }
         guard plan.needed || !plan.incomplete.isEmpty else { return [] }
         var steps: [AdviceDocument] = []
         if plan.assumption != nil {
@@ -55,7 +54,7 @@ package struct PlanAdvice {
             steps.append(
                 AdviceDocument(
                     when: .areOutdated, names(in: [.answered]), "If that is not so, plan with this command instead",
-                    [Self.recover(choices(next))]))
+                    [Self.recover(Self.choices(next))]))
         }
         let text: String =
             plan.mustBeOff.isEmpty ? "To apply this plan" : "To apply this plan, first stop \(plan.processesToStop)"
@@ -75,7 +74,8 @@ package struct PlanAdvice {
 
     var restore: AdviceDocument? { plan.lost.map(Advice.restore) }
 
-    private func decide(about name: String) -> [AdviceDocument] {
+    /// The steps for a node that claims to have data, but cannot be verified as a member.
+    static func decide(about name: String, in request: RecoveryRequest) -> [AdviceDocument] {
         var (including, excluding): (RecoveryRequest, RecoveryRequest) = (request, request)
         including.included.append(name)
         excluding.excluded.append(name)
@@ -94,7 +94,7 @@ package struct PlanAdvice {
         plan.nodes.filter { states.contains($0.state) }.map(\.name)
     }
 
-    private func choices(_ request: RecoveryRequest) -> [String] {
+    private static func choices(_ request: RecoveryRequest) -> [String] {
         Self.option("restored", request.restored) + Self.option("include", request.included)
             + Self.option("exclude", request.excluded)
     }

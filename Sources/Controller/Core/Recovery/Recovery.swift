@@ -171,7 +171,7 @@ struct Recovery {
             draft.answer.advice = advice.steps()
             return .rehearsed(draft.answer)
         }
-        try vetting.requireDecisions()
+        try vetting.requireDecisions(round.request)
         try draft.check(round.request)
         guard round.fence > 0 else {
             // The distance is so large that not even a forgotten epoch comes close.
@@ -246,7 +246,7 @@ struct Recovery {
             throw ControllerError(.unknownNode, "No node named \(name) is known. Check the name after --exclude.")
         }
         guard !answers.isEmpty else {
-            try vetting.requireDecisions()
+            try vetting.requireDecisions(request)
             guard round.answers.isEmpty else {
                 throw ControllerError(
                     .conflict, "Cannot recover: every node that responded is excluded. Start a member with its data.")

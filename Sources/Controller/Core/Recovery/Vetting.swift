@@ -94,13 +94,15 @@ struct Vetting {
     var undecided: [Outsider] { outsiders.filter(\.isUndecided) }
 
     /// - Throws: `.conflict` while the operator has to decide about a node.
-    func requireDecisions() throws(ControllerError) {
+    func requireDecisions(_ request: RecoveryRequest) throws(ControllerError) {
         let names: [String] = undecided.map(\.heartbeat.name)
-        guard !names.isEmpty else { return }
+        guard let first = names.first else { return }
+        let steps: [String] = PlanAdvice.decide(about: first, in: request).flatMap { step in
+            step.commands.map { "\(step.text): `\($0.run)`." }
+        }
         throw ControllerError(
             .conflict,
             "Cannot recover: these nodes claim to have data, but cannot be verified as members: "
-                + "\(names.joined(separator: ", ")). Name each with --include if you know that it is a member, or "
-                + "else with --exclude.")
+                + "\(names.joined(separator: ", ")). \(steps.joined(separator: " "))")
     }
 }
