@@ -55,13 +55,19 @@ struct TargetOptions: ParsableArguments {
     /// A client for requests that only the controller handles.
     func controller() -> CommandClient { client(to: .controller) }
 
+    /// One such client for each endpoint that the user specified.
+    func eachController() -> [CommandClient] {
+        urls?.map { CommandClient([endpoint($0)], to: .controller) } ?? [controller()]
+    }
+
+    /// The client's timeout is a little longer than the server's, which knows better how an operation ended.
+    private func endpoint(_ url: String) -> Endpoint { Endpoint(url: url, timeout: .milliseconds(timeout + 3_000)) }
+
     private func client(to destination: EndpointProbe.Destination) -> CommandClient {
         // The built-in cluster has no tokens, and a token must not go to a guessed port.
         let triesNodes = Self.variable("KV_TOKEN") == nil
         let defaults = [Self.standardURL] + (triesNodes ? Self.standardNodes : [])
-        // The client's timeout is a little longer than the server's, which knows better how an operation ended.
-        let endpoints = (urls ?? defaults).map { Endpoint(url: $0, timeout: .milliseconds(timeout + 3_000)) }
-        return CommandClient(endpoints, to: destination, areDefaults: urls == nil)
+        return CommandClient((urls ?? defaults).map(endpoint), to: destination, areDefaults: urls == nil)
     }
 
     /// An environment variable, unless it is empty. `ProcessInfo` would convert all of them on each call.

@@ -8,7 +8,7 @@ struct BootstrapCluster: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "bootstrap", abstract: "Create a cluster whose configuration sets allow_bootstrap to false.",
         discussion: """
-            Set --url to the control port of the first node in the configuration, or to a separate controller. That \
+            The URLs must include the control port of the first configured node, or a separate controller. That \
             process creates the cluster once the configured nodes are running, even if this command has given up by \
             then. If the cluster already exists, the command changes nothing and succeeds.
 
@@ -29,15 +29,29 @@ struct BootstrapCluster: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client: CommandClient = target.controller()
+        let clients: [CommandClient] = from == nil ? target.eachController() : [target.controller()]
         let id: String = try await Retry(for: .milliseconds(wait.milliseconds)).runReportingWaits {
-            let response: ServerAnswer = try await client.request(.post, target.query("/bootstrap", [("from", from)]))
-            let document: BootstrapDocument = try client.decode(BootstrapDocument.self, from: response)
+            let document: BootstrapDocument = try await request(through: clients)
             guard let id = document.clusterID else {
                 throw CommandFailure(.error, document.waiting ?? "there is no cluster yet", isTransient: true)
             }
             return id
         }
         Output.note("the cluster exists, with the ID \(Terminal.printable(id))")
+    }
+
+    /// Only the first node accepts the request. It may be any of the endpoints, and may still be starting.
+    private func request(through clients: [CommandClient]) async throws(CommandFailure) -> BootstrapDocument {
+        var failures: [CommandFailure] = []
+        for client in clients {
+            do throws(CommandFailure) {
+                let response: ServerAnswer = try await client.request(
+                    .post, target.query("/bootstrap", [("from", from)]))
+                return try client.decode(BootstrapDocument.self, from: response)
+            } catch {
+                failures.append(error)
+            }
+        }
+        throw CommandFailure(combining: failures)
     }
 }

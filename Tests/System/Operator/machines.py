@@ -85,12 +85,12 @@ class Machines:
             command, env=environment, cwd=self.directory, stdin=subprocess.DEVNULL, capture_output=True, text=True
         )
 
-    def require(self, line: str) -> None:
+    def require(self, line: str, through: list[str] | None = None) -> None:
         """Repeats the command, because a cluster that is starting rejects it."""
         attempts = []
 
         def succeeds():
-            attempts.append(self.kv(shlex.split(line), [self.scenario.founder]))
+            attempts.append(self.kv(shlex.split(line), through or [self.scenario.founder]))
             return attempts[-1].returncode == 0 or time.sleep(0.5)
 
         eventually(succeeds, lambda: f"kv {line}: {attempts[-1].stderr}")
@@ -113,7 +113,8 @@ class Machines:
                 machine.usual_command = configuration.server_command(self.executable, self.configuration, machine.name)
                 machine.start()
         if not scenario.allows_bootstrap:
-            self.require("bootstrap")
+            # The manual's KV_URL lists all nodes, and the first to respond need not be the founder.
+            self.require("bootstrap", list(reversed(scenario.configured)) if scenario.is_embedded else None)
         for machine in map(self.all.get, joined):
             self.require(f"invite {machine.name} --address {machine.host}")
             options = ["--join", f"{machine.name}.invite", "--data-dir", machine.directory]
