@@ -53,8 +53,12 @@ struct Rejoin: AsyncParsableCommand {
         let directory = ExistingDirectory(path: DataFolder.place(of: dataDir))
         try directory.check()
         if asNew, try directory.hasData() { try await requireOutsider(directory) }
+        let isNew: Bool = !FileManager.default.fileExists(atPath: directory.path)
         if let aside = try directory.mark(peers: addresses, movingDataAside: asNew) {
             Output.note("moved the data of \(name) to \(aside); delete it once nothing is missing")
+        }
+        if isNew {
+            Output.note("created \(directory.path), which did not exist; check that \(name) uses this directory")
         }
         Output.note("\(name) can now be started as usual, and will not create a cluster")
     }

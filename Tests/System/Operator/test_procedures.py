@@ -150,6 +150,14 @@ class DroppedNodeTests(Case):
 
 
 class PlanTests(Case):
+    def test_a_production_cluster_gives_no_step_twice_for_a_wiped_node(self):
+        self.start(allows_bootstrap=False)
+        self.machines.strike([Failure("worker1", WIPE, NOW, True), Failure("worker2", STOP, NEVER, False)])
+        health = self.await_status("worker3", lambda h: "active" not in h and "back worker2" in str(h.get("advice")))
+        for step in health["advice"][:-1]:
+            self.assertIn("if it runs with its data. If it is stopped", step["text"])
+        self.assertEqual(health["advice"][-1]["commands"], [{"run": "kv recover"}])
+
     def test_an_operator_who_knows_of_a_rollback_rejects_the_assumption(self):
         self.start(nodes=THREE[:1], configured=THREE[:1], policy=(1, 1, 1), is_embedded=False)
         self.put("kept", "controller")
@@ -230,7 +238,9 @@ class RejoinTests(Case):
             with self.subTest(is_embedded=is_embedded):
                 machines = self.create(nodes=THREE[:1], configured=THREE[:1], policy=(1, 1, 1), is_embedded=is_embedded)
                 founder = machines.scenario.founder
-                self.kv(f"rejoin {founder} --data-dir {machines.all[founder].directory}")
+                rejoin = f"rejoin {founder} --data-dir {machines.all[founder].directory}"
+                self.assertIn("did not exist", self.kv(rejoin))
+                self.assertNotIn("did not exist", self.kv(rejoin))
                 machines.install()
                 self.await_status(founder, lambda health: "belongs to an existing cluster" in str(health["reasons"]))
                 self.assertIn("existing cluster", self.kv("bootstrap --wait 6", founder, status=1))

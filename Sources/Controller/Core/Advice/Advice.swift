@@ -23,16 +23,18 @@ package struct Advice {
     func restart(_ node: NodeInfo) -> [AdviceDocument] {
         let (name, launch): (String, NodeLaunch?) = (node.name, node.launch)
         let usually: String = launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
+        // Without a controller, an empty node counts as down whatever its network does, and a later step applies.
+        let runs: String = view.settings.mode == .standIn ? "runs with its data" : "runs"
         guard !view.isJoined(node) else {
             let text =
-                "To bring back \(name), repair its network if it runs. If it is stopped and has its data, \(usually)"
+                "To bring back \(name), repair its network if it \(runs). If it is stopped and has its data, \(usually)"
             return [AdviceDocument(when: .hasDirectory, [name], text, start(node))]
         }
         // Only the first node creates a cluster, but it does so as soon as the other configured nodes report.
         let mayHelpCreate: Bool =
             map.system != nil && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.isJoined))
         let text: String =
-            "To bring back \(name), repair its network if it runs. If it is stopped, "
+            "To bring back \(name), repair its network if it \(runs). If it is stopped, "
             + (mayHelpCreate ? "first mark its directory, so that it cannot create a cluster, and then " : "") + usually
             + (mayHelpCreate ? Self.requiredRelease(on: node) : "")
         return [AdviceDocument(when: .canReturn, [name], text, (mayHelpCreate ? [rejoin(node)] : []) + start(node))]
