@@ -99,7 +99,7 @@ class LargeWriteTests(Case):
         self.redis.pipeline([["DEL", "kept"], ["RPUSH", "junk", "j"]])
         followers = self.cluster.followers()
         self.fill(self.cluster.nodes)
-        eventually(lambda: "OOM" in str(self.redis.call("SET", "key", b"v" * MIB)), "full disks")
+        eventually(lambda: self.cluster.ask("/health")["reason_codes"].count("node_degraded") == 3, "full disks")
         restore = [*snapshot, "restore", "--replace", "--yes", file]
         done = subprocess.run(restore, capture_output=True, text=True)
         self.assertEqual(done.returncode, 5, done.stderr)

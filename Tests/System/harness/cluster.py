@@ -108,6 +108,8 @@ class Cluster:
         """Like `find_problem`, but also requires synced replicas and no pending leadership transfers."""
         if problem := self.find_problem():
             return problem
+        if self.ask("/health").get("controller_moving"):
+            return "the controller's state is moving"
         for partition in self.ask("/partitions")["partitions"]:
             if partition["state"] != "ok" or partition["lagging"] or not partition["synced"]:
                 return f"partition {partition['partition']} is {partition['state']} and not synced"
