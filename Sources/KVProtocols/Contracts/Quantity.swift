@@ -4,11 +4,11 @@ package enum Quantity {
     case size
 
     private static let timeUnits: [Substring: Double] = ["ms": 1e3, "s": 1e6, "m": 60e6, "h": 3_600e6, "d": 86_400e6]
-    private static let sizeUnits: [String: Double] = [
-        "": 1, "b": 1, "kb": 1e3, "mb": 1e6, "gb": 1e9, "tb": 1e12,
-        "k": 0x1p10, "ki": 0x1p10, "kib": 0x1p10, "m": 0x1p20, "mi": 0x1p20, "mib": 0x1p20,
-        "g": 0x1p30, "gi": 0x1p30, "gib": 0x1p30, "t": 0x1p40, "ti": 0x1p40, "tib": 0x1p40,
-        "pib": 0x1p50,
+    private static let sizeUnits: [String: UInt128] = [
+        "": 1, "b": 1, "kb": 1_000, "mb": 1_000_000, "gb": 1_000_000_000, "tb": 1_000_000_000_000,
+        "k": 1 << 10, "ki": 1 << 10, "kib": 1 << 10, "m": 1 << 20, "mi": 1 << 20, "mib": 1 << 20,
+        "g": 1 << 30, "gi": 1 << 30, "gib": 1 << 30, "t": 1 << 40, "ti": 1 << 40, "tib": 1 << 40,
+        "pib": 1 << 50,
     ]
 
     /// The quantity that a setting's name states, as in `heartbeat_ms` and `scrub_bytes_per_second`.
@@ -59,8 +59,16 @@ package enum Quantity {
     package static func bytes(_ text: some StringProtocol) -> Int? {
         let digits: String = String(text.prefix(while: isDigit))
         let unit: String = text.dropFirst(digits.count).drop { $0 == " " }.lowercased()
-        guard let number = Double(digits), let scale = sizeUnits[unit] else { return nil }
-        return Int(exactly: number * scale)
+        let parts: [Substring] = digits.split(separator: ".", omittingEmptySubsequences: false)
+        // Floating point cannot represent 4.1, so the digits are scaled as one integer.
+        guard parts.count <= 2, let number = UInt128(parts.joined()), let scale = sizeUnits[unit],
+            case (var bytes, false) = number.multipliedReportingOverflow(by: scale)
+        else { return nil }
+        for _ in parts.dropFirst().joined() {
+            guard bytes.isMultiple(of: 10) else { return nil }
+            bytes /= 10
+        }
+        return Int(exactly: bytes)
     }
 
     private static func isDigit(_ character: Character) -> Bool {

@@ -30,6 +30,22 @@ import Testing
         #expect(written == plain)
     }
 
+    @Test(arguments: [("kB", 1_000), ("MB", 1_000_000), ("GB", 1_000_000_000), ("KiB", 1 << 10), ("TiB", 1 << 40)])
+    func `a size is accepted exactly if it is a whole number of bytes`(unit: String, scale: Int) {
+        let wrong = (0..<20_000).filter { hundredths in
+            let text = "\(hundredths / 100).\(hundredths / 10 % 10)\(hundredths % 10)\(unit)"
+            return Quantity.bytes(text) != (hundredths * scale % 100 == 0 ? hundredths * scale / 100 : nil)
+        }
+        #expect(wrong == [])
+    }
+
+    @Test func `a size has one decimal point at most, and does not overflow`() {
+        #expect([".5kB", "1.kB", "\(Int.max)"].map { Quantity.bytes($0) } == [500, 1_000, .max])
+        for text in ["", ".", ".kB", "1.2.3kB", "8192PiB", String(repeating: "9", count: 38) + "PiB"] {
+            #expect(Quantity.bytes(text) == nil)
+        }
+    }
+
     @Test func `a backend that reads a declared option directly gets the number`() {
         let option = OptionDeclaration("cache_bytes", .integer(1...1 << 50), default: 1, summary: "")
         let factory = BackendFactory(type: "a", summary: "", declaring: [option]) { context throws(StorageError) in
