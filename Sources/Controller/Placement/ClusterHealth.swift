@@ -139,9 +139,10 @@ package struct ClusterHealth: Sendable {
 
     // MARK: Further failures
 
-    /// It is the same for reads and writes, because a failure may hit the leader, and an election needs both quorums.
+    /// It holds for reads and writes. A failure may hit the leader, and an election needs both quorums. A value also
+    /// needs a write quorum of disks that are not full.
     package func tolerance(_ index: Int) -> Tolerance {
-        let sets: [(voters: [NodeID], spare: Int)] = margins(index)
+        let sets: [Margin] = margins(index).flatMap { [$0, withSpace($0)] }
         return Tolerance(
             nodes: max(0, sets.map(\.spare).min() ?? 0),
             zones: zoneLevels.first.map { zones in
@@ -166,8 +167,24 @@ package struct ClusterHealth: Sendable {
         return nil
     }
 
-    /// The reliable voters of each member set, and by how many they exceed its quorums.
-    private func margins(_ index: Int) -> [(voters: [NodeID], spare: Int)] {
+    /// The reliable voters of a member set.
+    private struct Margin {
+        let voters: [NodeID]
+        /// The number of them that must remain.
+        let needed: Int
+        let writeQuorum: Int
+
+        var spare: Int { voters.count - needed }
+    }
+
+    private func withSpace(_ margin: Margin) -> Margin {
+        Margin(
+            voters: margin.voters.filter { nodes[$0]?.isFull == false }, needed: margin.writeQuorum,
+            writeQuorum: margin.writeQuorum)
+    }
+
+    /// One for each member set in force.
+    private func margins(_ index: Int) -> [Margin] {
         let membership: Membership = partitions[index]
         let sets: [([NodeID]?, Quorum?)] = [
             (membership.members, membership.quorum), (membership.previous, membership.previousQuorum),
@@ -184,7 +201,8 @@ package struct ClusterHealth: Sendable {
                     return (node.unreachable.count, id) > (peer.unreachable.count, other)
                 }
             }
-            return (voters, voters.count - (quorum ?? policy.quorum).both(of: set.count))
+            let sizes: Quorum = quorum ?? policy.quorum
+            return Margin(voters: voters, needed: sizes.both(of: set.count), writeQuorum: min(sizes.write, set.count))
         }
     }
 

@@ -52,6 +52,23 @@ import Testing
         }
     }
 
+    @Test(arguments: policies) func `writes survive the tolerated failures, whichever disks are full`(
+        policy: ReplicationPolicy
+    ) {
+        let (members, zones) = (Array(ids.prefix(policy.replicas)), ["a", "a", "b", "c", "d", "d"])
+        let membership = Membership(initial: members, quorum: policy.quorum)
+        for full in subsets(of: members) {
+            func state(down: Set<NodeID>) -> ClusterHealth {
+                health(membership, down: down, zones: zones) { nodes in for id in full { nodes[id]?.isFull = true } }
+            }
+            let fatal = subsets(of: members).filter { !state(down: $0).partition(0).writes }
+            let places = fatal.map { down in Set(zip(ids, zones).filter { down.contains($0.0) }.map(\.1)).count }
+            let tolerance = state(down: []).tolerance(0)
+            #expect(tolerance.nodes == max(0, fatal.map(\.count).min()! - 1), "\(full)")
+            #expect(tolerance.zones == max(0, places.min()! - 1), "\(full)")
+        }
+    }
+
     @Test(arguments: policies) func `survivors are complete unless the others could have acknowledged a write`(
         policy: ReplicationPolicy
     ) {
