@@ -80,6 +80,7 @@ package protocol StorageLock: AnyObject, Sendable {
 
 /// The free room on a disk.
 package struct DiskRoom: Sendable {
+    /// 0 if the file system has no size.
     package var total: UInt64
     /// The bytes that this user may still write.
     package var bytes: UInt64

@@ -96,9 +96,9 @@ package struct SystemDisk: StorageDisk {
     package func room(in folder: String) throws(StorageError) -> DiskRoom {
         var disk = statvfs()
         guard statvfs(folder, &disk) == 0 else { throw Posix.error("read the free disk space", path: folder) }
-        let block = UInt64(disk.f_frsize)
         return DiskRoom(
-            total: UInt64(disk.f_blocks) * block, bytes: UInt64(disk.f_bavail) * block,
+            total: UInt64(disk.f_blocks) * UInt64(disk.f_frsize),
+            bytes: FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize),
             files: disk.f_files == 0 ? .max : UInt64(disk.f_favail))
     }
 

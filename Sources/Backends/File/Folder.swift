@@ -182,7 +182,7 @@ final class Folder: Sendable {
     func free() throws(StorageError) -> UInt64 {
         var disk = statvfs()
         guard fstatvfs(descriptor, &disk) == 0 else { throw .system(errno, "cannot read statistics", path: path) }
-        return UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
+        return FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
     }
 
     /// Calls `body` with the name of every regular file and whether its name is text; other entries only count.

@@ -41,7 +41,7 @@ extension LMDBEnvironment {
         var statistics = BackendStatistics(
             keys: UInt64(max(0, tree.ms_entries - (try metadataCount(transaction)))),
             bytesOnDisk: UInt64(status.st_blocks) * 512,
-            bytesFree: UInt64(disk.f_bavail) * UInt64(disk.f_frsize),
+            bytesFree: FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize),
             details: [
                 ("map_bytes", UInt64(information.me_mapsize)),
                 ("pages", UInt64(pages)),

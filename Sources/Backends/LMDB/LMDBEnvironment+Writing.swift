@@ -99,9 +99,8 @@ extension LMDBEnvironment {
         var file: mdb_filehandle_t = -1
         var disk = statvfs()
         guard mdb_env_get_fd(environment, &file) == MDB_SUCCESS, fstatvfs(file, &disk) == 0 else { return nil }
-        if UInt64(disk.f_bavail) * UInt64(disk.f_frsize) < LMDBEnvironment.hardlyAnySpace {
-            return LMDBError(code: ENOSPC)
-        }
+        let free: UInt64 = FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
+        if free < LMDBEnvironment.hardlyAnySpace { return LMDBError(code: ENOSPC) }
         #if canImport(Glibc)
         // The file system's figures include neither quotas nor file size limits. Anything that this adds to the file is
         // overwritten later.

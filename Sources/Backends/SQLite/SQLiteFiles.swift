@@ -86,7 +86,7 @@ enum SQLiteFiles {
         guard statvfs(folder, &disk) == 0 else {
             throw failure(errno, "cannot read statistics", path: folder)
         }
-        return UInt64(disk.f_bavail) * UInt64(disk.f_frsize)
+        return FreeBytes.of(blocks: disk.f_blocks, available: disk.f_bavail, blockSize: disk.f_frsize)
     }
 
     /// Removes the database and its side files, as far as there are any.

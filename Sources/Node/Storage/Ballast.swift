@@ -67,9 +67,9 @@ public final class Ballast: Sendable {
 
     var space: Measurement? { measured.locked { $0 } }
 
-    /// Keeps the previous result if the disk does not report its size.
+    /// Keeps the previous result if the disk reports nothing.
     func measureFreeSpace() {
-        if let room = try? disk.room(in: folder), room.total > 0 { note(room) }
+        if let room = try? disk.room(in: folder), room.total > 0 || room.bytes > 0 { note(room) }
     }
 
     func note(_ room: DiskRoom) {

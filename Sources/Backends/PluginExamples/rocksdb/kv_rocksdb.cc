@@ -484,7 +484,7 @@ bool has_room(kv_store *store) {
     struct statvfs disk;
     uint64_t buffers = 0;
     store->db->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &buffers);
-    return statvfs(store->folder.c_str(), &disk) != 0 || disk.f_bavail * disk.f_frsize > buffers;
+    return statvfs(store->folder.c_str(), &disk) != 0 || disk.f_blocks == 0 || disk.f_bavail * disk.f_frsize > buffers;
 }
 
 int32_t apply(kv_store *store, const kv_operation *operations, size_t count, kv_error *error) {

@@ -52,7 +52,7 @@ static int commit(kv_store *store, MDB_txn *txn) {
     if (next) mdb_txn_abort(next);
     /* What LMDB says when the disk took a part of a write: then hardly any space is left. */
     struct statvfs disk;
-    if (code == EIO && !fstatvfs(store->folder, &disk) && disk.f_bavail * disk.f_frsize < 1 << 20) code = ENOSPC;
+    if (code == EIO && !fstatvfs(store->folder, &disk) && disk.f_blocks && disk.f_bavail * disk.f_frsize < 1 << 20) code = ENOSPC;
     return state == MDB_PANIC ? state : code;
 }
 static int make(kv_store *store, const char *file) {

@@ -43,7 +43,7 @@ package struct CompareDirectory: Sendable {
         let overwritten = Double(plan.rounds * batches.perRound * batches.size) / Double(data.count)
         let perStore = records * (2.5 + min(1, overwritten)) + Double(8 << 20)
         let needed = Double(candidates.count) * perStore + (hasFiles ? Double(data.count) * 4096 : 0)
-        let free = Double(status.f_bavail) * Double(status.f_frsize)
+        let free = Double(FreeBytes.of(blocks: status.f_blocks, available: status.f_bavail, blockSize: status.f_frsize))
         let advice = "use fewer --keys or --backends, or another --path"
         guard needed <= free else {
             throw StorageError(

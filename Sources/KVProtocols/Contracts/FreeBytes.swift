@@ -1,0 +1,13 @@
+/// The free space of a file system, by one rule for the backends, the node and the tools.
+package enum FreeBytes {
+    /// Stands for a file system without a size, such as ramfs or an unlimited tmpfs. Only a failed write shows that
+    /// it is full.
+    package static let unlimited: UInt64 = 1 << 50
+
+    /// The arguments are `f_blocks`, `f_bavail` and `f_frsize` of `statvfs`.
+    package static func of(blocks: some BinaryInteger, available: some BinaryInteger, blockSize: some BinaryInteger)
+        -> UInt64
+    {
+        blocks == 0 && available == 0 ? unlimited : UInt64(available) * UInt64(blockSize)
+    }
+}
