@@ -19,5 +19,5 @@ const char *kv_argument(int index) { return index >= 0 && index < argument_count
 
 void kv_execute_again(void) {
     const char *path = (const char *)getauxval(AT_EXECFN);
-    if (path != NULL && getauxval(AT_SECURE) == 0) execv(path, arguments);
+    if (path != NULL && getauxval(AT_SECURE) == 0 && getauxval(AT_BASE) != 0) execv(path, arguments);
 }

@@ -17,11 +17,24 @@ enum Heap {
         "tcache_count=256",
     ]
 
+    /// The allocator's older settings, which `variable` would override.
+    private static let legacyVariables: [String] = [
+        "MALLOC_ARENA_MAX", "MALLOC_ARENA_TEST", "MALLOC_CHECK_", "MALLOC_MMAP_MAX_", "MALLOC_MMAP_THRESHOLD_",
+        "MALLOC_PERTURB_", "MALLOC_TOP_PAD_", "MALLOC_TRIM_THRESHOLD_",
+    ]
+
+    /// The padding of the arenas counts towards `ulimit -d` although it is never touched.
+    private static var hasDataLimit: Bool {
+        var limit = rlimit()
+        return getrlimit(__rlimit_resource_t(RLIMIT_DATA.rawValue), &limit) == 0 && limit.rlim_cur < 1 << 30
+    }
+
     /// Returns if the process is not a server, or has settings of the allocator already: ours, or the user's.
     static func restartIfUntuned(_ arguments: some Collection<String>) {
         let given: [Substring] = getenv(variable).map { String(cString: $0).split(separator: ":") } ?? []
         guard ["node", "controller"].contains(arguments.first),
-            !given.contains(where: { $0.hasPrefix("glibc.malloc.") })
+            !given.contains(where: { $0.hasPrefix("glibc.malloc.") }),
+            legacyVariables.allSatisfy({ getenv($0) == nil }), !hasDataLimit
         else { return }
         setenv(variable, (given.map(String.init) + settings.map { "glibc.malloc.\($0)" }).joined(separator: ":"), 1)
         // If this fails, the server works as well with the heap that it has.

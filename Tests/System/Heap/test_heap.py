@@ -3,6 +3,8 @@
 import os
 import pathlib
 import re
+import shutil
+import subprocess
 import tempfile
 import unittest
 import unittest.mock
@@ -26,10 +28,12 @@ def advised_mebibytes(pid):
 @unittest.skipUnless(MODE.exists() and "[madvise]" in MODE.read_text(), "needs huge pages on request")
 @unittest.skipUnless(GLIBC >= (2, 35), "needs glibc 2.35")
 class Heap(unittest.TestCase):
-    def start(self, tunables):
+    def start(self, tunables="", through=()):
         self.enterContext(unittest.mock.patch.dict(os.environ, GLIBC_TUNABLES=tunables))
-        directory = self.enterContext(tempfile.TemporaryDirectory())
-        return self.enterContext(Cluster(executable(), directory, nodes=1)).servers.values()
+        cluster = Cluster(executable(), self.enterContext(tempfile.TemporaryDirectory()), nodes=1)
+        for server in cluster.servers.values():
+            server.command = [*through, *server.command]
+        return self.enterContext(cluster).servers.values()
 
     def test_the_heap_is_on_huge_pages_and_stays_small(self):
         for server in self.start("glibc.pthread.mutex_spin_count=100"):
@@ -42,3 +46,16 @@ class Heap(unittest.TestCase):
     def test_it_can_be_turned_off(self):
         for server in self.start("glibc.malloc.hugetlb=0"):
             self.assertEqual(advised_mebibytes(server.pid), 0)
+
+    def test_the_older_variables_and_a_data_limit_stay_in_effect(self):
+        for through in (["env", "MALLOC_ARENA_MAX=1"], ["prlimit", f"--data={900 << 20}"]):
+            for server in self.start(through=through):
+                self.assertEqual(advised_mebibytes(server.pid), 0, through)
+
+    def test_the_options_of_the_loader_stay_in_effect(self):
+        linked = subprocess.check_output(["ldd", executable()], text=True)
+        library, loader = re.search(r"(liblmdb\S+) => (\S+)", linked), re.search(r"/\S*ld-linux\S+", linked)[0]
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        copy = shutil.copy(library[2], os.path.join(directory, library[1]))
+        for server in self.start(through=[loader, "--library-path", directory]):
+            self.assertIn(copy, pathlib.Path(f"/proc/{server.pid}/maps").read_text())

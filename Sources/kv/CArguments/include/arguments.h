@@ -8,5 +8,6 @@ int kv_argument_count(void);
 const char *kv_argument(int index);
 
 /// Replaces this process with a new run of the same command, in the current environment. Returns if that fails, or if
-/// the program has file capabilities: glibc may then remove variables, so each run could start another.
+/// the program has file capabilities: glibc may then remove variables, so each run could start another. It also
+/// returns if the command was the dynamic loader itself, because the loader's options would be lost.
 void kv_execute_again(void);
