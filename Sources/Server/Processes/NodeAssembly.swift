@@ -314,7 +314,10 @@ package struct NodeAssembly: Service {
             value: UInt64(budget.memory.totalBytes))
         return {
             let (counters, gauges) = others()
-            return (counters, gauges + [budget])
+            let lost = NodeStatus.Counter(
+                name: "log_lines_lost", help: "Log lines that were lost because standard error was blocked or failed.",
+                value: UInt64(LogWriter.standard.loss?.lines ?? 0))
+            return (counters + [lost], gauges + [budget])
         }
     }
 }

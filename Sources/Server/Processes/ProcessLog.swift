@@ -1,4 +1,5 @@
 package import KVConfiguration
+import KVSecurity
 package import Logging
 
 /// Writes log records to standard error, one line each: for a person or as JSON.
@@ -29,8 +30,7 @@ package struct ProcessLog: LogHandler {
         let line = LogLine(
             time: WallClock.now(), level: event.level, message: event.message.description,
             fields: fields.sorted { $0.key < $1.key }.map { ($0.key, $0.value.description) })
-        let text = format == .json ? line.json : line.text
-        Terminal.write(Array((text + "\n").utf8), to: .error)
+        LogWriter.standard.write(line.bytes(in: format), isAudit: fields[AuditTrail.idField] != nil, format: format)
     }
 }
 
@@ -41,6 +41,8 @@ package struct LogLine {
     var level: Logger.Level
     var message: String
     var fields: [(name: String, value: String)]
+
+    func bytes(in format: LogConfiguration.Format) -> [UInt8] { Array(((format == .json ? json : text) + "\n").utf8) }
 
     /// `TIME LEVEL message name=value name="value with spaces"`
     var text: String {

@@ -8,6 +8,9 @@ package final class AuditTrail: Sendable {
     /// While no controller takes the records, older ones are dropped, routine ones first. Their log lines remain.
     static let capacity = 1_000
 
+    /// The field that only the log lines of audit records have.
+    package static let idField = "kv.audit"
+
     /// The pause in milliseconds after which the next page of an action counts as a new action.
     private static let pagePause: UInt64 = 60_000
 
@@ -28,7 +31,7 @@ package final class AuditTrail: Sendable {
             target: target, token: token, client: client, via: via, outcome: outcome.rawValue
         ).truncated
         let fields: [String: String?] = [
-            "kv.audit": record.id, "action": record.action, "target": target.isEmpty ? nil : record.target,
+            idField: record.id, "action": record.action, "target": target.isEmpty ? nil : record.target,
             "token": record.token, "client": record.client, "via": record.via, "outcome": record.outcome,
         ]
         var logger = logger

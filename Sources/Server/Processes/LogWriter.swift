@@ -1,0 +1,109 @@
+import Glibc
+import KVConfiguration
+import KVSystem
+import Logging
+
+/// Writes the log to standard error on a thread of its own, so that a reader that stalls cannot stop a server.
+///
+/// Callers wait briefly for their lines, so a log that keeps up has them even if the process is killed next.
+final class LogWriter: Sendable {
+    static let standard = LogWriter()
+
+    struct Loss {
+        let lines: Int
+        let latest: ContinuousClock.Instant
+    }
+
+    /// In bytes. The thread holds at most as many again.
+    private static let capacity = 4 << 20
+    /// All callers together wait for this long in each `period`.
+    private static let allowance = Duration.milliseconds(100)
+    private static let period = Duration.seconds(2)
+    private static let exitMilliseconds = 1_000
+
+    private struct State {
+        var buffer = LogBuffer(capacity: LogWriter.capacity)
+        var format = LogConfiguration.Format.text
+        var hasThread = false
+        /// The batches that the thread has taken from the buffer, and that it has written.
+        var taken = 0
+        var finished = 0
+        /// Set from a wait that timed out until the thread has caught up.
+        var isBehind = false
+        var waited = Duration.zero
+        var periodEnd = ContinuousClock.now
+        var loss: Loss?
+
+        var isIdle: Bool { buffer.isEmpty && finished == taken }
+
+        mutating func lose(_ lines: Int) {
+            if lines > 0 { loss = Loss(lines: (loss?.lines ?? 0) + lines, latest: .now) }
+        }
+
+        mutating func patience(at now: ContinuousClock.Instant) -> Duration {
+            if now >= periodEnd { (waited, periodEnd) = (.zero, now + LogWriter.period) }
+            return isBehind ? .zero : LogWriter.allowance - waited
+        }
+    }
+
+    private let state = Monitor(State())
+
+    /// The lines that were dropped or could not be written since the process started.
+    var loss: Loss? { state.look { $0.loss } }
+
+    /// - Parameter format: that of the line, for the line that reports a loss.
+    func write(_ line: [UInt8], isAudit: Bool, format: LogConfiguration.Format) {
+        let began = ContinuousClock.now
+        let (batch, patience): (Int, Duration) = state.update { state in
+            if !state.hasThread { state.hasThread = startThread() }
+            state.format = format
+            let dropped: Int = state.buffer.append(line, isAudit: isAudit)
+            state.lose(dropped)
+            return (state.taken + 1, state.patience(at: began))
+        }
+        guard patience > .zero else { return }
+        let isWritten: Bool? = state.wait(milliseconds: patience.milliseconds) { $0.finished >= batch ? true : nil }
+        state.look { state in
+            state.waited += .now - began
+            if isWritten == nil, !state.isIdle { state.isBehind = true }
+        }
+    }
+
+    /// If the system has no thread to spare, the lines stay in the buffer, and the next one tries again.
+    private func startThread() -> Bool {
+        do { try WorkerThread.detach("kv-log") { [self] in run() } } catch { return false }
+        atexit { LogWriter.standard.flush() }
+        return true
+    }
+
+    private func flush() { _ = state.wait(milliseconds: Self.exitMilliseconds) { $0.isIdle ? true : nil } }
+
+    private func run() {
+        var reported = 0
+        while true {
+            let lines: [[UInt8]] = state.wait { state in
+                guard !state.buffer.isEmpty else { return nil }
+                state.taken += 1
+                return state.buffer.takeAll()
+            }
+            // Each line is one write, so that the lines of processes that share a pipe do not mix.
+            let failed: Int = lines.count { !Terminal.writeAll($0, to: STDERR_FILENO) }
+            let (lost, format): (Int, LogConfiguration.Format) = state.look { state in
+                state.lose(failed)
+                return (state.loss?.lines ?? 0, state.format)
+            }
+            if lost > reported, report(lost - reported, in: format) { reported = lost }
+            state.update { state in
+                state.finished += 1
+                if state.isIdle { state.isBehind = false }
+            }
+        }
+    }
+
+    private func report(_ lines: Int, in format: LogConfiguration.Format) -> Bool {
+        let line = LogLine(
+            time: WallClock.now(), level: .warning, message: "log lines lost: standard error was blocked or failed",
+            fields: [("lines", "\(lines)")])
+        return Terminal.writeAll(line.bytes(in: format), to: STDERR_FILENO)
+    }
+}
