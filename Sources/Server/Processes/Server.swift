@@ -9,8 +9,9 @@ public import KVProtocols
 /// try await server.runNode("worker1")
 /// ```
 ///
-/// The processes behave like `kv node` and `kv controller`: they log to standard error, and stop cleanly after SIGTERM
-/// or SIGINT. To run a node inside a service of your own, use `StoreNode` of the product `KVStore`.
+/// The processes behave like `kv node` and `kv controller`: they log to standard error, stop cleanly after SIGTERM or
+/// SIGINT, and reload their certificates and tokens after SIGHUP unless the program handles it. To run a node inside a
+/// service of your own, use `StoreNode` of the product `KVStore`.
 public struct Server: Sendable {
     private let cluster: ClusterConfiguration
     private let engines: [BackendFactory]
@@ -55,6 +56,7 @@ public struct Server: Sendable {
             throw Failure(description: "the configuration has no node '\(name)'; configured nodes: \(names)")
         }
         ProcessLimits.prepare()
+        ReloadSignal.install()
         try await NodeAssembly(
             cluster: cluster, configuration: node, owner: .process(stopsOnEndOfInput: false),
             logger: ProcessLog.logger(node.log), engines: engines
@@ -65,6 +67,7 @@ public struct Server: Sendable {
     /// - Throws: the reason why it can't start, or stopped.
     public func runController() async throws {
         ProcessLimits.prepare()
+        ReloadSignal.install()
         try await ControllerProcess(cluster: cluster, engines: engines).run(stopOnEndOfInput: false)
     }
 }

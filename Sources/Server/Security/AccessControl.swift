@@ -181,12 +181,12 @@ public final class AccessControl: Sendable {
     /// logged once, reported by `reloadError` and retried every second.
     public func follow(logger: Logger) async {
         var lastTold = ContinuousClock.now - AccessControl.window
-        var seen = firstStamp
+        var seen = (stamp: firstStamp, signals: ReloadSignal.count)
         while !Task.isCancelled {
             defer { saveClusterTokens(logger: logger) }
             do { try await Task.sleep(for: AccessControl.pause) } catch { return }
             tellOfFailures(logger, &lastTold)
-            let now = SecretFile.stamp(path)
+            let now = (stamp: SecretFile.stamp(path), signals: ReloadSignal.count)
             guard now != seen || reloadError != nil else { continue }
             seen = now
             reload(logger: logger)

@@ -99,13 +99,13 @@ public final class ClusterCertificates: Sendable {
     /// Applies renewed files within seconds, for new connections, and warns daily when the certificate expires soon or
     /// has expired, until cancelled. Files that don't match each other change nothing, and are logged once.
     public func follow(logger: Logger) async {
-        var seen = firstStamps
+        var seen = (stamps: firstStamps, signals: ReloadSignal.count)
         var toldAt = Date.distantPast
         if let remark = content.locked({ $0.remark }) { logger.warning("\(remark)") }
         while !Task.isCancelled {
             tellOfEnd(logger, &toldAt)
             do { try await Task.sleep(for: ClusterCertificates.pause) } catch { return }
-            let now = paths.map(SecretFile.stamp)
+            let now = (stamps: paths.map(SecretFile.stamp), signals: ReloadSignal.count)
             guard now != seen else { continue }
             // Files are replaced one after the other, so those that don't match yet may do so in a moment.
             seen = now

@@ -19,6 +19,7 @@ struct RunController: AsyncParsableCommand {
     var data: String?
 
     func run() async throws {
+        ReloadSignal.install()
         var overrides = server.overrides()
         if let listen { overrides.set(.controllerListen, to: listen, flag: "--listen") }
         if let data { overrides.set(.controllerData, to: data, flag: "--data-dir") }

@@ -100,6 +100,7 @@ struct RunNode: AsyncParsableCommand {
     }
 
     func run() async throws {
+        ReloadSignal.install()
         var overrides = server.overrides()
         if let name { overrides.node = name }
         if let listen { overrides.set(.nodeListen, to: listen, flag: "--listen") }

@@ -1,0 +1,22 @@
+import Glibc
+import Synchronization
+
+/// SIGHUP, with which operators make a server read its files again.
+package enum ReloadSignal {
+    private static let received = Atomic(0)
+
+    /// The signals so far. It stays 0 unless `install` was called.
+    package static var count: Int { received.load(ordering: .relaxed) }
+
+    /// Counts the signal from now on, instead of exiting. A handler that the program has installed stays.
+    package static func install() {
+        var action = sigaction()
+        sigaction(SIGHUP, nil, &action)
+        // `nohup` ignores the signal, but only to keep the process alive.
+        let isIgnored: Bool = unsafeBitCast(action.__sigaction_handler, to: Int.self) == 1
+        guard action.__sigaction_handler.sa_handler == nil || isIgnored else { return }
+        // The lazy initialization of the counter is not safe inside a handler.
+        _ = count
+        signal(SIGHUP) { _ in ReloadSignal.received.add(1, ordering: .relaxed) }
+    }
+}
