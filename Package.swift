@@ -184,7 +184,9 @@ let package = Package(
         room("KVLoad", "Bench/Load", ["KVProtocols", "KVSystem", "KVMeasure", nioCore, nioPosix]),
 
         // What both kinds of server share
-        room("KVSecurity", "Server/Security", ["KVProtocols", "KVSystem", "KVEssentials", logging, nioCore, nioSSL]),
+        room(
+            "KVSecurity", "Server/Security",
+            ["KVProtocols", "KVSystem", "KVEssentials", logging, nioCore, nioEmbedded, nioSSL]),
         room(
             "KVLimits", "Server/Limits", ["KVSecurity", "KVSystem"]),
         room(

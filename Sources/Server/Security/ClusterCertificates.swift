@@ -12,18 +12,6 @@ internal import Synchronization
 /// a process's name, and the cluster map decides whether that is a member. Renewed files are applied while the process
 /// runs: see `follow`.
 public final class ClusterCertificates: Sendable {
-    /// The content of the files, as of the last time that they matched each other.
-    private struct Content {
-        var client: TLSConfiguration
-        var end: Date
-        var authorityEnd: Date
-        var authorityKeys: Set<[UInt8]>
-        var http: NIOSSLContext
-        var peerServer: NIOSSLContext
-        var peerClient: NIOSSLContext
-        var remark: String?
-    }
-
     private static let pause = Duration.seconds(2)
     private static let day: TimeInterval = 24 * 3_600
 
@@ -32,7 +20,8 @@ public final class ClusterCertificates: Sendable {
     private let paths: [String]
     /// The files' stamps when they were first read, as they may change before `follow` begins.
     private let firstStamps: [[Int64]]
-    private let content: Mutex<Content>
+    private let content: Mutex<CertificateFiles>
+    private let lastProblem = Mutex<String?>(nil)
     private let renewals = Atomic(0)
     private let connections = TrustedConnections()
 
@@ -47,6 +36,15 @@ public final class ClusterCertificates: Sendable {
     /// When the first CA expires, in `ca.crt` or in the chain of the own certificate.
     package var authorityEnd: Date { content.locked { $0.authorityEnd } }
 
+    /// Why the files are not loaded, or why peers reject the certificate in use. `follow` keeps it current.
+    package var problem: String? { lastProblem.locked { $0 } }
+
+    /// Those of the host names and addresses at which clients reject the certificate in use.
+    package func missing(_ hosts: [String]) -> [String] {
+        let certified: CertifiedHosts = content.locked { $0.hosts }
+        return hosts.filter { !certified.contains($0) }
+    }
+
     /// - Throws: `SecurityError` also when others may read the key.
     public init(folder: String, name: String) throws(SecurityError) {
         self.name = name
@@ -56,39 +54,7 @@ public final class ClusterCertificates: Sendable {
         let stem: String = isGeneric ? "tls" : name
         paths = ["\(folder)/ca.crt", "\(folder)/\(stem).crt", "\(folder)/\(stem).key"]
         firstStamps = paths.map(SecretFile.stamp)
-        content = Mutex(try ClusterCertificates.read(paths))
-    }
-
-    private static func read(_ paths: [String]) throws(SecurityError) -> Content {
-        let authority = try certificates(paths[0])
-        let chain = try certificates(paths[1])
-        let remark = try SecretFile.check(paths[2])
-        do {
-            let key = NIOSSLPrivateKeySource.privateKey(try NIOSSLPrivateKey(file: paths[2], format: .pem))
-            let sources = chain.map { NIOSSLCertificateSource.certificate($0) }
-            var server = TLSConfiguration.makeServerConfigurationWithMTLS(
-                certificateChain: sources, privateKey: key, trustRoots: .certificates(authority))
-            server.minimumTLSVersion = .tlsv13
-            let peerServer = try NIOSSLContext(configuration: server)
-            // Browsers and clients may have no certificate.
-            server.certificateVerification = .optionalVerification
-            server.minimumTLSVersion = .tlsv12
-            let http = try NIOSSLContext(configuration: server)
-
-            var client = clientConfiguration(authority)
-            client.certificateChain = sources
-            client.privateKey = key
-            var peer = client
-            // `PeerHub` checks that the peer has the name of the dialled node, whatever its address is.
-            peer.certificateVerification = .noHostnameVerification
-            peer.minimumTLSVersion = .tlsv13
-            return Content(
-                client: client, end: end(of: chain.prefix(1)), authorityEnd: end(of: authority + chain.dropFirst()),
-                authorityKeys: Set(try authority.map { try $0.extractPublicKey().toSPKIBytes() }),
-                http: http, peerServer: peerServer, peerClient: try NIOSSLContext(configuration: peer), remark: remark)
-        } catch {
-            throw SecurityError(path: paths[2], "is not a valid private key for \(paths[1]): \(error)")
-        }
+        content = Mutex(try CertificateFiles(paths))
     }
 
     /// The earliest expiry.
@@ -97,33 +63,63 @@ public final class ClusterCertificates: Sendable {
     }
 
     /// Applies renewed files within seconds, for new connections, and warns daily when the certificate expires soon or
-    /// has expired, until cancelled. Files that don't match each other change nothing, and are logged once.
+    /// has expired, until cancelled. Files that peers would reject do not replace ones that they accept. Such files are
+    /// logged once, and checked again until they are valid.
     public func follow(logger: Logger) async {
         var seen = (stamps: firstStamps, signals: ReloadSignal.count)
+        var isPending = false
         var toldAt = Date.distantPast
         if let remark = content.locked({ $0.remark }) { logger.warning("\(remark)") }
+        checkCurrent(logger)
         while !Task.isCancelled {
             tellOfEnd(logger, &toldAt)
             do { try await Task.sleep(for: ClusterCertificates.pause) } catch { return }
             let now = (stamps: paths.map(SecretFile.stamp), signals: ReloadSignal.count)
-            guard now != seen else { continue }
-            // Files are replaced one after the other, so those that don't match yet may do so in a moment.
-            seen = now
-            do {
-                let renewed = try ClusterCertificates.read(paths)
-                let previous = content.locked { exchange(&$0, with: renewed) }
-                renewals.add(1, ordering: .relaxed)
-                toldAt = .distantPast
-                logger.notice("certificate reloaded", metadata: ["end": "\(renewed.end)"])
-                guard !previous.authorityKeys.isSubset(of: renewed.authorityKeys) else { continue }
-                connections.distrustAll()
-                logger.notice("a CA was removed: closing the connections that were authenticated by certificate")
-            } catch {
-                logger.error(
-                    "failed to reload the certificate; the previous one stays in use", metadata: ["error": "\(error)"])
+            if now != seen || isPending {
+                seen = now
+                isPending = !reload(logger)
+                if !isPending { toldAt = .distantPast }
+            } else if problem != nil {
+                checkCurrent(logger)
             }
         }
     }
+
+    /// - Returns: whether the files are in use now.
+    func reload(_ logger: Logger) -> Bool {
+        let previous: CertificateFiles = content.locked { $0 }
+        let renewed: CertificateFiles
+        do throws(SecurityError) {
+            renewed = try CertificateFiles(paths)
+            if let defect = renewed.defect(forProcess: name), previous.defect(forProcess: name) == nil {
+                throw SecurityError(path: paths[1], defect)
+            }
+        } catch {
+            if note("has not loaded its new certificate files, and keeps using the previous ones: \(error)") {
+                logger.error(
+                    "failed to reload the certificate; the previous one stays in use", metadata: ["error": "\(error)"])
+            }
+            return false
+        }
+        content.locked { $0 = renewed }
+        renewals.add(1, ordering: .relaxed)
+        logger.notice("certificate reloaded", metadata: ["end": "\(renewed.end)"])
+        if !previous.authorityKeys.isSubset(of: renewed.authorityKeys) {
+            connections.distrustAll()
+            logger.notice("a CA was removed: closing the connections that were authenticated by certificate")
+        }
+        checkCurrent(logger)
+        return true
+    }
+
+    private func checkCurrent(_ logger: Logger) {
+        let defect: String? = content.locked { $0 }.defect(forProcess: name).map { "\(paths[1]) \($0)" }
+        guard note(defect.map { "uses a certificate that peers reject: \($0)" }), let defect else { return }
+        logger.error("peers reject the certificate of this process", metadata: ["error": "\(defect)"])
+    }
+
+    /// - Returns: whether the problem has changed.
+    private func note(_ problem: String?) -> Bool { lastProblem.locked { exchange(&$0, with: problem) != problem } }
 
     private func tellOfEnd(_ logger: Logger, _ toldAt: inout Date) {
         let (now, end, authorityEnd) = (Date(), end, authorityEnd)
@@ -156,7 +152,7 @@ public final class ClusterCertificates: Sendable {
         return client
     }
 
-    private static func clientConfiguration(_ authority: [NIOSSLCertificate]) -> TLSConfiguration {
+    static func clientConfiguration(_ authority: [NIOSSLCertificate]) -> TLSConfiguration {
         var client = TLSConfiguration.makeClientConfiguration()
         client.trustRoots = .certificates(authority)
         client.minimumTLSVersion = .tlsv12

@@ -3,6 +3,7 @@ import Glibc
 import KVEssentials
 import KVProtocols
 import KVSystem
+import NIOSSL
 
 /// Creates the folder with the certificates and tokens of a cluster, using `openssl` for the certificates.
 ///
@@ -26,11 +27,14 @@ public struct SecurityFolder: Sendable {
     package static let certificateLifetime = TimeInterval(memberDays * 24 * 3_600)
     /// Certificates that expire within this time are renewed, and processes warn of them.
     public static let renewalTime: TimeInterval = 30 * 24 * 3_600
-    private static let newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
+    /// New certificates are valid this long before their creation, for machines whose clocks are behind this one's.
+    private static let backdatingSeconds = 3_600
 
     public let path: String
 
     public init(path: String) { self.path = path }
+
+    private var openssl: OpenSSL { OpenSSL(directory: path) }
 
     public var tokens: String { "\(path)/tokens.json" }
 
@@ -80,8 +84,8 @@ public struct SecurityFolder: Sendable {
     /// - Throws: if that CA has not signed the certificate of one of the processes.
     package func removeOldAuthorities(members: [String]) throws(SecurityError) {
         defer { remove("ca.new.crt") }
-        try openssl(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
-        for name in members where try run(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]).status != 0 {
+        try openssl.require(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
+        for name in members where try !openssl.succeeds(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]) {
             throw SecurityError(
                 path: "\(path)/\(name).crt",
                 "is not a valid certificate of the new CA; run `kv security init --renew` and copy the new files first")
@@ -91,66 +95,56 @@ public struct SecurityFolder: Sendable {
 
     /// The subject is unique, because TLS libraries look up the CAs of a bundle by subject.
     private func makeAuthority(cluster: String, file: String) throws(SecurityError) {
-        let settings = try settings(
-            """
-            [req]
-            distinguished_name = name
-            x509_extensions = authority
-            prompt = no
-            [name]
-            CN = kv cluster \(cluster)
-            OU = \(UInt32.random(in: .min ... .max))
-            [authority]
-            basicConstraints = critical, CA:TRUE, pathlen:0
-            keyUsage = critical, keyCertSign, cRLSign
-            subjectKeyIdentifier = hash
-            """)
-        defer { remove(settings) }
-        try openssl(
-            ["req", "-x509"] + SecurityFolder.newKey
-                + [
-                    "-days", "\(SecurityFolder.authorityDays)", "-config", settings, "-keyout", "\(file).key",
-                    "-out", "\(file).crt",
-                ])
+        let order = OpenSSL.Order(
+            subject: ["CN = kv cluster \(cluster)", "OU = \(UInt32.random(in: .min ... .max))"],
+            extensions: [
+                "basicConstraints = critical, CA:TRUE, pathlen:0", "keyUsage = critical, keyCertSign, cRLSign",
+            ],
+            validity: validity(days: Self.authorityDays))
+        try openssl.issue(order, as: file, isSelfSigned: true)
         try SecretFile.restrict("\(path)/\(file).key")
     }
 
     /// - Parameter anew: whether to replace a certificate that is still valid for longer.
     /// - Returns: whether one was created.
     public func makeCertificate(_ member: Member, anew: Bool = false) throws(SecurityError) -> Bool {
-        let (certificate, key, request) = ("\(member.name).crt", "\(member.name).key", "\(member.name).csr")
+        let (certificate, key) = ("\(member.name).crt", "\(member.name).key")
         if !anew, has(certificate), has(key), try isGood(certificate) { return false }
         guard has("ca.key") else {
             throw SecurityError(
                 path: "\(path)/ca.key", "is missing; restore this CA key, which is required to sign new certificates")
         }
         let names = member.hosts.map { SecurityFolder.isAddress($0) ? "IP:\($0)" : "DNS:\($0)" }
-        let settings = try settings(
-            """
-            [req]
-            distinguished_name = name
-            prompt = no
-            [name]
-            CN = \(member.name)
-            [member]
-            basicConstraints = critical, CA:FALSE
-            keyUsage = critical, digitalSignature
-            extendedKeyUsage = serverAuth, clientAuth
-            subjectAltName = \((["URI:\(ClusterCertificates.identity(member.name))"] + names).joined(separator: ", "))
-            """)
-        defer { remove(settings) }
-        // openssl overwrites files in place, so a renewed key keeps the permissions that its server relies on.
+        let order = OpenSSL.Order(
+            subject: ["CN = \(member.name)"],
+            extensions: [
+                "basicConstraints = critical, CA:FALSE", "keyUsage = critical, digitalSignature",
+                "extendedKeyUsage = serverAuth, clientAuth", "authorityKeyIdentifier = keyid",
+                "subjectAltName = URI:" + ([ClusterCertificates.identity(member.name)] + names).joined(separator: ", "),
+            ], validity: validity(days: Self.memberDays, replacing: certificate))
+        // A renewed key keeps the permissions that its server relies on.
         let isNewKey = !has(key)
-        try openssl(["req", "-new"] + SecurityFolder.newKey + ["-config", settings, "-keyout", key, "-out", request])
-        defer { remove(request) }
-        try openssl([
-            "x509", "-req", "-in", request, "-CA", "ca.crt", "-CAkey", "ca.key", "-set_serial",
-            "\(UInt64.random(in: 1...UInt64(Int64.max)))", "-days", "\(SecurityFolder.memberDays)", "-extfile",
-            settings,
-            "-extensions", "member", "-out", certificate,
-        ])
+        try openssl.issue(order, as: member.name, isSelfSigned: false)
         if isNewKey { try SecretFile.restrict("\(path)/\(key)") }
         return true
+    }
+
+    /// A cluster rejects a certificate that starts before the one with which its node joined, and that one may not be
+    /// backdated. See `Credential.standing`.
+    private func validity(days: Int, replacing file: String? = nil) -> ClosedRange<Int> {
+        let now = Int(Date().timeIntervalSince1970)
+        // There is nothing to follow if the file is missing or corrupt.
+        let previous: Int =
+            file.flatMap { try? ClusterCertificates.certificates("\(path)/\($0)") }?[0].notValidBefore ?? 0
+        // A start that is far in the future came from a wrong clock, and no process has loaded that certificate.
+        let earliest: Int = previous <= now + Self.backdatingSeconds ? min(previous + 1, now) : 0
+        return max(now - Self.backdatingSeconds, earliest)...now + days * 86_400
+    }
+
+    /// The member's host names and addresses at which clients would reject its certificate.
+    package func missingHosts(of member: Member) throws(SecurityError) -> [String] {
+        let chain: [NIOSSLCertificate] = try ClusterCertificates.certificates("\(path)/\(member.name).crt")
+        return member.hosts.filter { !CertifiedHosts(chain[0]).contains($0) }
     }
 
     package func read(_ name: String) throws(SecurityError) -> String {
@@ -178,46 +172,13 @@ public struct SecurityFolder: Sendable {
 
     private func isGood(_ certificate: String) throws(SecurityError) -> Bool {
         let seconds = Int(SecurityFolder.renewalTime)
-        return try run(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate]).status == 0
+        return try openssl.succeeds(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate])
     }
 
     private static func isAddress(_ host: String) -> Bool {
         host.contains(":") || host.allSatisfy { $0.isWholeNumber || $0 == "." }
     }
 
-    // MARK: openssl
-
-    /// Writes `text` to a file for one command, and returns its name.
-    private func settings(_ text: String) throws(SecurityError) -> String {
-        let name = "openssl.cnf"
-        try write(text + "\n", to: name)
-        return name
-    }
-
     /// Files left by a failed attempt are overwritten by the next.
     private func remove(_ name: String) { unlink("\(path)/\(name)") }
-
-    private func openssl(_ arguments: [String]) throws(SecurityError) {
-        let (status, output) = try run(arguments)
-        switch status {
-        case 0: return
-        case 127:
-            throw SecurityError(
-                path: path,
-                "cannot create certificates because openssl was not found; install it (apt-get install openssl)")
-        default: throw SecurityError(path: path, "openssl \(arguments[0]) failed:\n\(output)")
-        }
-    }
-
-    /// Runs `openssl` in the folder, and returns its standard error.
-    private func run(_ arguments: [String]) throws(SecurityError) -> (status: Int32, output: String) {
-        // The shell exits with 127 if it finds no openssl.
-        let script = ["-c", #"cd "$0" && exec openssl "$@" >/dev/null"#, URL(fileURLWithPath: path).path]
-        do {
-            let environment = ProcessInfo.processInfo.environment
-            return try SpawnedProcess("/bin/sh", script + arguments, environment: environment).finish()
-        } catch {
-            throw SecurityError(path: path, "cannot run openssl in this directory: \(error.message)")
-        }
-    }
 }

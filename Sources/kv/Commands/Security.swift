@@ -56,8 +56,16 @@ struct Security: AsyncParsableCommand {
             try folder.create()
             try folder.makeAuthority(cluster: cluster.name)
             try folder.checkAuthority()
-            for process in try folder.processes(of: cluster) where try folder.makeCertificate(process, anew: renew) {
-                Output.note("created \(folder.path)/\(process.name).crt")
+            for process in try folder.processes(of: cluster) {
+                let file = "\(folder.path)/\(process.name).crt"
+                if try folder.makeCertificate(process, anew: renew) {
+                    Output.note("created \(file)")
+                } else if case let missing = try folder.missingHosts(of: process), !missing.isEmpty {
+                    // It may come from another issuer, or have names that the operator still needs.
+                    Output.note(
+                        "warning: \(file) is not valid for \(missing.joined(separator: ", ")), so clients cannot "
+                            + "connect there; repeat this command with --renew")
+                }
             }
             if !folder.has("tokens.json") {
                 let token = AccessToken(name: "admin")

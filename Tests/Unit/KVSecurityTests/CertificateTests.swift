@@ -1,5 +1,6 @@
 import Foundation
 import Logging
+import NIOSSL
 import Testing
 
 @testable import KVSecurity
@@ -27,6 +28,87 @@ import Testing
             #expect(try Data(contentsOf: URL(fileURLWithPath: folder.path + "/ca.crt")) == authority)
             let files = try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted()
             #expect(files == ["ca.crt", "ca.key", "worker1.crt", "worker1.key"])
+        }
+    }
+
+    private static func start(of name: String, in folder: SecurityFolder) throws -> Int {
+        try ClusterCertificates.certificates("\(folder.path)/\(name).crt")[0].notValidBefore
+    }
+
+    /// Replaces the certificate of worker1 with one that is valid for a day, from this many seconds after now.
+    private static func issue(
+        in folder: SecurityFolder, offset: Int = -60, process: String = "worker1",
+        usage: String = "serverAuth, clientAuth", isSelfSigned: Bool = false
+    ) throws {
+        let start = Int(Date().timeIntervalSince1970) + offset
+        let order = OpenSSL.Order(
+            subject: ["CN = worker1"],
+            extensions: [
+                "extendedKeyUsage = \(usage)", "subjectAltName = URI:\(ClusterCertificates.identity(process))",
+            ],
+            validity: start...start + 86_400)
+        try OpenSSL(directory: folder.path).issue(order, as: "worker1", isSelfSigned: isSelfSigned)
+    }
+
+    @Test func `certificates are backdated, but never to before the one that they replace`() throws {
+        try Self.withFolder { (folder: SecurityFolder) throws in
+            let member = SecurityFolder.Member(name: "worker1", hosts: ["localhost"])
+            func isBackdated(_ name: String) throws -> Bool {
+                try Self.start(of: name, in: folder) <= Int(Date().timeIntervalSince1970) - 3_600
+            }
+            #expect(try folder.makeCertificate(member) && isBackdated("worker1") && isBackdated("ca"))
+            try Self.issue(in: folder, offset: -600)
+            let previous = try Self.start(of: "worker1", in: folder)
+            #expect(try folder.makeCertificate(member, anew: true))
+            #expect(try Self.start(of: "worker1", in: folder) == previous + 1)
+            try Self.issue(in: folder, offset: 86_000)
+            #expect(try folder.makeCertificate(member, anew: true) && isBackdated("worker1"))
+        }
+    }
+
+    @Test func `files that peers would reject do not replace working ones`() throws {
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let defects: [(String, (SecurityFolder) throws -> Void)] = [
+            ("is not valid until", { try Self.issue(in: $0, offset: 7_200) }),
+            ("expired at", { try Self.issue(in: $0, offset: -200_000) }),
+            ("does not identify worker1", { try Self.issue(in: $0, process: "worker2") }),
+            ("is not signed", { try Self.issue(in: $0, isSelfSigned: true) }),
+            ("is not signed", { try Self.issue(in: $0, usage: "serverAuth") }),
+            ("is not signed", { try Self.issue(in: $0, usage: "clientAuth") }),
+            ("is not a valid private key", { try $0.write($0.read("ca.key"), to: "worker1.key") }),
+        ]
+        try Self.withFolder { (folder: SecurityFolder) throws in
+            let member = SecurityFolder.Member(name: "worker1", hosts: ["localhost"])
+            #expect(try folder.makeCertificate(member))
+            let certificates = try ClusterCertificates(folder: folder.path, name: "worker1")
+            for (message, spoil) in defects {
+                let working = certificates.client.certificateChain
+                try spoil(folder)
+                #expect(!certificates.reload(logger) && certificates.client.certificateChain == working, "\(message)")
+                #expect(certificates.problem?.contains(message) == true, "\(message)")
+                #expect(try folder.makeCertificate(member, anew: true) && certificates.reload(logger))
+                #expect(certificates.problem == nil && certificates.client.certificateChain != working)
+            }
+        }
+    }
+
+    @Test func `a process that started with rejected files takes any others`() throws {
+        try Self.withFolder { (folder: SecurityFolder) throws in
+            try Self.issue(in: folder, isSelfSigned: true)
+            let certificates = try ClusterCertificates(folder: folder.path, name: "worker1")
+            try Self.issue(in: folder, offset: 7_200)
+            #expect(certificates.reload(Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }))
+            #expect(certificates.problem?.hasPrefix("uses a certificate that peers reject") == true)
+        }
+    }
+
+    @Test func `a certificate covers its addresses in any form, and one label for a wildcard`() throws {
+        try Self.withFolder { (folder: SecurityFolder) throws in
+            let hosts = ["DB1.example.com", "*.pods.example.com", "10.0.0.1", "fd00::1"]
+            #expect(try folder.makeCertificate(.init(name: "worker1", hosts: hosts)))
+            let covered = ["db1.EXAMPLE.com", "a.pods.example.com", "10.0.0.1", "fd00:0:0::1"]
+            let missing = ["10.0.0.2", "a.b.pods.example.com", "db1", "fd00::2", "pods.example.com"]
+            #expect(try folder.missingHosts(of: .init(name: "worker1", hosts: covered + missing)) == missing)
         }
     }
 

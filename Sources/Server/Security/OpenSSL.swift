@@ -1,0 +1,100 @@
+internal import FoundationEssentials
+import Glibc
+import KVEssentials
+import KVProtocols
+import KVSystem
+
+/// Runs the `openssl` command. File names are relative to `directory`.
+struct OpenSSL {
+    /// A certificate to issue, with a new key.
+    struct Order {
+        /// The lines of the subject, such as `CN = worker1`.
+        let subject: [String]
+        /// The lines of the X.509 extensions.
+        let extensions: [String]
+        /// In seconds since 1970.
+        let validity: ClosedRange<Int>
+    }
+
+    private static let newKey = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"]
+
+    let directory: String
+
+    /// Writes `STEM.key` and `STEM.crt`. It overwrites them in place, so they keep their permissions.
+    /// - Parameter isSelfSigned: otherwise the first CA in `ca.crt` signs, with `ca.key`.
+    func issue(_ order: Order, as stem: String, isSelfSigned: Bool) throws(SecurityError) {
+        let scratch = ".openssl-\(UInt64.random(in: .min ... .max))"
+        let files = SecurityFolder(path: "\(directory)/\(scratch)")
+        try files.create()
+        // It holds nothing secret, so a failure to remove it is harmless.
+        defer { try? FileManager.default.removeItem(atPath: files.path) }
+        try files.write("", to: "index")
+        try files.write(Self.configuration(for: order, in: scratch), to: "config")
+        let (common, request) = (["-config", "\(scratch)/config"], "\(scratch)/request")
+        try require(["req", "-new"] + common + Self.newKey + ["-keyout", "\(stem).key", "-out", request])
+        let signer =
+            isSelfSigned ? ["-selfsign", "-keyfile", "\(stem).key"] : ["-cert", "ca.crt", "-keyfile", "ca.key"]
+        // Before OpenSSL 3.4, no other subcommand can set the start.
+        let dates = [
+            "-startdate", Self.date(order.validity.lowerBound), "-enddate", Self.date(order.validity.upperBound),
+        ]
+        try require(["ca", "-batch", "-notext"] + common + signer + dates + ["-in", request, "-out", "\(stem).crt"])
+    }
+
+    private static func date(_ seconds: Int) -> String {
+        Date(timeIntervalSince1970: TimeInterval(seconds)).ISO8601Format().filter(\.isNumber) + "Z"
+    }
+
+    private static func configuration(for order: Order, in scratch: String) -> String {
+        """
+        [req]
+        distinguished_name = subject
+        prompt = no
+        [subject]
+        \(order.subject.joined(separator: "\n"))
+        [ca]
+        default_ca = signer
+        [signer]
+        database = \(scratch)/index
+        new_certs_dir = \(scratch)
+        rand_serial = yes
+        default_md = sha256
+        policy = fields
+        x509_extensions = extensions
+        [fields]
+        commonName = supplied
+        organizationalUnitName = optional
+        [extensions]
+        subjectKeyIdentifier = hash
+        \(order.extensions.joined(separator: "\n"))
+
+        """
+    }
+
+    /// - Throws: unless the command succeeds.
+    func require(_ arguments: [String]) throws(SecurityError) {
+        let (status, output) = try run(arguments)
+        switch status {
+        case 0: return
+        case 127:
+            throw SecurityError(
+                path: directory,
+                "cannot create certificates because openssl was not found; install it (apt-get install openssl)")
+        default: throw SecurityError(path: directory, "openssl \(arguments[0]) failed:\n\(output)")
+        }
+    }
+
+    func succeeds(_ arguments: [String]) throws(SecurityError) -> Bool { try run(arguments).status == 0 }
+
+    /// - Returns: the exit status and the standard error.
+    private func run(_ arguments: [String]) throws(SecurityError) -> (status: Int32, output: String) {
+        // The shell exits with 127 if it finds no openssl.
+        let script = ["-c", #"cd "$0" && exec openssl "$@" >/dev/null"#, URL(fileURLWithPath: directory).path]
+        do {
+            let environment = ProcessInfo.processInfo.environment
+            return try SpawnedProcess("/bin/sh", script + arguments, environment: environment).finish()
+        } catch {
+            throw SecurityError(path: directory, "cannot run openssl in this directory: \(error.message)")
+        }
+    }
+}

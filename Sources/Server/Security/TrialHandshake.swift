@@ -1,0 +1,30 @@
+import NIOCore
+import NIOEmbedded
+import NIOSSL
+
+/// A TLS handshake in memory. It applies the checks of real connections, so none of them is written a second time.
+enum TrialHandshake {
+    /// Enough for every flight of TLS 1.3, with a retry.
+    private static let rounds = 4
+
+    /// - Throws: the error with which either side rejects the other.
+    static func run(server: NIOSSLContext, client: NIOSSLContext) throws {
+        let (accepting, dialling) = (EmbeddedChannel(), EmbeddedChannel())
+        defer { [accepting, dialling].forEach(discard) }
+        try accepting.pipeline.syncOperations.addHandler(NIOSSLServerHandler(context: server))
+        try dialling.pipeline.syncOperations.addHandler(NIOSSLClientHandler(context: client, serverHostname: nil))
+        let address = try SocketAddress(ipAddress: "127.0.0.1", port: 0)
+        for channel in [accepting, dialling] { channel.connect(to: address, promise: nil) }
+        for _ in 0..<rounds {
+            for (sender, receiver) in [(dialling, accepting), (accepting, dialling)] {
+                while let bytes = try sender.readOutbound(as: ByteBuffer.self) { try receiver.writeInbound(bytes) }
+            }
+        }
+    }
+
+    /// An orderly close would wait for the other side. This abrupt one ends with an error, which is expected.
+    private static func discard(_ channel: EmbeddedChannel) {
+        channel.pipeline.fireChannelInactive()
+        _ = try? channel.finish(acceptAlreadyClosed: true)
+    }
+}
