@@ -96,6 +96,9 @@ public actor Controller {
     /// space, and people are notified while it lasts.
     public func note(diskIsFull isFull: Bool) { core.note(diskIsFull: isFull) }
 
+    /// Records the notes about the controller's own machine. See `Heartbeat.notes`.
+    package func note(hostNotes notes: [String]) { core.note(hostNotes: notes) }
+
     // MARK: Operations
 
     /// Begins to move all replicas of a node elsewhere; it goes on serving until each has moved. Repeating it is

@@ -245,6 +245,7 @@ package final class ControllerCore {
     }
 
     func note(tokenError error: String?) { host.note(tokenError: error) }
+    func note(hostNotes notes: [String]) { host.notes = notes }
     func note(diskIsFull isFull: Bool) { host.note(diskIsFull: isFull, events: store.events) }
 
     func note(controlPort port: ControlPortMonitor, of node: NodeInfo) {

@@ -15,17 +15,20 @@ package struct EmbeddedService: ControllerService {
     private let applyRevocations: @Sendable (TokenLedger, _ isVerified: Bool) -> Void
     private let nodeUnreadiness: @Sendable () async -> String?
     private let rollout: @Sendable () -> String?
+    private let hostNotes: @Sendable () -> [String]
     private let logger: Logger
 
     /// - Parameter own: this node, with the address for key operations.
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
+    /// - Parameter hostNotes: see `Heartbeat.notes`.
     package init(
         _ controller: EmbeddedController, directory: ControllerDirectory, settings: ControllerSettings,
         own: NodeEndpoint,
         applyRevocations: @escaping @Sendable (TokenLedger, _ isVerified: Bool) -> Void,
         unreadiness: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?,
-        logger: Logger
+        hostNotes: @escaping @Sendable () -> [String], logger: Logger
     ) {
+        self.hostNotes = hostNotes
         self.logger = logger
         (self.applyRevocations, nodeUnreadiness, rollout) = (applyRevocations, unreadiness, rolloutObstacle)
         (self.controller, self.directory, self.settings, self.own) = (controller, directory, settings, own)
@@ -100,7 +103,8 @@ package struct EmbeddedService: ControllerService {
             ? "\(own.name) has no cluster map and has found no controller. \(cause)."
             : "\(own.name) cannot reach the controller, so the state of the cluster is unknown."
         var health = HealthDocument(
-            verdict: map == nil ? .starting : .degraded, reasons: [reason], notes: [], cluster: settings.cluster,
+            verdict: map == nil ? .starting : .degraded, reasons: [reason],
+            notes: hostNotes().map { "\(own.name) \($0)" }, cluster: settings.cluster,
             mapEpoch: map?.epoch ?? 0, nodes: .init(up: 0, down: 0, total: 0), partitions: PartitionCountsDocument(),
             alarm: nil, storable: false, recoveryNeeded: false)
         (health.reasonCodes, health.reasonNodes) = ([.noController], [nil])

@@ -98,6 +98,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var settingsChecksum: UInt32?
     /// `health.reasons` repeats the messages, for controllers that predate this field.
     package var conditions: [NodeCondition]?
+    /// Problems that do not degrade the node. Each continues a sentence that begins with its name.
+    package var notes: [String]?
     /// Absent until the node detects corruption.
     package var corruption: CorruptionReport?
     /// The latest conversion or compaction since the process started.
@@ -214,7 +216,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case backendName = "backend_name"
         case bytesReusable = "bytes_reusable"
         case bytesReserved = "bytes_reserved"
-        case latency
+        case latency, notes
         case system
         case isUnconfirmed = "unconfirmed"
         case isCopy = "copy"

@@ -49,9 +49,11 @@ extension Heartbeat {
         try RangeError.require("name, address or version", texts.allSatisfy { $0?.utf8.count ?? 0 <= Limit.text })
         let lists: [[NodeID]?] = [unreachable, unnamed, dropped, system?.lagging] + leading.map(\.lagging)
         try RangeError.require("list of nodes", lists.allSatisfy { $0?.count ?? 0 <= Limit.nodes })
-        let words: [[String]] = [launch.map { [$0.directory] + ($0.arguments ?? []) } ?? [], dropClaimants ?? []]
+        let words: [[String]] = [
+            launch.map { [$0.directory] + ($0.arguments ?? []) } ?? [], dropClaimants ?? [], notes ?? [],
+        ]
         try RangeError.require(
-            "launch or drop_claimants",
+            "launch, drop_claimants or notes",
             words.allSatisfy { $0.count <= Limit.words && $0.allSatisfy { $0.utf8.count <= Limit.text } })
         try RangeError.require("leading", leading.count <= Slot.count)
         for entry in leading + (system.map { [$0] } ?? []) {

@@ -20,9 +20,11 @@ final class ControlPlane: Sendable {
     private let mayFound: Bool
     private let settings: ControllerSettings
     let rollout: RolloutGate
+    let notes: HostNotes
     private let hosted = Mutex<EmbeddedController?>(nil)
 
-    init(cluster: ClusterConfiguration, node: NodeConfiguration, hasNoPredecessor: Bool) throws {
+    init(cluster: ClusterConfiguration, node: NodeConfiguration, notes: HostNotes, hasNoPredecessor: Bool) throws {
+        self.notes = notes
         var settings = ControllerSettings(cluster)
         settings.hasNoPredecessor = hasNoPredecessor
         let peers = KnownPeers(dataDirectory: node.backend.path)
@@ -68,7 +70,7 @@ final class ControlPlane: Sendable {
             unreadiness: {
                 let status = await host.status()
                 return status.isReady ? nil : "\(status.name): " + status.reasons.joined(separator: "; ")
-            }, rolloutObstacle: { [rollout] in rollout.obstacle }, logger: logger)
+            }, rolloutObstacle: { [rollout] in rollout.obstacle }, hostNotes: { [notes] in notes.all }, logger: logger)
         return [
             ControlPort(controller: controller) { [cluster] loops in
                 cluster.controlServer(service, on: port.listen, security, budget, loops, logger) {

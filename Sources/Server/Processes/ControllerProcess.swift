@@ -70,10 +70,13 @@ package struct ControllerProcess {
             try Controller(settings: settings, backend: RelievedBackend(backend, folder.ballast), logger: logger)
         }
         let tokens = ControllerTokens(controller: controller, security: security, logger: logger)
+        let notes = HostNotes(
+            listening: [configuration.listen], advertised: [configuration.advertise],
+            certificates: security.certificates, logger: logger)
         try await ServerProcess.withLoops(ServerProcess.httpThreads) { loops in
             try await ServerProcess.run(
                 core: {
-                    async let watching: Void = ControllerProcess.watch(folder.ballast, security.access, for: controller)
+                    async let watching: Void = Self.watch(folder.ballast, security.access, notes, for: controller)
                     async let sharing: Void = tokens.run()
                     await controller.run()
                     _ = await (watching, sharing)
@@ -87,10 +90,13 @@ package struct ControllerProcess {
     }
 
     /// Runs until cancelled.
-    private static func watch(_ ballast: Ballast, _ access: AccessControl?, for controller: Controller) async {
+    private static func watch(
+        _ ballast: Ballast, _ access: AccessControl?, _ notes: HostNotes, for controller: Controller
+    ) async {
         while !Task.isCancelled {
             await controller.note(diskIsFull: ballast.isShort)
             await controller.note(tokenError: access?.reloadError)
+            await controller.note(hostNotes: notes.all)
             do { try await Task.sleep(for: .seconds(1)) } catch { return }
         }
     }

@@ -166,7 +166,8 @@ package struct NodeAssembly: Service {
     ) async throws {
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
             let control = try ControlPlane(
-                cluster: cluster, node: configuration, hasNoPredecessor: owner.host?.hasNoPredecessor ?? false)
+                cluster: cluster, node: configuration, notes: try await blocking { hostNotes(security) },
+                hasNoPredecessor: owner.host?.hasNoPredecessor ?? false)
             let node = try await opening {
                 try makeNode(data, controller: controllerLink(data, security, control, client), security, loops.core)
             }
@@ -246,12 +247,21 @@ package struct NodeAssembly: Service {
                 cluster, dataDirectory: configuration.backend.path, access: security.access, audit: security.audit,
                 logger: logger),
             CredentialReport(certificates: security.certificates, access: security.access),
+            control.notes,
         ]
         if configuration.control != nil { contributors.append(control.rollout) }
         let http = HTTPControllerLink(
             scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
             certificates: security.certificates)
         return ContributingLink(link: control.link(http), contributors: contributors)
+    }
+
+    private func hostNotes(_ security: ServerSecurity) -> HostNotes {
+        HostNotes(
+            listening: [configuration.listen, configuration.peerListen, configuration.control?.listen],
+            advertised: [configuration.advertise, configuration.control?.advertise]
+                + configuration.redis.map(\.advertise),
+            certificates: security.certificates, logger: logger)
     }
 
     // MARK: Listeners

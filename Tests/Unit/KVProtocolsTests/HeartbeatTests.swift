@@ -54,6 +54,7 @@ import Testing
         (heartbeat.dropped, heartbeat.isServing, heartbeat.servedBoot) = ([NodeID(4)], true, 2)
         heartbeat.leftBehind = LeftBehind(node: NodeID(1), witness: NodeID(2), mapEpoch: 3, wasServing: true)
         heartbeat.dropClaimants = ["worker5"]
+        heartbeat.notes = ["has a note"]
         heartbeat.launch = NodeLaunch(
             directory: "/d", arguments: ["--name", "n"], isJoined: true, mayCreateCluster: true)
         heartbeat.rollout = Rollout(next: "worker1")

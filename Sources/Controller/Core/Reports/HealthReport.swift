@@ -163,7 +163,7 @@ struct HealthReport {
             PolicyStatus(view: view).notes(alarm: alarm),
             SystemReport(view: view).notes(), BackendChanges.notes(view), intruders.notes,
             ZoneReport(view: view).notes(assessment),
-            nameNotes(), asideNotes(), certificateNotes(), otherNotes,
+            nameNotes(), asideNotes(), certificateNotes(), hostNotes(), otherNotes,
         ].flatMap { $0 }
     }
 
@@ -179,6 +179,13 @@ struct HealthReport {
                 "\(member.name) is configured for cluster \(name) but has joined cluster "
                 + "\(view.settings.cluster). If that is a mistake, run kv remove \(member.name)"
         }
+    }
+
+    /// What the processes report about their machines.
+    private func hostNotes() -> [String] {
+        let live: [NodeRecord] = view.state.members.filter { view.detector.isLive($0.id) }
+        return host.notes.map { "The controller \($0)" }
+            + live.flatMap { node in (view.reports[node.id]?.notes ?? []).map { "\(node.name) \($0)" } }
     }
 
     /// Remarks about data that nodes have set aside, which people may remove.

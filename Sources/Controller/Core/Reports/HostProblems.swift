@@ -7,6 +7,8 @@ struct HostProblems {
     private var diskProblem: String?
     private var tokenProblem: String?
     private var portProblem: Reason?
+    /// See `Heartbeat.notes`, which has them for an embedded controller.
+    var notes: [String] = []
 
     var reasons: [Reason] {
         let disk = diskProblem.map { Reason(.controllerDiskFull, $0) }

@@ -1,0 +1,62 @@
+import KVConfiguration
+import KVProtocols
+import KVSecurity
+import Logging
+import NIOCore
+
+/// Problems of a process's machine and files, for the notes of the status. They do not degrade a node, because it can
+/// still store and replicate data.
+struct HostNotes: HeartbeatContributor {
+    /// How long after the last lost log line its note stays.
+    private static let lossLifetime = Duration.seconds(3_600)
+    /// In bytes. It keeps a long path from making the controller reject the heartbeat.
+    private static let maximumLength = 1_000
+
+    private let certificates: ClusterCertificates?
+    private let advertisedHosts: [String]
+    private let loopbackNote: String?
+
+    /// Blocks on name resolution, as opening the listeners does.
+    init(
+        listening: [NetworkAddress?], advertised: [NetworkAddress?], certificates: ClusterCertificates?, logger: Logger
+    ) {
+        self.certificates = certificates
+        advertisedHosts = Set(advertised.compactMap { $0?.host }).sorted()
+        loopbackNote = listening.compactMap(\.self).lazy.compactMap(Self.loopbackNote).first
+        for note in [loopbackNote, addressNote].compactMap(\.self) { logger.warning("this process \(note)") }
+    }
+
+    /// Each continues a sentence that begins with the process's name.
+    var all: [String] {
+        [loopbackNote, certificates?.problem, addressNote, lossNote].compactMap { note in
+            note.map { String(decoding: $0.utf8.prefix(Self.maximumLength), as: UTF8.self) }
+        }
+    }
+
+    func fill(_ heartbeat: inout Heartbeat) {
+        if case let notes = all, !notes.isEmpty { heartbeat.notes = notes }
+    }
+
+    private var addressNote: String? {
+        guard let missing = certificates?.missing(advertisedHosts), !missing.isEmpty else { return nil }
+        return "has a certificate that is not valid for \(missing.joined(separator: ", ")), so clients cannot connect "
+            + "there. Run kv security init --renew, and copy the new files to its machine"
+    }
+
+    private var lossNote: String? {
+        guard let loss = LogWriter.standard.loss, .now < loss.latest + Self.lossLifetime else { return nil }
+        return "has lost \(loss.lines) of its log lines, because its standard error was blocked or failed. Check the "
+            + "program or disk that receives the log"
+    }
+
+    /// Debian maps a machine's own name to 127.0.1.1.
+    private static func loopbackNote(for address: NetworkAddress) -> String? {
+        // The listener reports a name that does not resolve.
+        guard !address.isLoopback,
+            let found = try? SocketAddress.makeAddressResolvingHost(address.host, port: address.port).ipAddress,
+            NetworkAddress(found.contains(":") ? "[\(found)]:1" : "\(found):1")?.isLoopback == true
+        else { return nil }
+        return "listens only on the loopback address \(found), because \(address.host) resolves to that there. For "
+            + "other machines to connect, give the name its network address in /etc/hosts, and restart the process"
+    }
+}
