@@ -148,6 +148,7 @@ SYSTEM = [
     Program(name="operator", groups="system", line="Tests/System/Operator/run 1,5,81,86"),
     system("monitoring", "Monitoring"),
     system("packages", "Packages"),
+    system("surroundings", "Surroundings"),
     system("heap", "Heap"),
     system("limits-completeness", "Limits"),
     Program(name="http-api", groups="system", line="Tests/System/API/run"),
