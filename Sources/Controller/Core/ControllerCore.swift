@@ -196,6 +196,13 @@ package final class ControllerCore {
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try losses.acknowledgeAlarm(view) }
 
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
+        // The removal would end the contact through which the other continuation knows of this one.
+        guard !view.isAwaited(name) || !gatekeeper.intruders.divergedNames(view).contains(name) else {
+            throw ControllerError(
+                .conflict,
+                "Cannot remove \(name): it is running, and has continued the cluster apart from this controller. "
+                    + "Stop it first. \(Advice.pointer)")
+        }
         if try !monitor.invitations.withdraw(name) { try drains.remove(name, afterStop: afterStop) }
     }
 

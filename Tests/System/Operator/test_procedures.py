@@ -94,6 +94,9 @@ class DroppedNodeTests(Case):
         self.stop("worker2", "worker3")
         self.assertIn("--as-new    # on the machine of worker2", self.recover("worker1"))
         self.put("first", "worker1")
+        self.await_status("worker1", lambda health: "kv remove worker2" in str(health.get("advice")))
+        url = self.machines.url("worker1")
+        self.assertIn(f"kv remove worker2 --url {url}\n", self.kv(f"status --url {url}") + "\n")
         self.stop("worker1")
 
     def diverge(self):
@@ -126,8 +129,6 @@ class DroppedNodeTests(Case):
         for step in self.machines.health(["worker1"])["advice"]:
             for line in (step["text"], *(command["run"] for command in step["commands"])):
                 self.assertIn(line, text)
-        url = self.machines.url("worker1")
-        self.assertIn(f"kv remove worker2 --url {url}\n", self.kv(f"status --url {url}") + "\n")
         self.put("third", "worker1")
         self.bring_back("worker1", "worker2", "worker3")
         self.assertEqual(self.kv("list -o raw").split(), ["before", "first", "third"])
@@ -147,6 +148,17 @@ class DroppedNodeTests(Case):
         self.bring_back("worker2", "worker1")
         self.assertEqual(self.kv("list -o raw").split(), ["before", "second"])
         self.assertEqual(self.old_keys("worker1"), 2)
+
+    def test_the_step_that_a_dropped_node_shows_works_after_it_is_stopped(self):
+        self.start(configured=THREE[:1])
+        self.stop("worker1", "worker2")
+        self.recover("worker3")
+        self.restart("worker2")
+        health = self.await_status("worker2", lambda health: "kv invite worker2" in str(health.get("advice")))
+        self.stop("worker2")
+        self.machines.require(re.search("kv (invite worker2 [^']*)", str(health["advice"]))[1], ["worker2"])
+        self.follow("worker3", "can_return_as_new", "worker2")
+        self.await_status("worker3", lambda health: health["nodes"]["up"] == 2)
 
 
 class PlanTests(Case):

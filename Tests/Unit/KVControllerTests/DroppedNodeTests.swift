@@ -56,6 +56,27 @@ import Testing
         try cluster.core.remove("worker3")
     }
 
+    @Test mutating func `a node is removed only after its continuation has stopped`() throws {
+        func removals() -> [[String]]? {
+            cluster.core.health().advice?.filter { $0.when == .willNotReturn }.map(\.nodes)
+        }
+        var heartbeat = cluster.heartbeat(1)
+        heartbeat.isServing = true
+        _ = try cluster.core.heartbeat(heartbeat)
+        #expect(removals() == [["worker3"]])
+        let error = #expect(throws: ControllerError.self) { try cluster.core.remove("worker2") }
+        #expect(error?.code == .conflict && cluster.core.clusterMap?.dropped(named: "worker2") != nil)
+        try cluster.run(6_000)
+        #expect(removals() == [["worker2"], ["worker3"]])
+        try cluster.core.remove("worker2")
+    }
+
+    @Test mutating func `partitions that lack a node are not said to be synchronizing`() throws {
+        try cluster.run(20_000)
+        #expect(cluster.core.clusterMap?.partitions.contains(where: \.isJoint) == false)
+        #expect(try cluster.core.policy().pending?.hasSuffix("Bring one back, or add one") == true)
+    }
+
     @Test func `only a member at its own address is a witness`() {
         var heartbeat = cluster.heartbeat(0)
         #expect(old.isWitness(heartbeat))

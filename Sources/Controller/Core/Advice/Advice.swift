@@ -52,7 +52,10 @@ package struct Advice {
         let text: String =
             "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
             + "Its data is moved aside, not deleted" + Self.requiredRelease(on: node)
-        let commands: [Command] = view.isJoined(node) ? invitation(node) : [rejoin(node, asNew: true)] + start(node)
+        // The operator may have read this at the control port of the node that is now to be stopped.
+        let target: [String] = view.settings.mode == .separate ? [] : ["--url", urls(besides: node)]
+        let commands: [Command] =
+            view.isJoined(node) ? invitation(node, target: target) : [rejoin(node, asNew: true)] + start(node)
         return AdviceDocument(when: .canReturnAsNew, [node.name], text, commands)
     }
 
@@ -80,13 +83,13 @@ package struct Advice {
         return Self.command(["rejoin", node.name] + options + (asNew ? ["--as-new"] : []), on: node)
     }
 
-    private func invitation(_ node: NodeInfo) -> [Command] {
+    private func invitation(_ node: NodeInfo, target: [String] = []) -> [Command] {
         let host = String(node.address[..<(node.address.lastIndex(of: ":") ?? node.address.endIndex)])
         let address: [String] = ["--address", host.filter { $0 != "[" && $0 != "]" }]
         let options: [String] =
             (node.launch?.arguments ?? ["--data-dir", "DIR"]) + (node.zone.isEmpty ? [] : ["--zone", node.zone])
         return [
-            Self.command(["invite", node.name, "--replace"] + address),
+            Self.command(["invite", node.name, "--replace"] + address + target),
             Self.command(["node", "--join", "\(node.name).invite"] + options, on: node),
         ]
     }
@@ -134,8 +137,9 @@ package struct Advice {
     func choose(over names: [String]) -> AdviceDocument {
         AdviceDocument(
             when: .keepOther, names,
-            "The steps above keep this continuation of the cluster. To keep that of \(Self.list(names)) instead, stop "
-                + "\(Self.list(map.nodes.map(\.name))), and follow the steps that kv status shows there")
+            "To keep this continuation of the cluster, stop \(Self.list(names)), and follow any steps above. To keep "
+                + "the other one instead, stop \(Self.list(map.nodes.map(\.name))), and follow the steps that kv "
+                + "status shows at \(Self.list(names))")
     }
 
     // MARK: Without a cluster map
@@ -148,7 +152,8 @@ package struct Advice {
         return [
             AdviceDocument(
                 when: .existingCluster, [],
-                "If the cluster is down, start only the processes that still have their data, and run kv status again"),
+                "If other nodes are running, set --url to one of their control ports. If the cluster is down, start "
+                    + "only the processes that still have their data, and run kv status again"),
             AdviceDocument(
                 when: .lostDirectory, ["controller"], "If a separate controller has lost its data directory",
                 commands.map { Command($0.run, on: "controller") }),

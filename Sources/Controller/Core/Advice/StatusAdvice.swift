@@ -40,7 +40,8 @@ struct StatusAdvice {
         let removable: [NodeRecord] = down.prefix(Self.maximumNodes).filter {
             Dispensability.objection(to: .drain, $0, view) == nil
         }
-        return steps + (removable.map(\.name) + dropped.map(\.name)).map(Advice.remove)
+        let silent: [String] = dropped.map(\.name).filter { !diverged.contains($0) }
+        return steps + (removable.map(\.name) + silent).map(Advice.remove)
     }
 
     private var hasController: Bool { view.settings.mode != .standIn }

@@ -94,6 +94,10 @@ struct PolicyStatus {
         if healthy < replicas, !pending.contains(where: \.element.isJoint) {
             return "\(prefix) \(replicas) healthy nodes (currently \(healthy))"
         }
+        // A set keeps its dropped members until other nodes can replace them.
+        if pending.allSatisfy({ !$1.isJoint && $1.members.contains { map.node($0) == nil } }) {
+            return "\(prefix) a node to take over their lost replicas. Bring one back, or add one"
+        }
         return "\(prefix) replicas to synchronize (kv moves)"
     }
 
