@@ -4,6 +4,12 @@ import KVProtocols
 package enum Wording {
     static func partitions(_ count: Int) -> String { "\(count) \(count == 1 ? "partition" : "partitions")" }
 
+    /// `a`, `a and b`, or `a, b and c`.
+    static func list(_ names: [String]) -> String {
+        guard let last = names.last, names.count > 1 else { return names.first ?? "" }
+        return names.dropLast().joined(separator: ", ") + " and " + last
+    }
+
     /// Such as `0-3, 7`.
     package static func ranges(_ numbers: [Int], separator: String = ", ") -> String {
         var ranges: [ClosedRange<Int>] = []

@@ -114,6 +114,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var bytesReserved: UInt64?
     /// Covers about the last minute, and changes every few seconds.
     package var latency: LatencyReport?
+    /// Absent unless requests have failed in the last seconds.
+    package var failures: [FailedRequests]?
 
     public struct Health: Hashable, Sendable, Codable {
         /// `false` when the node's storage failed: it is then treated as failed.
@@ -216,7 +218,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case backendName = "backend_name"
         case bytesReusable = "bytes_reusable"
         case bytesReserved = "bytes_reserved"
-        case latency, notes
+        case latency, notes, failures
         case system
         case isUnconfirmed = "unconfirmed"
         case isCopy = "copy"

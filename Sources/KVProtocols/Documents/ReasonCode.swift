@@ -12,6 +12,7 @@ package struct ReasonCode: DocumentWord {
     package static let noController: ReasonCode = "no_controller"
     package static let leftBehind: ReasonCode = "left_behind"
     package static let noQuorum: ReasonCode = "no_quorum"
+    package static let requestsFailing: ReasonCode = "requests_failing"
     package static let massFailure: ReasonCode = "mass_failure"
     package static let noLeader: ReasonCode = "no_leader"
     package static let underReplicated: ReasonCode = "under_replicated"

@@ -49,9 +49,19 @@ extension Node {
             do { try await Task.sleep(for: .milliseconds(min(pause, deadline - now))) } catch { break }
         }
         if isFull, request.acceptsUncommitted { merged.add(merged.uncommitted, reach: nil, except: []) }
+        if !isFull, !Task.isCancelled { noteFailure(in: todo, begunAt: deadline - Self.questionMilliseconds) }
         var reply = merged.reply(incomplete: todo)
         reply.isBlockedBySpace = isFull
         return reply
+    }
+
+    private func noteFailure(in partitions: [PartitionID], begunAt: UInt64) {
+        core.run { core in
+            guard let operations = core?.operations else { return }
+            for partition in partitions {
+                operations.outcomes.note(unlisted: partition, leader: operations.leader(of: partition), begunAt: begunAt)
+            }
+        }
     }
 
     /// A partition is missing from a page because the node asked does not lead it, or because one of its records is

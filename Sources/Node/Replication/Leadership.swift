@@ -42,6 +42,7 @@ struct Leadership: Sendable {
     var repair: Repair?
     var comparedAt: UInt64
     var ownDisk = OwnDisk()
+    var commitDelay = CommitDelay()
 
     var transactions = Transactions()
 
@@ -159,6 +160,7 @@ struct Leadership: Sendable {
         guard !isDrained else { return }
         askForPromises(of: &replica, in: &turn)
         watchOwnDisk(now: turn.now)
+        commitDelay.tick(firstUncommitted: proposals.firstUnchosen, next: proposals.next, now: turn.now)
         tickKeys(of: &replica, in: &turn)
         tickSync(of: &replica, in: &turn)
         startSyncIfPossible(of: &replica, in: &turn)

@@ -46,6 +46,21 @@ extension PartitionMachine {
         return electorate.nodes.filter { electorate.bit(of: $0) & keepingUp == 0 }
     }
 
+    /// How many milliseconds this leader's latest proposals have waited for their quorum; 0 unless it leads.
+    package func commitDelay(now: UInt64) -> UInt64 { leadership?.commitDelay.milliseconds(now: now) ?? 0 }
+
+    /// The members that have not voted for this leader's oldest uncommitted proposal. Without such a proposal, they are
+    /// those that have not responded to its latest confirmation round.
+    package var awaited: [NodeID] {
+        guard let leadership else { return [] }
+        let oldest: UInt64 = leadership.proposals.firstUnchosen
+        return replica.electorate.nodes.enumerated().filter { index, _ in
+            oldest < leadership.proposals.next
+                ? leadership.proposals.acks(of: oldest) & Electorate.bit(at: index) == 0
+                : leadership.confirmation.lastRound(answeredBy: index) + 1 < leadership.confirmation.nextRound
+        }.map(\.element)
+    }
+
     /// The walk in progress: the one by which the leader learns every key, or the one that repairs a member. `nil` when
     /// there is none. O(1).
     public var walk: WalkPosition? {

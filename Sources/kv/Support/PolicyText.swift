@@ -33,7 +33,7 @@ extension HealthDocument {
     var policyLines: [String] {
         guard let policy, let unavailable, let redundancy else { return [] }
         let state: String =
-            unavailable.writes > 0
+            unavailable.writes > 0 || unavailable.reads > 0
             ? "writes fail in \(counted(unavailable.writes, "partition")), reads in \(unavailable.reads)"
             : "survives \(redundancy.failuresText)"
         return [

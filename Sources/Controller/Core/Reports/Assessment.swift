@@ -16,12 +16,13 @@ struct Assessment {
         let isStarting: Bool
         /// It is getting more replicas than it had.
         let isGrowing: Bool
-
-        var reads: Bool { health.reads && state != .leaderless }
-        var writes: Bool { health.writes && state != .leaderless }
+        /// Whether they are expected to work, and are not observed to fail.
+        let reads: Bool
+        let writes: Bool
     }
 
     let health: ClusterHealth
+    let observed: ObservedFailures
     /// Empty before the first map.
     let partitions: [Partition]
 
@@ -34,7 +35,9 @@ struct Assessment {
         let wanted: Int = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).takers)
         let isMoving: Bool =
             memberships.contains(where: \.isJoint) || view.now < memory.map.since + VerdictMemory.planningMilliseconds
+        let observed = ObservedFailures(view, memory)
         self.health = health
+        self.observed = observed
         partitions = memberships.enumerated().map { index, membership in
             let partition: ClusterHealth.Partition = health.partition(index)
             let replicas: ReplicaGaps.State = memory.replicas.state(of: index, partition, isMoving: membership.isJoint)
@@ -48,13 +51,20 @@ struct Assessment {
                     membership.isJoint ? .moving : .ok
                 }
             let wasLed: Bool = memory.gaps.wasLed(index) || memory.gaps.isFault(index)
+            var tolerance: ClusterHealth.Tolerance = health.tolerance(index)
+            if observed.reads.contains(index) || observed.writes.contains(index) {
+                tolerance.nodes = 0
+                tolerance.zones? = 0
+            }
             return Partition(
                 health: partition, leader: leaders[index], state: state,
-                redundancy: RedundancyDocument(copies: partition.copies, health.tolerance(index)),
+                redundancy: RedundancyDocument(copies: partition.copies, tolerance),
                 hasLostLeader: state == .leaderless && wasLed,
                 hasLostReplica: replicas == .incomplete || isShort && !isMoving,
                 isStarting: state == .leaderless && !wasLed || replicas == .unknown,
-                isGrowing: replicas != .incomplete && isShort && isMoving)
+                isGrowing: replicas != .incomplete && isShort && isMoving,
+                reads: partition.reads && state != .leaderless && !observed.reads.contains(index),
+                writes: partition.writes && state != .leaderless && !observed.writes.contains(index))
         }
     }
 

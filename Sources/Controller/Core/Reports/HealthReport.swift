@@ -77,6 +77,7 @@ struct HealthReport {
             reasons.append(Reason(.nodeWaiting, obstacle))
         }
         if let outage = failures.outage() { reasons.append(outage) }
+        if let failing = assessment.observed.reason(view) { reasons.append(failing) }
         if alarm.isRaised {
             // Only an active controller can take an acknowledgement.
             let message =
@@ -138,7 +139,7 @@ struct HealthReport {
             let to = isTarget ? [targets.key] : links.map(\.to)
             let addresses = to.compactMap(map.node).map { "\($0.name) at \($0.peerAddress)" }
             reasons.append(
-                "\(Self.list(from.map(view.name))) cannot connect to \(Self.list(addresses)). Allow peer "
+                "\(Wording.list(from.map(view.name))) cannot connect to \(Wording.list(addresses)). Allow peer "
                     + "traffic to \(to.count == 1 ? "that address" : "those addresses"), or correct peer_advertise")
             lost.removeAll { isTarget ? $0.to == targets.key : $0.from == sources.key }
         }
@@ -148,12 +149,6 @@ struct HealthReport {
     private static func isLesser(
         _ one: (key: NodeID, value: [PeerLink]), _ other: (key: NodeID, value: [PeerLink])
     ) -> Bool { (one.value.count, other.key) < (other.value.count, one.key) }
-
-    /// "a", "a and b", "a, b and c".
-    private static func list(_ names: [String]) -> String {
-        guard let last = names.last, names.count > 1 else { return names.first ?? "" }
-        return names.dropLast().joined(separator: ", ") + " and " + last
-    }
 
     // MARK: Notes
 

@@ -12,6 +12,8 @@ struct VerdictMemory {
 
     private(set) var gaps: LeadGaps
     private(set) var replicas: ReplicaGaps
+    /// When each partition was last known to reject writes.
+    private(set) var lastOutages: [Int: Int] = [:]
     /// When the map last changed, and to which epoch.
     private(set) var map: (epoch: UInt64, since: Int)
     /// The system partition's membership, and the epoch of the first map in which this process saw it.
@@ -31,6 +33,7 @@ struct VerdictMemory {
     mutating func step(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
         gaps.step(isLed: leaders.map { $0 != nil }, now: now)
         replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
+        for index in health.indices where !health[index].writes { lastOutages[index] = now }
         if let epoch = view.clusterMap?.epoch, epoch != map.epoch { map = (epoch, now) }
         if let current = view.clusterMap { system = (current.system, epoch(ofSystemIn: current)) }
     }

@@ -117,6 +117,7 @@ function disconnected() {
 /** The headline for partitions in which requests fail. */
 function outage({ reads, writes }, total) {
   const share = (count) => (count === total ? "all partitions" : `${number(count)} of ${plural(total, "partition")}`);
+  if (reads > writes) return `Reads fail in ${share(reads)}, and writes in ${writes ? number(writes) : "none"}.`;
   if (reads === total) return "All keys are unavailable.";
   if (reads === writes) return `Keys in ${share(reads)} are unavailable.`;
   return `Writes fail in ${share(writes)}. ${reads ? `Reads fail in ${number(reads)} of them.` : "Reads work."}`;
@@ -159,7 +160,7 @@ export function sentence() {
   const unavailable = health.unavailable ?? { reads: leaderless, writes: leaderless };
   const label = health.reason_codes?.includes("no_quorum") ? "Outage" : (verdicts[health.verdict] ?? health.verdict);
   const [work, notes] = [[...repairs(away), ...otherWork()], otherReasons()];
-  if (lastingly(unavailable.writes)) {
+  if (lastingly(unavailable.writes || unavailable.reads)) {
     const why = away.size ? [`${names} ${away.size === 1 ? "is" : "are"} down.`] : [];
     return { tone: "bad", label, title: outage(unavailable, partitions.length), detail: [...why, ...work].join(" "), notes };
   }

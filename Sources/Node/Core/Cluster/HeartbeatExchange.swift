@@ -61,6 +61,7 @@ struct HeartbeatExchange: Sendable {
             heartbeat.conditions = conditions + [NodeCondition(.rolledBack, "its data directory was rolled back")]
         }
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
+        if !report.failures.isEmpty { heartbeat.failures = report.failures }
         if report.isLeaving { heartbeat.isStopping = true }
         if [.full, .readOnly].contains(report.degradation?.code) { heartbeat.isFull = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }

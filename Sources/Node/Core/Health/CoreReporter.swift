@@ -26,7 +26,7 @@ struct CoreReporter {
             traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading,
             latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups },
             aftermath: core.auditor.aftermath, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
-            isServing: cluster.leftBehind?.wasServing ?? core.isServing)
+            isServing: cluster.leftBehind?.wasServing ?? core.isServing, failures: core.operations.outcomes.report())
     }
 
     /// The node's map and replicas, for a recovery of the cluster.

@@ -33,13 +33,7 @@ final class DiskProbe: Sendable {
     }
 
     convenience init(directory: String, logger: Logger) {
-        self.init(logger: logger) {
-            let descriptor = open(directory, O_RDONLY | O_CLOEXEC)
-            guard descriptor >= 0 else { return errno }
-            defer { close(descriptor) }
-            // Without a new timestamp, the file system would have nothing to send to the device.
-            return futimens(descriptor, nil) == 0 && fsync(descriptor) == 0 ? 0 : errno
-        }
+        self.init(logger: logger, sync: ProbeFile(in: directory).sync)
     }
 
     /// How long the current sync has been running; 0 when there is none.

@@ -65,6 +65,7 @@ struct CoreReport: Sendable {
     var servedBoot: UInt64?
     /// See `Heartbeat.isServing`.
     var isServing = false
+    var failures: [FailedRequests] = []
 }
 
 /// Counters since the start of the process.

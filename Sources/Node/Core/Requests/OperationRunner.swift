@@ -15,6 +15,7 @@ final class OperationRunner {
     /// An application's other requests, also its deletes, queue behind a write that waits for a flush.
     private static let applicationFlushMilliseconds: UInt64 = 1_000
 
+    let outcomes: OutcomeMonitor
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
@@ -36,6 +37,7 @@ final class OperationRunner {
 
     init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas, disk: DiskState) {
         (self.context, self.cluster, self.peers, self.replicas, self.disk) = (context, cluster, peers, replicas, disk)
+        outcomes = OutcomeMonitor(context: context, cluster: cluster, peers: peers, replicas: replicas)
         router = Router(partitions: context.settings.partitions)
         largePrefetch = LargePrefetch(partKeys: context.settings.machine.claimKeys)
     }
@@ -200,6 +202,7 @@ final class OperationRunner {
 
     func expireOverdue() {
         let overdue = router.ids { [now] in now >= $0.deadline }
+        guard !overdue.isEmpty else { return }
         // Only its machine knows whether an operation was proposed. It searches all its queues for each cancellation,
         // so they are batched.
         var atMachines: [PartitionID: Set<UInt64>] = [:]
@@ -207,6 +210,8 @@ final class OperationRunner {
             guard let pending = router[id], pending.stage == .atMachine else { continue }
             atMachines[pending.partition, default: []].insert(id)
         }
+        outcomes.note(competing: router.all.lazy.filter { atMachines[$0.partition] != nil })
+        defer { outcomes.note(competing: []) }
         for (partition, ids) in atMachines.sorted(by: { $0.key < $1.key }) {
             replicas.step(partition, .cancelAll(ids))
         }
@@ -260,14 +265,19 @@ final class OperationRunner {
             let reply = PeerMessage.reply(id: id, .outcome(outcome))
             // A large read is queued immediately, so that `isCongested` counts it for the next one of this turn.
             if outcome.isLargeRead { peers.links.send([reply], to: node) } else { peers.post(reply, to: node) }
-            return countFailure(outcome)
+            return countFailure(outcome, of: ending.operation, by: leader)
         }
-        countFailure(ending.outcome)
+        countFailure(ending.outcome, of: ending.operation, by: leader)
     }
 
-    private func countFailure(_ outcome: Outcome) {
-        if case .refused = outcome { counters.refused += 1 }
-        if case .unknown = outcome { counters.unknown += 1 }
+    private func countFailure(_ outcome: Outcome, of pending: PendingOperation, by leader: NodeID?) {
+        switch outcome {
+        case .refused: counters.refused += 1
+        case .unknown: counters.unknown += 1
+        default: return
+        }
+        // A node that is stopping rejects operations on purpose.
+        if closure == nil { outcomes.note(failed: pending, outcome, from: leader) }
     }
 
     /// Counts the requests of a front end that does not submit them as operations.

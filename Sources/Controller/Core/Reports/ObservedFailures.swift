@@ -1,0 +1,107 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// The requests that keep failing although `ClusterHealth` expects them to work.
+///
+/// Only documents may use this. A move or a change of readiness would take away the traffic that is the evidence.
+struct ObservedFailures {
+    /// With times in milliseconds of the controller's monotonic clock.
+    private struct Series {
+        let reporter: NodeID
+        let requests: FailedRequests
+        let first: Int
+        let last: Int
+    }
+
+    /// Longer than the default timeout plus a failover, and short enough to be reported within 10 s.
+    private static let lastingMilliseconds: Int = 8_000
+    /// Requests from an outage still fail for this long after it, while leaders are elected.
+    private static let aftermathMilliseconds: Int = 2_000
+    private static let maximumCauses: Int = 6
+
+    private(set) var reads: Set<Int> = []
+    private(set) var writes: Set<Int> = []
+    private var current: [Series] = []
+    private var since: Int = 0
+
+    /// O(nodes), plus the size of the reported failures.
+    init(_ view: ClusterView, _ memory: VerdictMemory) {
+        let count: Int = view.clusterMap?.partitions.count ?? 0
+        for period in Self.periods(of: Self.series(view)) {
+            guard let first = period.first?.first,
+                period.contains(where: { $0.last - first >= Self.lastingMilliseconds })
+            else { continue }
+            for series in period {
+                // An outage has a reason of its own, and the status must not outlast it.
+                let unexplained: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter { partition in
+                    // An embedded controller often starts because an outage has ended.
+                    let outage: Int? =
+                        memory.lastOutages[partition] ?? (series.requests.cause == .leader ? view.startedAt : nil)
+                    return partition < count && outage.map { series.last > $0 + Self.aftermathMilliseconds } != false
+                }
+                guard !unexplained.isEmpty else { continue }
+                if series.requests.isWrite { writes.formUnion(unexplained) } else { reads.formUnion(unexplained) }
+                current.append(series)
+                since = first
+            }
+        }
+    }
+
+    /// A node that is down or isolated is reported as such, and its failures say nothing about the partitions.
+    private static func series(_ view: ClusterView) -> [Series] {
+        view.state.members.flatMap { node -> [Series] in
+            guard let failures = view.reports[node.id]?.failures, let status = view.detector.status(of: node.id),
+                status.condition.isLive, !view.isCutOff(node.id)
+            else { return [] }
+            return failures.map {
+                Series(
+                    reporter: node.id, requests: $0, first: status.lastHeard - Int($0.sinceFirst),
+                    last: status.lastHeard - Int($0.sinceLast))
+            }
+        }
+    }
+
+    /// Joins the series that follow each other closely, because a client may send each request to another node.
+    private static func periods(of all: [Series]) -> [[Series]] {
+        var periods: [[Series]] = []
+        var end: Int = .min
+        for series in all.sorted(by: { $0.first < $1.first }) {
+            if series.first > end + Int(FailedRequests.longestPause) { periods.append([]) }
+            periods[periods.count - 1].append(series)
+            end = max(end, series.last)
+        }
+        return periods
+    }
+
+    func reason(_ view: ClusterView) -> Reason? {
+        guard !current.isEmpty else { return nil }
+        let subject: String = reads.isEmpty ? "Writes" : writes.isEmpty ? "Reads" : "Reads and writes"
+        return Reason(
+            .requestsFailing,
+            "\(subject) have been failing for \(Wording.duration(view.now - since)), now in "
+                + "\(Wording.partitions(reads.union(writes).count)): \(causes(view).joined(separator: "; ")). Check "
+                + "the disks and links of these nodes; kv status --probe tests each node")
+    }
+
+    /// The causes that affect the most partitions come first.
+    private func causes(_ view: ClusterView) -> [String] {
+        func names(_ nodes: [NodeID]) -> String { Wording.list(Set(nodes).map(view.name).sorted()) }
+        let groups: [String: [Series]] = Dictionary(grouping: current) {
+            $0.requests.cause == .leader ? "" : "\($0.requests.cause.rawValue) \($0.requests.node)"
+        }
+        let causes: [(rank: Int, text: String)] = groups.values.map { group in
+            let nodes: String = names(group.map(\.requests.node))
+            let reporters: String = names(group.map(\.reporter))
+            let text: String =
+                switch group[0].requests.cause {
+                case .storage: "the storage of \(nodes) is slow, full or failing"
+                case .replica: "the votes of \(nodes) do not reach \(reporters) in time"
+                case .leader: "\(reporters) cannot find a working leader for partitions on \(nodes)"
+                default: "the responses of \(nodes) do not reach \(reporters) in time"
+                }
+            return (-Set(group.flatMap(\.requests.partitions)).count, text)
+        }
+        return causes.sorted(by: <).prefix(Self.maximumCauses).map(\.text)
+    }
+}

@@ -1,0 +1,50 @@
+/// A series of valid requests that have failed at one node for one cause. Times are in milliseconds.
+package struct FailedRequests: Hashable, Sendable, Codable {
+    /// What the requests were waiting for. Not an enum, so that a cause from a later release still decodes.
+    package struct Cause: RawRepresentable, Hashable, Sendable, Codable {
+        package let rawValue: String
+        package init(rawValue: String) { self.rawValue = rawValue }
+
+        /// The disk or the backend of `node`.
+        package static let storage = Cause(rawValue: "storage")
+        /// The vote of `node`, which is late because of its disk or the link to it.
+        package static let replica = Cause(rawValue: "replica")
+        /// The response of `node`, to which they were forwarded.
+        package static let link = Cause(rawValue: "link")
+        /// A leader with a quorum, in partitions of which `node` is a replica.
+        package static let leader = Cause(rawValue: "leader")
+    }
+
+    /// A longer time between a failure and the start of the next failed request ends a series.
+    package static let longestPause: UInt64 = 5_000
+    /// The limit in one heartbeat.
+    package static let maximumSeries: Int = 128
+
+    package var isWrite: Bool
+    package var cause: Cause
+    package var node: NodeID
+    /// Those with a recent failure. A series without any is over, but another node's series may continue it.
+    package var partitions: [PartitionID]
+    /// The time since the first request began.
+    package var sinceFirst: UInt64
+    /// The time since the last request failed.
+    package var sinceLast: UInt64
+
+    package init(
+        isWrite: Bool, cause: Cause, node: NodeID, partitions: [PartitionID], sinceFirst: UInt64, sinceLast: UInt64
+    ) {
+        self.isWrite = isWrite
+        self.cause = cause
+        self.node = node
+        self.partitions = partitions
+        self.sinceFirst = sinceFirst
+        self.sinceLast = sinceLast
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case cause, node, partitions
+        case isWrite = "write"
+        case sinceFirst = "since_first_ms"
+        case sinceLast = "since_last_ms"
+    }
+}

@@ -1,0 +1,129 @@
+import KVProtocols
+import KVReplication
+import KVStorage
+
+/// Decides which failed requests are evidence of a fault, and what they were waiting for. It never sees a request
+/// that succeeds, so it adds no work to those. Times are in milliseconds.
+///
+/// A leader judges the operations that it has run, because only it can tell contention from slow replication. The node
+/// that has forwarded an operation judges it if the leader could not.
+final class OutcomeMonitor {
+    private typealias Blame = (cause: FailedRequests.Cause, nodes: [NodeID])
+
+    /// Shorter timeouts can expire in a healthy cluster. This is 2 s, less an allowance for forwarding.
+    private static let shortestTimeout: UInt64 = 1_900
+    /// While commits are faster than this, a queue for one key is due to its clients.
+    private static let promptCommit: UInt64 = 1_000
+    /// While they are slower than this, a full queue is not due to the load.
+    private static let stalledCommit: UInt64 = 5_000
+
+    private let context: CoreContext
+    private let cluster: ClusterState
+    private let peers: Peers
+    private let replicas: Replicas
+    private var log = FailureLog()
+    /// The number of pending writes of each key, while operations are timing out.
+    private var writers: [Key: Int] = [:]
+
+    init(context: CoreContext, cluster: ClusterState, peers: Peers, replicas: Replicas) {
+        self.context = context
+        self.cluster = cluster
+        self.peers = peers
+        self.replicas = replicas
+    }
+
+    func report() -> [FailedRequests] { log.report(now: context.now) }
+
+    /// Call before ending overdue operations, with all pending ones of their partitions, and afterwards with none.
+    func note(competing operations: some Sequence<PendingOperation>) {
+        writers = [:]
+        for pending in operations where pending.operation.isWrite {
+            for key in Set(pending.operation.keys) { writers[key, default: 0] += 1 }
+        }
+    }
+
+    /// Takes an operation that was rejected, or whose outcome is unknown.
+    /// - Parameter responder: the node that the outcome came from; `nil` if this one stopped waiting.
+    func note(failed pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) {
+        // These are expiries, and the barriers of listings and backups, which are retried.
+        if case .listing = pending.origin { return }
+        if context.now >= pending.deadline, hasShortTimeout(pending) { return }
+        guard let blame = blame(for: pending, outcome, from: responder) else { return }
+        record(blame, isWrite: pending.operation.isWrite, in: pending.partition, begunAt: pending.begunAt)
+    }
+
+    /// Takes a partition that a listing has left out after all its attempts.
+    func note(unlisted partition: PartitionID, leader: NodeID?, begunAt: UInt64) {
+        let blame: Blame =
+            leader.map { $0 == cluster.me ? awaited(in: partition) : (.link, [$0]) } ?? missingLeader(of: partition)
+        record(blame, isWrite: false, in: partition, begunAt: min(begunAt, context.now))
+    }
+
+    private func record(_ blame: Blame, isWrite: Bool, in partition: PartitionID, begunAt: UInt64) {
+        for node in blame.nodes {
+            let cause: FailedRequests.Cause = blame.cause == .replica && node == cluster.me ? .storage : blame.cause
+            let source = FailureLog.Source(isWrite: isWrite, cause: cause, node: node)
+            log.record(source, in: partition, begunAt: begunAt, now: context.now)
+        }
+    }
+
+    private func hasShortTimeout(_ pending: PendingOperation) -> Bool {
+        let transfer = UInt64(pending.operation.storedBytes / Operation.slowestBytesPerMillisecond)
+        return pending.deadline < pending.begunAt + max(Self.shortestTimeout, transfer)
+    }
+
+    private func blame(for pending: PendingOperation, _ outcome: Outcome, from responder: NodeID?) -> Blame? {
+        let partition: PartitionID = pending.partition
+        let isRemote: Bool = responder != nil && responder != cluster.me
+        switch outcome {
+        case .refused(.tooLarge):
+            return nil
+        case .refused(.notLeader), .refused(.electing), .refused(.noQuorum):
+            // The sender of such an operation retries it.
+            return pending.origin.isForLeader ? nil : missingLeader(of: partition)
+        case .refused(.overloaded):
+            guard !isRemote else { return nil }
+            if context.storage.isStuck { return (.storage, [cluster.me]) }
+            return commitDelay(in: partition) >= Self.stalledCommit ? awaited(in: partition) : nil
+        case .refused(.full), .refused(.failed):
+            return (.storage, [responder ?? cluster.me])
+        default:
+            break
+        }
+        switch pending.stage {
+        case .waiting:
+            return missingLeader(of: partition)
+        case .prefetching:
+            return (.storage, [cluster.me])
+        case .forwarded(let node):
+            guard isRemote else { return (.link, [node]) }
+            // After a search for the leader, the rest of the timeout may have been too short for it to count.
+            return pending.waitingSince != nil || pending.lastRefusal != .timeout ? missingLeader(of: partition) : nil
+        case .atMachine:
+            return isContended(pending) ? nil : awaited(in: partition)
+        }
+    }
+
+    private func isContended(_ pending: PendingOperation) -> Bool {
+        let own: Int = pending.operation.isWrite ? 1 : 0
+        return pending.operation.keys.contains { writers[$0, default: 0] > own }
+            && replicas[pending.partition]?.machine.isSynced == true
+            && commitDelay(in: pending.partition) < Self.promptCommit
+    }
+
+    private func commitDelay(in partition: PartitionID) -> UInt64 {
+        replicas[partition]?.machine.commitDelay(now: context.now) ?? 0
+    }
+
+    private func awaited(in partition: PartitionID) -> Blame {
+        let nodes: [NodeID] = replicas[partition]?.machine.awaited ?? []
+        return nodes.isEmpty ? missingLeader(of: partition) : (.replica, nodes)
+    }
+
+    /// Names the replicas without a link, or all if that singles out none.
+    private func missingLeader(of partition: PartitionID) -> Blame {
+        let members: [NodeID] = cluster.map?.partitions[Int(partition.rawValue)].everyone ?? []
+        let unlinked: [NodeID] = members.filter { $0 != cluster.me && !peers.connected.contains($0) }
+        return (.leader, unlinked.isEmpty ? members : unlinked)
+    }
+}

@@ -1,0 +1,35 @@
+import Glibc
+import KVSystem
+import Synchronization
+
+/// Writes and syncs one block as the journal does, because a throttled volume can delay data but not metadata.
+final class ProbeFile: Sendable {
+    private static let block = [UInt8](repeating: 0xA5, count: 4_096)
+    /// `O_TMPFILE`, which Swift does not import. A file without a name is in no tool's way, and survives no crash.
+    private static let unnamed: Int32 = 0o20000000 | O_DIRECTORY
+
+    private let directory: String
+    private let descriptor = Mutex<Int32>(-1)
+
+    init(in directory: String) { self.directory = directory }
+
+    deinit { descriptor.locked { if $0 >= 0 { close($0) } } }
+
+    /// Blocks until the disk has responded, and returns 0 or an `errno` value.
+    func sync() -> Int32 {
+        descriptor.locked { file in
+            if file < 0 { file = open(directory, Self.unnamed | O_WRONLY | O_CLOEXEC, 0o600) }
+            guard file >= 0, pwrite(file, Self.block, Self.block.count, 0) > 0 else { return syncDirectory() }
+            return fdatasync(file) == 0 ? 0 : errno
+        }
+    }
+
+    /// For a disk that is full, and a file system without unnamed files.
+    private func syncDirectory() -> Int32 {
+        let file: Int32 = open(directory, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { return errno }
+        defer { close(file) }
+        // Without a new timestamp, the file system would have nothing to send to the device.
+        return futimens(file, nil) == 0 && fsync(file) == 0 ? 0 : errno
+    }
+}
