@@ -163,10 +163,11 @@ package final class ControllerCore {
 
     private func plannerInput(now: Int) -> MovePlanner.Input? {
         let isHalted = losses.alarm.isRaised || !monitor.detector.exempt.isEmpty
-        return MoveScheduler.input(view, isHalted: isHalted, yielding: handovers.nodes(view), now: now)
+        return scheduler.input(view, isHalted: isHalted, yielding: handovers.nodes(view), now: now)
     }
 
     private func planMoves(now: Int) {
+        scheduler.space.observe(view)
         guard let input = plannerInput(now: now) else { return }
         systemChanges.planMove(input)
         let steps = scheduler.planMoves(input)
@@ -293,7 +294,7 @@ package final class ControllerCore {
             view: view, wall: clock.wall(), changes: plannedChanges, assessment: assessment,
             admission: gatekeeper.admission,
             bootstrap: gatekeeper.bootstrap, intruders: gatekeeper.intruders, recovery: gatekeeper.recovery,
-            alarm: losses.alarm,
+            alarm: losses.alarm, shortage: scheduler.shortage,
             clocks: monitor.clocks, host: host,
             storageFailure: store.failure,
             otherNotes: RestoreReport.notes(store.events.eventLog.events, wall: clock.wall()) + distributor.notes(view)
@@ -334,7 +335,7 @@ package final class ControllerCore {
     }
 
     func plan(for policy: ReplicationPolicy) throws(ControllerError) -> PolicyPlanDocument {
-        try changes.plan(for: policy)
+        try changes.plan(for: policy, space: scheduler.space.budget(view))
     }
 
     func reachableNodes() -> [NodeEndpoint] {

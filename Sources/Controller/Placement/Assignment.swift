@@ -35,6 +35,15 @@ public enum Assignment {
     /// is no substitute the member stays listed: a smaller set would survive fewer failures.
     /// O(partitions + substitutes x nodes).
     public static func repaired(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int) -> [[NodeID]] {
+        repaired(current, nodes: nodes, replicas: replicas, space: .unlimited).sets
+    }
+
+    /// The same, with only those substitutes that have the space.
+    package static func repaired(_ current: [[NodeID]], nodes: [PlacementNode], replicas: Int, space: SpaceBudget)
+        -> (sets: [[NodeID]], shortage: SpaceShortage)
+    {
+        var space: SpaceBudget = space
+        var shortage = SpaceShortage()
         let roster = Roster(nodes)
         let isolation = ZoneIsolation(nodes)
         var result = current
@@ -54,17 +63,22 @@ public enum Assignment {
             if let first = members.first, !roster.keeps(first), !kept.isEmpty {
                 promoteLeastLeading(&kept, roster: roster, leads: &leads)
             }
-            while kept.count < replicas, let position = substitute(for: members, kept: kept, roster: roster, load: load)
-            {
+            let unfit: [NodeID] = members + nodes.map(\.id).filter { !space.fits(partition, on: $0) }
+            while kept.count < replicas, let position = substitute(besides: unfit, kept, roster: roster, load: load) {
                 kept.append(nodes[position].id)
                 load[position] += 1
+                space.charge(partition, to: [nodes[position].id])
+            }
+            if kept.count < replicas, let position = substitute(besides: members, kept, roster: roster, load: load) {
+                shortage.partitions.insert(partition)
+                shortage.nodes.insert(nodes[position].id)
             }
             // Members that still answer come before those that don't.
             let leaving = members.filter { !kept.contains($0) }
             let inOrder = leaving.filter(roster.isLive) + leaving.filter { !roster.isLive($0) }
             result[partition] = isolation.fill(kept, to: min(members.count, replicas), from: inOrder, like: [members])
         }
-        return result
+        return (result, shortage)
     }
 
     private static func promoteLeastLeading(_ members: inout [NodeID], roster: Roster, leads: inout [Int]) {
@@ -89,8 +103,8 @@ public enum Assignment {
         return roster.ascending(spare) { -load[$0] }.first.map { roster.nodes[$0].id }
     }
 
-    private static func substitute(for members: [NodeID], kept: [NodeID], roster: Roster, load: [Int]) -> Int? {
+    private static func substitute(besides excluded: [NodeID], _ kept: [NodeID], roster: Roster, load: [Int]) -> Int? {
         roster.bestAddition(
-            to: kept.compactMap(roster.position), load: load, excluding: members.compactMap(roster.position))?.node
+            to: kept.compactMap(roster.position), load: load, excluding: excluded.compactMap(roster.position))?.node
     }
 }

@@ -7,11 +7,14 @@ public struct DrainForecast {
     public private(set) var received: [NodeID: Int] = [:]
     /// How many replicas would leave the node.
     public private(set) var moved = 0
+    /// The replicas that would stay on the node for lack of space elsewhere.
+    package private(set) var shortage = SpaceShortage()
 
     /// O(partitions × nodes) for each round; two or three rounds are usual.
     public init(draining node: NodeID, _ input: MovePlanner.Input) {
         var input = input
         input.isHalted = false
+        input.space = input.space.afterMoves(in: input.partitions)
         for index in input.nodes.indices where input.nodes[index].id == node { input.nodes[index].isDraining = true }
         for index in input.partitions.indices where input.partitions[index].isJoint {
             input.partitions[index] = input.partitions[index].finishingMove()
@@ -24,10 +27,13 @@ public struct DrainForecast {
             let steps = planner.plan(input)
             guard !steps.isEmpty, input.partitions.contains(where: { $0.contains(node) }) else { break }
             for step in steps {
+                input.space.charge(step.partition, to: step.membership.newcomers)
                 input.partitions[step.partition] =
                     step.membership.isJoint ? step.membership.finishingMove() : step.membership
             }
         }
+        shortage.partitions = planner.shortage.partitions.filter { input.partitions[$0].contains(node) }
+        if !shortage.partitions.isEmpty { shortage.nodes = planner.shortage.nodes }
         for (old, new) in zip(before, input.partitions) where old.contains(node) && !new.contains(node) {
             moved += 1
             for newcomer in new.members where !old.contains(newcomer) { received[newcomer, default: 0] += 1 }

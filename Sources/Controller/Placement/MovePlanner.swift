@@ -64,6 +64,9 @@ public struct MovePlanner: Sendable {
         public var leaders: [Leader?]
         /// Whether an alarm allows only to complete moves, not to start any.
         public var isHalted: Bool
+        package var space: SpaceBudget = .unlimited
+        /// The partitions whose move has used up the space of a new member.
+        package var outOfSpace: Set<Int> = []
 
         public init(
             partitions: [Membership], nodes: [Node], policy: ReplicationPolicy, leaders: [Leader?],
@@ -95,7 +98,7 @@ public struct MovePlanner: Sendable {
             case finish
             /// A new member was lost, and another one replaces it.
             case retarget
-            /// The move is reversed, as all previous members are up again.
+            /// The move is reversed, as all previous members are up again, or a new one has run out of space.
             case revert
             /// A corrupt replica leaves the partition. The step that finishes this move lets its node join again,
             /// empty.
@@ -114,6 +117,8 @@ public struct MovePlanner: Sendable {
     /// The number of partitions that should move but have not begun to, as of the last `plan`: because of the limits,
     /// missing live members, unrest, or an alarm.
     public var waiting: Int { damaged + uneven }
+    /// The repairs and drains that wait for space, as of the last `plan`. `waiting` does not include them.
+    package private(set) var shortage = SpaceShortage()
     private var damaged = 0
     private var uneven = 0
     /// Partitions whose move replaces a lost member, and is pointless if that member returns.
@@ -137,6 +142,7 @@ public struct MovePlanner: Sendable {
         turn.evictQuarantined()
         turn.yieldLeads()
         damaged = turn.repairAndDrain()
+        shortage = turn.shortage
         if let seen = input.isHalted ? 0 : turn.rebalance() { uneven = seen }
         for step in turn.steps where step.kind == .start(.repair) {
             // A set that only grows loses no member that could return.

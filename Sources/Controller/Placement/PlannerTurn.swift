@@ -4,6 +4,8 @@ import KVProtocols
 struct PlannerTurn {
     let input: MovePlanner.Input
     private(set) var steps: [MovePlanner.Step] = []
+    private(set) var shortage = SpaceShortage()
+    private var space: SpaceBudget
     private var partitions: [Membership]
     private var isTaken: [Bool]
     private let condition: [NodeID: FailureDetector.Condition]
@@ -22,6 +24,7 @@ struct PlannerTurn {
         self.limit = limit
         self.limitPerNode = limitPerNode
         partitions = input.partitions
+        space = input.space.afterMoves(in: input.partitions)
         isTaken = Array(repeating: false, count: input.partitions.count)
         condition = Dictionary(input.nodes.map { ($0.id, $0.condition) }) { first, _ in first }
         draining = Set(input.nodes.filter(\.isDraining).map(\.id))
@@ -35,13 +38,8 @@ struct PlannerTurn {
         let membership = partitions[partition]
         guard membership.isJoint else { return }
         inFlight += change
-        for node in PlannerTurn.newcomers(of: membership) { receiving[node, default: 0] += change }
+        for node in membership.newcomers { receiving[node, default: 0] += change }
         if let leader = input.leaders[partition]?.node { sending[leader, default: 0] += change }
-    }
-
-    private static func newcomers(of membership: Membership) -> [NodeID] {
-        guard let previous = membership.previous else { return [] }
-        return membership.members.filter { !previous.contains($0) }
     }
 
     /// Whether the limits allow this move to begin. A move that copies nothing doesn't count.
@@ -49,7 +47,8 @@ struct PlannerTurn {
         guard next.isJoint else { return true }
         // Without an intact replica the move could not finish, and would make the remaining keys unavailable.
         if input.quarantined[partition]?.isSuperset(of: partitions[partition].members) == true { return false }
-        let newcomers = PlannerTurn.newcomers(of: next)
+        let newcomers = next.newcomers
+        guard newcomers.allSatisfy({ space.fits(partition, on: $0) }) else { return false }
         guard inFlight < limit, newcomers.allSatisfy({ receiving[$0, default: 0] < limitPerNode }) else { return false }
         guard !newcomers.isEmpty, let leader = input.leaders[partition]?.node else { return true }
         return sending[leader, default: 0] < limitPerNode
@@ -71,6 +70,7 @@ struct PlannerTurn {
 
     private mutating func take(_ partition: Int, _ membership: Membership, _ kind: MovePlanner.Step.Kind) {
         steps.append(MovePlanner.Step(partition: partition, membership: membership, kind: kind))
+        space.charge(partition, to: membership.newcomers.filter { !partitions[partition].contains($0) })
         count(partition, by: -1)
         partitions[partition] = membership
         count(partition, by: 1)
@@ -102,6 +102,11 @@ struct PlannerTurn {
                 return take(partition, back, .revert)
             }
         }
+        if input.outOfSpace.contains(partition), membership.mayAbandonMove, let back = membership.moving(to: previous),
+            hasQuorum(back)
+        {
+            return take(partition, back, .revert)
+        }
         if let leader = input.leaders[partition], leader.epoch == membership.epoch, leader.isSynced,
             !isAwaited(membership, leader, corrupt: rebuild.corrupt), rebuild.mayFinish(under: leader)
         {
@@ -125,7 +130,7 @@ struct PlannerTurn {
     /// until it is full a leaving member is still useful, and the copying counts towards the limits. A member that has
     /// no disk space left, or that the controller doesn't hear, is not waited for.
     private func isAwaited(_ membership: Membership, _ leader: MovePlanner.Leader, corrupt: Set<NodeID>) -> Bool {
-        PlannerTurn.newcomers(of: membership).contains {
+        membership.newcomers.contains {
             condition[$0] == .up && leader.lagging.contains($0) && !corrupt.contains($0)
         }
     }
@@ -141,7 +146,7 @@ struct PlannerTurn {
         sets[partition] = isolation.fill(
             kept, to: membership.members.count, from: candidates, like: [membership.members, previous])
         let target = Assignment.repaired(
-            sets, nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas)[partition]
+            sets, nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas, space: space).sets[partition]
         guard Set(target) != Set(membership.members), let next = membership.moving(to: target),
             isSafe(next, for: partition)
         else { return }
@@ -180,8 +185,10 @@ struct PlannerTurn {
     /// longer has.
     /// - Returns: how many partitions must wait.
     mutating func repairAndDrain() -> Int {
-        let targets = Assignment.repaired(
-            partitions.map(\.members), nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas)
+        let (targets, shortage) = Assignment.repaired(
+            partitions.map(\.members), nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas,
+            space: space)
+        self.shortage = shortage
         func candidates(_ wanted: MovePlanner.Reason) -> [(live: Int, partition: Int)] {
             partitions.indices.compactMap { partition in
                 let now = partitions[partition]
@@ -218,12 +225,15 @@ struct PlannerTurn {
         guard steps.isEmpty, input.yielding.isEmpty, partitions.allSatisfy({ $0.everyone.allSatisfy { isLive($0) } }),
             partitions.indices.allSatisfy({ input.leaders[$0]?.epoch == partitions[$0].epoch })
         else { return 0 }
-        let nodes = placementNodes(settledOnly: true)
+        var nodes = placementNodes(settledOnly: true)
         let sets = partitions.map(\.members)
         // A node that settles within seconds would change the target, so rebalancing waits for it.
         guard input.nodes.allSatisfy({ $0.isSettled || !$0.condition.isLive }),
             sets.allSatisfy({ set in set.allSatisfy { !draining.contains($0) } }), !isFirstMap(sets, nodes)
         else { return 0 }
+        // A target that does not fit would never be reached.
+        let tight: Set<NodeID> = space.tightNodes
+        for index in nodes.indices where tight.contains(nodes[index].id) { nodes[index].accepts = false }
         let targets = Assignment.balanced(sets, nodes: nodes, replicas: input.policy.replicas)
         var started = inFlight
         var waiting = 0

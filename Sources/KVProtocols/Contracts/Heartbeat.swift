@@ -112,6 +112,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var bytesReusable: UInt64?
     /// The space that the journal and the reserves take, besides `bytesOnDisk`.
     package var bytesReserved: UInt64?
+    /// How much moves may still add to the node's disk. Absent if that has no known size.
+    package var bytesForMoves: UInt64?
     /// Covers about the last minute, and changes every few seconds.
     package var latency: LatencyReport?
     /// Absent unless requests have failed in the last seconds.
@@ -218,6 +220,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case backendName = "backend_name"
         case bytesReusable = "bytes_reusable"
         case bytesReserved = "bytes_reserved"
+        case bytesForMoves = "bytes_for_moves"
         case latency, notes, failures
         case system
         case isUnconfirmed = "unconfirmed"

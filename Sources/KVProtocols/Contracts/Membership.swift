@@ -149,6 +149,16 @@ extension Membership {
             previousQuorum: baseQuorum)
     }
 
+    /// The members that the current move adds.
+    package var newcomers: [NodeID] { previous.map { old in members.filter { !old.contains($0) } } ?? [] }
+
+    /// Whether the current move may be given up for lack of space. The previous members must be a full write quorum,
+    /// and after a recovery some records have only one replica until the move ends.
+    package var mayAbandonMove: Bool {
+        guard let previous, let previousQuorum else { return false }
+        return previousQuorum != .recovery && previous.count >= previousQuorum.write
+    }
+
     /// The same members with explicit quorum sizes, for a cluster that reaches level 6.
     public func sized(by policy: ReplicationPolicy) -> Membership {
         guard quorum == nil else { return self }

@@ -59,6 +59,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var unavailable: UnavailableDocument?
     /// The lowest figures of all partitions.
     package var redundancy: RedundancyDocument?
+    /// Absent if there is enough space.
+    package var waitingForSpace: ShortageDocument?
 
     package init(
         verdict: Verdict, reasons: [String], notes: [String], cluster: String, mapEpoch: UInt64, nodes: Nodes,
@@ -73,6 +75,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions, active
         case policy, unavailable, redundancy, advice
+        case waitingForSpace = "waiting_for_space"
         case controllerNodes = "controller_nodes"
         case controllerMoving = "controller_moving"
         case reasonCodes = "reason_codes"

@@ -47,9 +47,16 @@ package struct DrainPlanDocument: Codable, Hashable, Sendable {
     package var short: [String]
     /// Why a drain would be refused; absent when it wouldn't be.
     package var reason: String?
+    /// Absent if there is enough space.
+    package var waitingForSpace: ShortageDocument?
 
     package init(partitions: Int, bytes: UInt64, nodes: [Node], short: [String], reason: String?) {
         (self.partitions, self.bytes, self.nodes) = (partitions, bytes, nodes)
         (self.short, self.reason) = (short, reason)
+    }
+
+    private enum CodingKeys: String, CodingKey {
+        case partitions, bytes, nodes, short, reason
+        case waitingForSpace = "waiting_for_space"
     }
 }

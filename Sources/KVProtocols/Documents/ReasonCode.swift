@@ -16,6 +16,7 @@ package struct ReasonCode: DocumentWord {
     package static let massFailure: ReasonCode = "mass_failure"
     package static let noLeader: ReasonCode = "no_leader"
     package static let underReplicated: ReasonCode = "under_replicated"
+    package static let waitingForSpace: ReasonCode = "waiting_for_space"
     package static let nodeDown: ReasonCode = "node_down"
     package static let nodeFailed: ReasonCode = "node_failed"
     package static let nodeDegraded: ReasonCode = "node_degraded"

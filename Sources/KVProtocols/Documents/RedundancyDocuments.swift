@@ -27,6 +27,17 @@ package struct UnavailableDocument: Codable, Hashable, Sendable {
     package init(reads: Int, writes: Int) { (self.reads, self.writes) = (reads, writes) }
 }
 
+/// The partitions that cannot get another replica, and the nodes that lack the disk space for one.
+package struct ShortageDocument: Codable, Hashable, Sendable {
+    package var partitions: [Int]
+    package var nodes: [String]
+
+    package init(partitions: [Int], nodes: [String]) {
+        self.partitions = partitions
+        self.nodes = nodes
+    }
+}
+
 /// `GET /policy/plan`: the effect of changing the policy now.
 package struct PolicyPlanDocument: Codable, Hashable, Sendable {
     /// After the change, with all nodes up.
@@ -38,6 +49,13 @@ package struct PolicyPlanDocument: Codable, Hashable, Sendable {
     package var removed: Int = 0
     /// The estimated size of the added replicas.
     package var bytes: UInt64 = 0
+    /// Absent if there is enough space.
+    package var waitingForSpace: ShortageDocument?
 
     package init(redundancy: RedundancyDocument) { self.redundancy = redundancy }
+
+    private enum CodingKeys: String, CodingKey {
+        case redundancy, partitions, added, removed, bytes
+        case waitingForSpace = "waiting_for_space"
+    }
 }

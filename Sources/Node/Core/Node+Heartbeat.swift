@@ -100,7 +100,6 @@ extension Node {
         let (backend, now) = (settings.backendLabel, Clocks.monotonicMilliseconds())
         heartbeat.backend = backend.type
         if backend.name != backend.type { heartbeat.backendName = backend.name }
-        heartbeat.bytesReusable = report.statistics?.backend.bytesReusable
         heartbeat.bytesReserved = report.statistics?.reservedBytes
         heartbeat.latency = latencyWindow.locked { $0.report(report.latency, of: backend, now: now) }
         return heartbeat

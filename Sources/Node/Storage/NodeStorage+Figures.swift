@@ -66,6 +66,20 @@ extension NodeStorage {
             usedBallast: folder.ballast.usedBytes, isBallastShort: folder.ballast.isShort)
     }
 
+    /// See `Heartbeat.bytesForMoves`.
+    private var bytesForMoves: Int? {
+        guard backend.capabilities.durable, let space = freeSpace, let volume = folder.ballast.space?.volume else {
+            return nil
+        }
+        return MoveSpace.bytes(in: space, segment: settings.segmentBytes, volume: volume)
+    }
+
+    /// Whether more records of a new replica certainly leave space for the clients' writes.
+    package var hasSpaceForMoves: Bool {
+        guard let bytes = bytesForMoves, let space = freeSpace else { return true }
+        return bytes > moveSpace.uncertainty(in: space, staged: stagedBytes)
+    }
+
     private var diskReserve: UInt64 {
         Reserves.disk(configured: settings.reserveBytes, volume: folder.ballast.space?.volume ?? 0)
     }
@@ -105,7 +119,10 @@ extension NodeStorage {
         let figures = journal.figures
         let isDue = schedule.measureIfDue()
         let backend = try flusher.statistics(refreshing: isDue)
-        if isDue { journal.changeSpares(.check) }
+        if isDue {
+            journal.changeSpares(.check)
+            moveSpace.noteMeasurement(staged: stagedBytes)
+        }
         noteRoom(backend)
         degradations.noteEngine(backend.notice)
         return StorageStatistics(
@@ -116,7 +133,8 @@ extension NodeStorage {
             scrub: scrub?.figures ?? ScrubFigures(),
             reservedBytes: figures.bytes + figures.spareBytes + UInt64(folder.ballast.presentBytes),
             missingReserveBytes: self.backend.capabilities.durable
-                ? UInt64(figures.missingReserveBytes + folder.ballast.usedBytes) : 0)
+                ? UInt64(figures.missingReserveBytes + folder.ballast.usedBytes) : 0,
+            bytesForMoves: bytesForMoves.map { UInt64($0) })
     }
 
     /// Call after a flush, which measures the free space. A burst can use up the disk reserve between two `statistics`.

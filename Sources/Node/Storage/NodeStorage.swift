@@ -104,6 +104,7 @@ public final class NodeStorage {
     var degradations: Degradation
     /// The free bytes inside the backend's files, as of the last `statistics`.
     var reusableBytes = 0
+    var moveSpace = MoveSpace()
     /// The part of the unflushed writes that was accepted while the disk had space.
     var backlogWithSpace = 0
     /// The timeout of a batch. It has at most a thousand records, so no working disk takes this long.

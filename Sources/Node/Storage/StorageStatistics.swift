@@ -28,4 +28,6 @@ public struct StorageStatistics: Hashable, Sendable {
     package var reservedBytes: UInt64 = 0
     /// What the journal's reserve and the ballast lack.
     package var missingReserveBytes: UInt64 = 0
+    /// See `Heartbeat.bytesForMoves`.
+    package var bytesForMoves: UInt64?
 }

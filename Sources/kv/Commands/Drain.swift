@@ -1,7 +1,9 @@
 import ArgumentParser
 import KVClient
+import KVController
 import KVDocuments
 import KVProtocols
+import KVServer
 
 /// `kv drain`
 struct Drain: AsyncParsableCommand {
@@ -40,6 +42,7 @@ struct Drain: AsyncParsableCommand {
         }
         if !plan.nodes.isEmpty { table.print() }
         for node in plan.short { Output.note("warning: \(node) does not have enough free space") }
+        if let waiting = plan.waitingForSpace { Output.line(Terminal.printable(waiting.text("would wait"))) }
     }
 }
 

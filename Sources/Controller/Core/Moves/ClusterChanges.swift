@@ -1,4 +1,5 @@
 import KVDocuments
+import KVPlacement
 import KVProtocols
 import Logging
 
@@ -16,9 +17,9 @@ struct ClusterChanges {
         adoptPolicy()
     }
 
-    func plan(for policy: ReplicationPolicy) throws(ControllerError) -> PolicyPlanDocument {
+    func plan(for policy: ReplicationPolicy, space: SpaceBudget) throws(ControllerError) -> PolicyPlanDocument {
         try check(policy)
-        return try PolicyForecast.plan(for: policy, monitor.view)
+        return try PolicyForecast.plan(for: policy, monitor.view, space: space)
     }
 
     private func check(_ policy: ReplicationPolicy) throws(ControllerError) {

@@ -4,6 +4,7 @@ import Logging
 
 /// Runs the move planner and commits its steps.
 struct MoveScheduler {
+    var space = SpaceEstimator()
     private var planner: MovePlanner
     /// The last input for which there was nothing to do.
     private var idlePlan: MovePlanner.Input?
@@ -22,6 +23,7 @@ struct MoveScheduler {
 
     /// The number of partitions that should move but have not begun to.
     var waiting: Int { planner.waiting }
+    var shortage: SpaceShortage { planner.shortage }
 
     func isIdle(_ input: MovePlanner.Input?) -> Bool { idlePlan != nil && idlePlan == input }
 
@@ -57,7 +59,7 @@ struct MoveScheduler {
     }
 
     /// The input for the planner's decisions.
-    static func input(_ view: ClusterView, isHalted: Bool, yielding: Set<NodeID>, now: Int) -> MovePlanner.Input? {
+    func input(_ view: ClusterView, isHalted: Bool, yielding: Set<NodeID>, now: Int) -> MovePlanner.Input? {
         guard let map = view.clusterMap else { return nil }
         let nodes = view.orderedMembers.map { record in
             var condition = view.detector.status(of: record.id)?.condition ?? .lost
@@ -81,7 +83,9 @@ struct MoveScheduler {
             leaders: view.leaders().map { $0?.forPlacement },
             isHalted: isHalted, quorum: map.level >= ClusterLevel.quorums ? map.policy.quorum : nil,
             yielding: yielding)
-        input.quarantined = quarantinedReplicas(in: map, view)
+        input.quarantined = Self.quarantinedReplicas(in: map, view)
+        input.space = space.budget(view)
+        input.outOfSpace = space.outOfSpace
         return input
     }
 

@@ -24,9 +24,17 @@ struct DrainReport {
                 node: view.name(of: receiver), partitions: partitions, bytes: UInt64(partitions) * size,
                 free: traffic.freeBytes(of: receiver))
         }.sorted { $0.node < $1.node }
-        return DrainPlanDocument(
+        let waiting = ShortageDocument(forecast.shortage, view)
+        // Nodes of earlier releases report only their free space, which the planner does not use.
+        let overfilled: [String] = nodes.filter { node in
+            view.reports.values.contains { $0.name == node.node && $0.bytesForMoves == nil }
+                && node.free ?? .max < node.bytes
+        }.map(\.node)
+        var plan = DrainPlanDocument(
             partitions: forecast.moved, bytes: UInt64(forecast.moved) * size, nodes: nodes,
-            short: nodes.filter { node in node.free.map { $0 < node.bytes } ?? false }.map(\.node),
+            short: (overfilled + (waiting?.nodes ?? [])).sorted(),
             reason: node.isDraining ? nil : Dispensability.objection(to: .drain, node, view))
+        plan.waitingForSpace = waiting
+        return plan
     }
 }

@@ -14,6 +14,7 @@ struct HealthReport {
     let intruders: Intruders
     let recovery: Recovery
     let alarm: LossAlarm
+    let shortage: SpaceShortage
     let clocks: ClockMonitor
     let host: HostProblems
     let storageFailure: String?
@@ -49,6 +50,7 @@ struct HealthReport {
             diverged: intruders.divergedNames(view)
         ).steps()
         health.advice = steps.isEmpty ? nil : steps
+        health.waitingForSpace = ShortageDocument(shortage, view)
         health.conditions = conditionDocuments()
         if SystemReport(view: view).isMoving(changes.verdictMemory) { health.controllerMoving = true }
         health.clusterID = view.clusterMap.map { String($0.cluster) }
@@ -94,6 +96,9 @@ struct HealthReport {
             // The summary of the partitions counts these only as leaderless.
             let both: Int = assessment.partitions.count { $0.hasLostReplica && $0.state == .leaderless }
             reasons.append(Reason(.underReplicated, message + (both == 0 ? "" : ", including \(both) leaderless")))
+        }
+        if let waiting = ShortageDocument(shortage, view) {
+            reasons.append(Reason(.waitingForSpace, waiting.text(waiting.partitions.count == 1 ? "waits" : "wait")))
         }
         reasons += linkReasons().map { Reason(.linkDown, $0) }
         return reasons + clocks.clockReasons(view).map { Reason(.clockSkew, $0) }

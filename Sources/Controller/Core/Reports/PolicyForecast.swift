@@ -20,7 +20,7 @@ package enum PolicyForecast {
 
     /// For a change in a running cluster. Sizes are estimates: each node's files divided by its replicas.
     /// O(partitions × nodes).
-    static func plan(for policy: ReplicationPolicy, _ view: ClusterView) throws(ControllerError) -> PolicyPlanDocument {
+    static func plan(for policy: ReplicationPolicy, _ view: ClusterView, space: SpaceBudget) throws(ControllerError) -> PolicyPlanDocument {
         let map: ClusterMap = try view.currentMap()
         let nodes: [PlacementNode] = view.orderedMembers.map {
             PlacementNode(
@@ -28,12 +28,13 @@ package enum PolicyForecast {
                 weight: $0.weight ?? PlacementNode.standardWeight
             ).excludingSiblings(view.isolatesZones)
         }
-        let sets: [[NodeID]] = Assignment.repaired(
-            map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas)
+        let (sets, shortage): ([[NodeID]], SpaceShortage) = Assignment.repaired(
+            map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas, space: space.afterMoves(in: map.partitions))
         guard let redundancy = redundancy(of: policy, sets: sets, nodes: nodes) else {
             throw ControllerError(.notReady, "The cluster has no partitions yet.")
         }
         var plan = PolicyPlanDocument(redundancy: redundancy)
+        plan.waitingForSpace = ShortageDocument(shortage, view)
         for (old, new) in zip(map.partitions, sets) {
             let added: Int = new.count { !old.members.contains($0) }
             let removed: Int = old.members.count { !new.contains($0) }

@@ -65,6 +65,8 @@ struct HeartbeatExchange: Sendable {
         if report.isLeaving { heartbeat.isStopping = true }
         if [.full, .readOnly].contains(report.degradation?.code) { heartbeat.isFull = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
+        heartbeat.bytesReusable = report.statistics?.backend.bytesReusable
+        heartbeat.bytesForMoves = report.statistics?.bytesForMoves
         heartbeat.mapChecksum = report.map.map(bond.checksum)
         heartbeat.setAside = bond.setAside(now: now)
         if heartbeat.setAside != nil { heartbeat.health = report.health(oldData: heartbeat.setAside) }

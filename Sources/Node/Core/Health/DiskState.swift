@@ -121,6 +121,18 @@ final class DiskState {
         return decision != .accept
     }
 
+    /// Whether the message fills a new replica, and has to wait for space. The controller only estimates a partition's
+    /// size, and gives up a move that does not fit after all.
+    func postponesMove(_ message: Message, membership: @autoclosure () -> Membership?) -> Bool {
+        switch message {
+        case .copy, .copyAll:
+            guard !storage.hasSpaceForMoves, let membership = membership() else { return false }
+            return membership.mayAbandonMove && membership.newcomers.contains(cluster.me)
+        default:
+            return false
+        }
+    }
+
     /// Whether `isTooFull` is false for each of the records, and for all together.
     func hasRoom(for writes: [KeyRecord]) -> Bool {
         let bytes = writes.reduce(0) { $0 + max(1, $1.record.value?.count ?? 0) }

@@ -96,6 +96,9 @@ final class PeerInbox {
             for write in writes { receive(.accept(write.key, write.record), header, in: partition, from: node) }
             return
         }
+        if disk.postponesMove(message, membership: replicas[partition]?.machine.state.membership) {
+            return dropped += 1
+        }
         guard
             !disk.isTooFull(for: message)
                 || disk.makesException(

@@ -1,0 +1,95 @@
+import KVPlacement
+import KVProtocols
+
+/// Estimates the space that moves need, and notices those that do not fit after all.
+///
+/// Nodes know only their total size, so a partition is assumed to be as large as the average one on its nodes. One
+/// with a Redis database or a popular hash tag is larger. Each move that runs out of space raises its estimate.
+struct SpaceEstimator {
+    private struct Move {
+        let epoch: UInt64
+        /// The bytes that each new member had available at the start.
+        let available: [NodeID: UInt64]
+        var exhaustedAt: Int?
+        var isOutOfSpace: Bool = false
+    }
+
+    /// A flush can return space, so a move may lack it for this many milliseconds.
+    private static let patience: Int = 3_000
+    /// Raised estimates expire, because the lack of space may have had another cause.
+    private static let memoryMilliseconds: Int = 3_600_000
+    private static let largestSize: Double = 0x1p50
+
+    private var moves: [Int: Move] = [:]
+    /// By partition, relative to the average, so that an estimate shrinks when keys are deleted.
+    private var factors: [Int: Double] = [:]
+    private var raisedAt: Int = 0
+
+    /// See `MovePlanner.Input.outOfSpace`.
+    var outOfSpace: Set<Int> { Set(moves.filter(\.value.isOutOfSpace).keys) }
+
+    /// Call before each plan.
+    mutating func observe(_ view: ClusterView) {
+        let partitions: [Membership] = view.clusterMap?.partitions ?? []
+        moves = moves.filter { partitions[$0.key].epoch == $0.value.epoch }
+        for index in partitions.indices where partitions[index].isJoint && moves[index] == nil {
+            var available: [NodeID: UInt64] = [:]
+            for node in partitions[index].newcomers { available[node] = view.reports[node]?.bytesForMoves }
+            moves[index] = Move(epoch: partitions[index].epoch, available: available)
+        }
+        if moves.isEmpty, view.now - raisedAt >= Self.memoryMilliseconds { factors = [:] }
+        for (index, move) in moves where !move.isOutOfSpace {
+            let exhausted: [NodeID] = move.available.keys.filter {
+                view.reports[$0]?.bytesForMoves == 0 || view.reports[$0]?.isFull == true
+            }
+            let since: Int = move.exhaustedAt ?? view.now
+            moves[index]?.exhaustedAt = exhausted.isEmpty ? nil : since
+            // The planner would finish the move without a member whose disk is full.
+            guard let node = exhausted.min(), view.now - since >= Self.patience || view.reports[node]?.isFull == true
+            else { continue }
+            moves[index]?.isOutOfSpace = true
+            raisedAt = view.now
+            let factor: Double = factors[index] ?? 1
+            let share: Double =
+                Double(move.available[node] ?? 0) / Double(moves.values.count { $0.available[node] != nil })
+            // Another program may have taken the space, but no partition is larger than a node that holds it.
+            let limit: Int = partitions[index].previous?.map(view.holding).max() ?? 1
+            factors[index] = max(2 * factor, min(1.25 * share / max(1, averages(view)[index]), Double(limit)))
+        }
+    }
+
+    /// O(nodes) while every node could hold all data, and otherwise O(partitions).
+    func budget(_ view: ClusterView) -> SpaceBudget {
+        let total: Double = view.reports.values.reduce(0) { $0 + Double($1.bytesOnDisk) } * (factors.values.max() ?? 1)
+        var available: [NodeID: UInt64] = [:]
+        for (node, report) in view.reports {
+            if let bytes = report.bytesForMoves, Double(bytes) <= total { available[node] = Self.rounded(bytes) }
+        }
+        guard !available.isEmpty else { return .unlimited }
+        // The tenth covers the rounding, and the usual differences between partitions.
+        let sizes: [UInt64] = averages(view).enumerated().map { index, average in
+            Self.rounded(UInt64(min(1.1 * average * (factors[index] ?? 1), Self.largestSize)))
+        }
+        return SpaceBudget(available: available, sizes: sizes)
+    }
+
+    /// For each partition, the average bytes of a replica on its nodes.
+    private func averages(_ view: ClusterView) -> [Double] {
+        let sets: [[NodeID]] = (view.clusterMap?.partitions ?? []).map { $0.previous ?? $0.members }
+        var counts: [NodeID: Double] = [:]
+        for node in sets.joined() { counts[node, default: 0] += 1 }
+        let perReplica: [NodeID: Double] = view.reports.filter { view.detector.isLive($0.key) }.mapValues {
+            Double($0.bytesOnDisk - min($0.bytesOnDisk, $0.bytesReusable ?? 0)) / counts[$0.node, default: 1]
+        }
+        return sets.map { set in
+            let known: [Double] = set.compactMap { perReplica[$0] }
+            return known.reduce(0, +) / Double(max(1, known.count))
+        }
+    }
+
+    /// Keeps six bits, because every change of the planner's input makes it run again.
+    private static func rounded(_ bytes: UInt64) -> UInt64 {
+        let shift: Int = max(0, bytes.bitWidth - bytes.leadingZeroBitCount - 6)
+        return (bytes >> shift) << shift
+    }
+}

@@ -1,0 +1,20 @@
+package import KVDocuments
+import KVPlacement
+import KVProtocols
+
+extension ShortageDocument {
+    private static let maximumListed: Int = 32
+
+    /// `nil` if no partition waits.
+    init?(_ shortage: SpaceShortage, _ view: ClusterView) {
+        guard !shortage.partitions.isEmpty else { return nil }
+        self.init(partitions: shortage.partitions.sorted(), nodes: shortage.nodes.map(view.name).sorted())
+    }
+
+    /// - Parameter verb: such as `would wait`.
+    package func text(_ verb: String) -> String {
+        let listed: String = Wording.ranges(Array(partitions.prefix(Self.maximumListed)))
+        return "\(Wording.partitions(partitions.count)) (\(listed)\(partitions.count > Self.maximumListed ? ", ..." : "")) "
+            + "\(verb) for disk space on \(Wording.list(nodes)). Add a node, enlarge the disks, or delete keys"
+    }
+}

@@ -1,0 +1,47 @@
+package import KVProtocols
+
+/// The one rule for whether a node has space for another replica. Moves and their forecasts all use it.
+package struct SpaceBudget: Hashable, Sendable {
+    package static let unlimited = SpaceBudget(available: [:], sizes: [])
+
+    private var available: [NodeID: UInt64]
+    private let sizes: [UInt64]
+
+    /// - Parameters:
+    ///   - available: the bytes that each node can still take. A node without an entry has no limit.
+    ///   - sizes: the estimated bytes of one replica of each partition.
+    package init(available: [NodeID: UInt64], sizes: [UInt64]) {
+        self.available = available
+        self.sizes = sizes
+    }
+
+    package func fits(_ partition: Int, on node: NodeID) -> Bool {
+        available[node].map { sizes[partition] < $0 } ?? true
+    }
+
+    /// The nodes that lack space for some partition.
+    var tightNodes: Set<NodeID> {
+        let largest: UInt64 = sizes.max() ?? 0
+        return Set(available.filter { $0.value <= largest }.keys)
+    }
+
+    package mutating func charge(_ partition: Int, to nodes: [NodeID]) {
+        for node in nodes { available[node] = available[node].map { $0 - min($0, sizes[partition]) } }
+    }
+
+    /// What remains after the moves in progress. Each counts in full, although a part may be on the disk already.
+    package func afterMoves(in partitions: [Membership]) -> SpaceBudget {
+        guard !available.isEmpty else { return self }
+        var rest: SpaceBudget = self
+        for (partition, membership) in partitions.enumerated() { rest.charge(partition, to: membership.newcomers) }
+        return rest
+    }
+}
+
+/// The partitions that need another replica, and the nodes that would get one if they had the space.
+package struct SpaceShortage: Hashable, Sendable {
+    package var partitions: Set<Int> = []
+    package var nodes: Set<NodeID> = []
+
+    package init() {}
+}
