@@ -25,6 +25,8 @@ struct ClusterView {
     let blockages: [NodeID: NodeMonitor.Blockage]
     /// Since when each link between live nodes has been missing.
     let missingLinks: [PeerLink: Int]
+    /// Present in the view of a `Standby`.
+    let vantage: Vantage?
 
     // MARK: Nodes and partitions
 

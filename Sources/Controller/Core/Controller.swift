@@ -11,6 +11,9 @@ public actor Controller {
     private let clock: ControllerClock
     private var isStopping = false
     private let executor: QueueExecutor
+    private let published: PublishedMap
+    /// Describes the cluster while this separate controller is blocked.
+    nonisolated package let standby: StandbyController?
 
     nonisolated public var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
@@ -24,8 +27,16 @@ public actor Controller {
     ) throws(StorageError) {
         self.clock = clock
         executor = QueueExecutor(label: "kv.controller")
-        core = try ControllerCore(
+        let core = try ControllerCore(
             settings: settings, backend: backend, logger: logger, clock: clock, random: SystemRandomNumberGenerator())
+        let published: PublishedMap = core.publishedMap
+        self.core = core
+        self.published = published
+        standby = StandbyController(host: nil, settings: settings, watching: executor, logger: logger) {
+            var status = SystemStatus()
+            status.map = published.value
+            return status
+        }
     }
 
     /// `@unchecked Sendable`: every actor that uses the core runs on this serial executor.
@@ -37,6 +48,8 @@ public actor Controller {
     init(_ shared: SharedCore) {
         executor = shared.executor
         clock = .system
+        published = shared.core.publishedMap
+        standby = nil
         core = shared.core
     }
 
@@ -50,6 +63,9 @@ public actor Controller {
 
     /// The newest published map; `nil` before the first one.
     public var clusterMap: ClusterMap? { core.clusterMap }
+
+    /// The same, without waiting for the controller's queue.
+    nonisolated package var publishedMap: ClusterMap? { published.value }
 
     /// The number drawn when the cluster was created.
     public var cluster: UInt64 { core.cluster }

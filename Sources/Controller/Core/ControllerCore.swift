@@ -78,6 +78,7 @@ package final class ControllerCore {
 
     package var cluster: UInt64 { store.state.cluster }
     package var clusterMap: ClusterMap? { store.clusterMap }
+    var publishedMap: PublishedMap { store.published }
     var view: ClusterView { monitor.view }
     package var isRetired: Bool { store.isRetired }
     var systemChanges: SystemChanges { SystemChanges(store: store, view: view) }
@@ -256,6 +257,11 @@ package final class ControllerCore {
     func note(hostNotes notes: [String]) { host.notes = notes }
     func note(diskIsFull isFull: Bool) { host.note(diskIsFull: isFull, events: store.events) }
 
+    func note(_ vantage: Vantage) {
+        monitor.vantage = vantage
+        monitor.exempt(vantage.running)
+    }
+
     func note(controlPort port: ControlPortMonitor, of node: NodeInfo) {
         monitor.exempt(port.exempt)
         host.note(unreachable: node, from: port.blocked.map(view.name), events: store.events)
@@ -300,8 +306,10 @@ package final class ControllerCore {
             otherNotes: RestoreReport.notes(store.events.eventLog.events, wall: clock.wall()) + distributor.notes(view)
                 + monitor.invitations.notes + gatekeeper.recovery.notes(view)
                 + AuthorityExpiry.notes(view, wall: clock.wall()))
-        return StateDocument(
+        var state = StateDocument(
             health: report.document(nodes.nodes, partitions.summary), nodes: nodes, partitions: partitions)
+        StandbyReport(view)?.restrict(&state)
+        return state
     }
 
     package func events(after: UInt64? = nil, limit: Int = 100) -> EventsDocument {
@@ -323,7 +331,11 @@ package final class ControllerCore {
         PlannedChanges(view: view, verdictMemory: verdictMemory, rejections: gatekeeper.admission.rejections)
     }
 
-    func partitions() -> PartitionsDocument { partitions(Assessment(view, plannedChanges)) }
+    func partitions() -> PartitionsDocument {
+        guard view.vantage != nil else { return partitions(Assessment(view, plannedChanges)) }
+        let state: StateDocument = snapshot()
+        return PartitionsDocument(summary: state.health.partitions, work: state.work, partitions: state.partitions)
+    }
 
     private func partitions(_ assessment: Assessment) -> PartitionsDocument {
         let work = WorkProgress(speed: tracker.speed, waiting: scheduler.waiting)

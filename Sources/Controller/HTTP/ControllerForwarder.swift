@@ -6,14 +6,17 @@ internal import KVHTTP
 internal import NIOCore
 
 /// Takes a request to the active controller, and holds it back during a takeover. A change is resent only if it
-/// certainly had no effect. Without a controller, the local endpoint responds from this node's own knowledge.
+/// certainly had no effect. A read that cannot reach the controller is tried through peers. If that fails too, the local
+/// endpoint responds from this node's own knowledge.
 struct ControllerForwarder: Sendable {
     typealias Endpoint = @Sendable (RequestContext) async throws -> Response
 
-    /// Marks a request that a node has forwarded. Its receiver returns 421 instead of forwarding it again.
-    static let marker = "x-kv-forwarded"
     private static let maximumBodyLength = 1 << 20
     private static let pollInterval = Duration.milliseconds(50)
+    /// These must respond within seconds, even if the controller accepts connections and then hangs.
+    private static let statusPaths: Set<String> = ["/health", "/nodes", "/partitions"]
+    private static let statusPatience = Duration.milliseconds(1_500)
+    private static let maximumRelays: Int = 3
 
     private struct ControllerMoved: Error {}
 
@@ -24,8 +27,8 @@ struct ControllerForwarder: Sendable {
 
     private func respond(_ request: RequestContext, _ local: Endpoint) async throws -> Response {
         if let response = try await probe(request, local) { return response }
-        let isForwarded = request.headers.contains { $0.name.canonicalName == Self.marker }
-        let deadline = ContinuousClock.now + ControllerDirectory.takeoverTime
+        let mark: ForwardingMark? = ForwardingMark(request)
+        let deadline = ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTime : Self.statusPatience)
         while true {
             let location = await service.location()
             if location == .here {
@@ -35,12 +38,18 @@ struct ControllerForwarder: Sendable {
                     // Nothing was changed, so the next controller gets the request.
                 }
             }
-            guard !isForwarded else { throw Problem.misdirected(to: nil) }
-            if let response = try await forward(request, to: location) {
+            if case .relay(let origin) = mark, case .at = location, request.method == .get, service.expectsController,
+                let response = try await forward(request, to: location, .relayed(origin), until: deadline)
+            {
+                return response
+            }
+            guard mark == nil else { throw Problem.misdirected(to: nil) }
+            if let response = try await forward(request, to: location, .direct, until: deadline) {
                 request.audit?.isForwarded = true
                 return response
             }
             guard service.expectsController, ContinuousClock.now < deadline else {
+                if let response = try await relay(request, from: location) { return response }
                 // A stream must end if there is an address to retry, so it is tied to having none.
                 return ending(try await local(request), onLeaving: .unknown)
             }
@@ -77,13 +86,13 @@ struct ControllerForwarder: Sendable {
     }
 
     /// - Returns: `nil` if the request had no effect and can be sent again.
-    private func forward(_ request: RequestContext, to location: ControllerLocation) async throws -> Response? {
+    private func forward(_ request: RequestContext, to location: ControllerLocation, _ mark: ForwardingMark, until deadline: ContinuousClock.Instant) async throws -> Response? {
         do {
             switch location {
             case .here, .unknown: return nil
-            case .retired(let nodes): return try await passThrough.ask(call(request, location), anyOf: nodes)
+            case .retired(let nodes): return try await passThrough.ask(call(request, location, nil), anyOf: nodes)
             case .at(let address):
-                let response = try await send(call(request, location), to: address)
+                let response = try await send(call(request, location, mark), to: address, until: Self.isStatus(request) ? deadline : nil)
                 // A former controller that is shutting down rejects requests without applying them.
                 if response?.status == .serviceUnavailable, await service.location() != location { return nil }
                 return response?.status == .misdirectedRequest ? nil : response
@@ -94,13 +103,29 @@ struct ControllerForwarder: Sendable {
         }
     }
 
-    private func call(_ request: RequestContext, _ location: ControllerLocation) async throws -> NodeCall {
+    private static func isStatus(_ request: RequestContext) -> Bool { statusPaths.contains(String(request.path)) }
+
+    /// Sends a read through a few peers, and returns the first response from a controller.
+    private func relay(_ request: RequestContext, from location: ControllerLocation) async throws -> Response? {
+        // A plan would take this node for failed, and concurrent plans block each other.
+        guard request.method == .get, request.path != "/recover", let (origin, peers) = service.relays else { return nil }
+        let call: NodeCall = try await call(request, location, .relay(origin))
+        let deadline = ContinuousClock.now + Self.statusPatience
+        let addresses: [String] = peers.map(\.address).filter { location != .at($0) }.shuffled()
+        for address in addresses.prefix(Self.maximumRelays) where ContinuousClock.now < deadline {
+            let response: Response? = try await send(call, to: address, until: deadline)
+            if let response, ![.misdirectedRequest, .serviceUnavailable].contains(response.status) { return response }
+        }
+        return nil
+    }
+
+    private func call(_ request: RequestContext, _ location: ControllerLocation, _ mark: ForwardingMark?) async throws -> NodeCall {
         let body = try await request.body.collect(upTo: Self.maximumBodyLength)
-        return try NodeCall(request, body, forControllerAt: location) { await service.location() != location }
+        return try NodeCall(request, body, forControllerWith: mark) { await service.location() != location }
     }
 
     /// Abandons a read as soon as another controller is known, because a hung one accepts connections.
-    private func send(_ call: NodeCall, to address: String) async throws -> Response? {
+    private func send(_ call: NodeCall, to address: String, until deadline: ContinuousClock.Instant?) async throws -> Response? {
         try await withThrowingTaskGroup(of: Response?.self) { group in
             defer { group.cancelAll() }
             group.addTask {
@@ -112,7 +137,7 @@ struct ControllerForwarder: Sendable {
             }
             if call.isRead, let isObsolete = call.isObsolete {
                 group.addTask {
-                    repeat { try await Task.sleep(for: Self.pollInterval) } while await !isObsolete()
+                    repeat { try await Task.sleep(for: Self.pollInterval) } while await !isObsolete() && deadline.map({ .now < $0 }) != false
                     return nil
                 }
             }

@@ -12,8 +12,8 @@ package enum ControllerLocation: Equatable, Sendable {
 }
 
 extension Controller {
-    package func location() -> ControllerLocation {
-        guard isRetired, let map = clusterMap else { return .here }
+    nonisolated package func location() -> ControllerLocation {
+        guard let map = publishedMap, map.system != nil else { return .here }
         return .retired(
             map.nodes.compactMap { node in node.controlAddress.map { NodeEndpoint(name: node.name, address: $0) } })
     }

@@ -31,9 +31,9 @@ extension Routes {
             Route(
                 "/internal/heartbeat", label: "heartbeat", access: .process, inputs: [.post: .body],
                 respond: nodes.heartbeat),
-            .get("/health", label: "state") { _ in try JSON.response(await service.health()) },
-            .get("/nodes", label: "state") { _ in try JSON.response(await service.nodes()) },
-            .get("/partitions", label: "state") { _ in try JSON.response(await service.partitions()) },
+            .get("/health", label: "state", respond: cluster.health),
+            .get("/nodes", label: "state") { _ in try JSON.response(await service.promptly { await $0.nodes() }) },
+            .get("/partitions", label: "state") { _ in try JSON.response(await service.promptly { try await $0.partitions() }) },
             Route(
                 "/nodes/*", label: "state", access: operating, inputs: [.get: [], .post: [], .delete: []],
                 respond: nodes.respond),
@@ -86,7 +86,7 @@ extension Routes {
                 "/bootstrap", label: "other", access: .admin, inputs: [.post: []],
                 respond: EnrollmentEndpoints(service: service).bootstrap),
             .get("/metrics") { request in
-                let health = await service.location() == .here ? await service.health() : nil
+                let health = await service.location() == .here ? try await service.promptly { await $0.health() } : nil
                 return ControllerFigures.response(health, request.metrics)
             },
         ]

@@ -10,6 +10,10 @@ package protocol ControllerService: Sendable {
     func location() async -> ControllerLocation
     /// Whether a request that finds no controller should wait for a takeover.
     var expectsController: Bool { get }
+    /// Describes the cluster while the controller in this process is blocked.
+    var standby: StandbyController? { get }
+    /// This node's name, and the control ports of peers that may reach a controller which it cannot.
+    var relays: (origin: String, peers: [NodeEndpoint])? { get }
     /// Why the node that owns this port cannot serve requests; `nil` if it can, or if this is a separate controller.
     func unreadiness() async -> String?
     /// Why a rolling restart must not continue after the node that owns this port.
@@ -82,15 +86,31 @@ package protocol ControllerService: Sendable {
 
 extension ControllerService {
     package var expectsController: Bool { false }
+    package var standby: StandbyController? { nil }
+    package var relays: (origin: String, peers: [NodeEndpoint])? { nil }
     package func unreadiness() async -> String? { nil }
     package var rolloutObstacle: String? { nil }
 
     package func rejoin(through name: String) throws -> Bool {
         throw ControllerError(.conflict, "A separate controller learns an existing cluster with kv recover.")
     }
+
+    /// Reads from the controller, or from its standby if it is blocked.
+    func promptly<Value: Sendable>(_ read: @escaping @Sendable (any ControllerService) async throws -> Value)
+        async throws -> Value
+    {
+        guard let standby else { return try await read(self) }
+        if let value = try await standby.unlessStalled({ try await read(self) }) { return value }
+        guard let substitute = await standby.controller() else { throw ControllerError.blocked }
+        return try await read(substitute)
+    }
+}
+
+extension ControllerError {
+    static let blocked = ControllerError(.unavailable, "The controller is blocked. Check its disk.")
 }
 
 extension Controller: ControllerService {
-    package func clusterID() -> String? { clusterMap.map { String($0.cluster) } }
-    package func members() -> [NodeInfo] { clusterMap?.nodes ?? [] }
+    nonisolated package func clusterID() -> String? { publishedMap.map { String($0.cluster) } }
+    nonisolated package func members() -> [NodeInfo] { publishedMap?.nodes ?? [] }
 }

@@ -36,6 +36,14 @@ package struct EmbeddedService: ControllerService {
 
     package var expectsController: Bool { directory.expectsController }
 
+    package var standby: StandbyController? { controller.standby }
+
+    package var relays: (origin: String, peers: [NodeEndpoint])? {
+        let status: SystemStatus = directory.status
+        let linked: [NodeInfo] = (status.map?.nodes ?? []).filter { status.connected.contains($0.id) }
+        return (own.name, linked.compactMap { node in node.controlAddress.map { NodeEndpoint(name: node.name, address: $0) } })
+    }
+
     package func unreadiness() async -> String? { await nodeUnreadiness() }
     package var rolloutObstacle: String? { rollout() }
     package func bootstrap() async throws -> BootstrapProgress { try await controller.bootstrap() }
@@ -47,7 +55,7 @@ package struct EmbeddedService: ControllerService {
     package func record(_ record: AuditRecord) async -> Bool { await controller.active()?.record(record) ?? false }
 
     package func location() async -> ControllerLocation {
-        if directory.status.term != nil, await controller.active() != nil { return .here }
+        if controller.isActive { return .here }
         guard let address = directory.current, address != directory.own else { return .unknown }
         return .at(address)
     }
@@ -64,9 +72,12 @@ package struct EmbeddedService: ControllerService {
         return active
     }
 
+    /// Does not queue behind a takeover, which blocks for seconds if disks hang.
+    private func running() async -> Controller? { controller.isActive ? await controller.active() : nil }
+
     private func activeOrStandby() async -> Controller? {
-        if let active = await controller.active() { return active }
-        return await controller.standby()
+        if let active = await running() { return active }
+        return await controller.standby.controller()
     }
 
     private func readable() async throws -> Controller {
@@ -77,13 +88,11 @@ package struct EmbeddedService: ControllerService {
     // MARK: Reads
 
     package func snapshot() async -> StateDocument {
-        let active = await controller.active()
-        guard let source = active == nil ? await controller.standby() : active else {
+        let active = await running()
+        guard let source = active == nil ? await controller.standby.controller() : active else {
             return emptyState(await controller.foundingStatus(member: directory.member))
         }
         var state = await source.snapshot()
-        let map = await source.clusterMap
-        state.health.controllerNodes = map?.system?.members.compactMap { map?.node($0)?.name }.sorted()
         if active != nil { state.health.active = own.name }
         return state
     }
@@ -132,7 +141,7 @@ package struct EmbeddedService: ControllerService {
 
     /// A standby's event numbers would collide with those of the next controller.
     package func events(after: UInt64?, limit: Int) async -> EventsDocument {
-        await controller.active()?.events(after: after, limit: limit) ?? EventsDocument(events: [])
+        await running()?.events(after: after, limit: limit) ?? EventsDocument(events: [])
     }
 
     package func history(_ range: HistoryDocument.Range, of name: String?) async throws -> HistoryDocument {

@@ -90,7 +90,7 @@ struct NodeCall: Sendable {
 
 extension NodeCall {
     init(
-        _ request: RequestContext, _ body: ByteBuffer, forControllerAt location: ControllerLocation,
+        _ request: RequestContext, _ body: ByteBuffer, forControllerWith mark: ForwardingMark?,
         isObsolete: @escaping @Sendable () async -> Bool
     ) throws {
         let isRecovery = request.path == "/recover"
@@ -99,8 +99,8 @@ extension NodeCall {
             isRecovery ? .recovery : followsEvents || request.path == "/stream" ? .stream : .single
         self.init(request, try ForwardedTarget(request, selectsNode: false), body, policy)
         self.isObsolete = isObsolete
-        if case .at = location {
-            fields.append((name: ControllerForwarder.marker, value: "true"))
+        if let mark {
+            fields.append(mark.field)
             // The controller's address may lead to another cluster. A recovering one has no ID to compare yet.
             for field in request.headers where field.name.canonicalName == "kv-cluster-id" && !isRecovery {
                 fields.append((name: field.name.rawName, value: field.value))

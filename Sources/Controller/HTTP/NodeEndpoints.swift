@@ -28,7 +28,7 @@ struct NodeEndpoints {
                 return try accepted("remove", name)
             }
             try request.allow(.get, .head, .delete)
-            return try JSON.response(await service.node(name))
+            return try JSON.response(await service.promptly { try await $0.node(name) })
         case (2, "dispensable"):
             try request.allow(.get, .head)
             return try JSON.response(DispensableDocument(obstacle: await service.obstacle(toSparing: name)))
@@ -81,6 +81,10 @@ struct NodeEndpoints {
         }
         heartbeat.certificateStart = request.certificateStart
         do {
+            if let standby = service.standby, standby.isControllerStalled {
+                await standby.hear(heartbeat)
+                throw ControllerError.blocked
+            }
             return try JSON.response(await service.heartbeat(heartbeat))
         } catch let error as ControllerError where error.code == .notActive {
             // Heartbeats are not forwarded, because the controller must see the sender's certificate.

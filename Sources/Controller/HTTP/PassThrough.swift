@@ -63,11 +63,15 @@ final class PassThrough: Sendable {
 
     /// The nodes to try, in order.
     private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
-        let nodes = await service.reachableNodes()
+        // Key requests must outlast a separate controller's disk.
+        let isBlocked: Bool = service.standby?.isControllerStalled == true
+        let substitute: Controller? = isBlocked && service.relays == nil ? await service.standby?.controller() : nil
+        let source: any ControllerService = substitute ?? service
+        let nodes = await source.reachableNodes()
         if let name {
             if let node = nodes.first(where: { $0.name == name }) { return [node] }
             // Throws when the name is unknown.
-            _ = try await service.node(name)
+            _ = try await source.node(name)
             throw Problem.serviceUnavailable("node_unreachable", "\(name) is down")
         }
         guard !nodes.isEmpty else {

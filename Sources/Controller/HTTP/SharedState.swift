@@ -9,19 +9,20 @@ actor SharedState {
 
     private let service: any ControllerService
     private var newest: StateSample?
-    private var taking: Task<StateSample, Never>?
+    private var taking: Task<StateSample, any Error>?
 
     init(service: any ControllerService) { self.service = service }
 
     /// The newest sample, at most `interval` old.
-    func current() async -> StateSample {
+    func current() async throws -> StateSample {
         if let newest, ContinuousClock.now < newest.end { return newest }
-        if let taking { return await taking.value }
+        if let taking { return try await taking.value }
         let (service, previous) = (service, newest)
-        let task = Task { StateSample(await service.snapshot(), after: previous) }
+        let task = Task { StateSample(try await service.promptly { await $0.snapshot() }, after: previous) }
         taking = task
-        let sample = await task.value
-        (newest, taking) = (sample, nil)
+        defer { taking = nil }
+        let sample = try await task.value
+        newest = sample
         return sample
     }
 }

@@ -44,7 +44,7 @@ final class StateStreams: Sendable {
             var sent: StateSample?
             var age = 0
             while !streams.isOver {
-                let sample = await shared.current()
+                let sample = try await shared.current()
                 age += 1
                 if age >= StateStreams.statePeriod || sample.steady != sent?.steady {
                     try await writer.write(StateStreams.message(event: "state", data: try sample.encoded()))
@@ -57,13 +57,13 @@ final class StateStreams: Sendable {
 
     /// The whole state once, then what has changed, if only to say every 2 seconds that nothing has; and the events.
     private func changes(from start: UInt64?, for client: EventStreams.Client) async throws -> Response {
-        let start = await position(start)
+        let start = try await position(start)
         return try streams.stream(for: client) { [self] writer in
             var last = start
             var sent: StateSample?
             var age = 0
             while !streams.isOver {
-                let sample = await shared.current()
+                let sample = try await shared.current()
                 age += 1
                 if let before = sent {
                     let changes = try sample.encodedChanges(since: before)
@@ -77,7 +77,7 @@ final class StateStreams: Sendable {
                     age = 0
                 }
                 sent = sample
-                for event in await service.events(after: last, limit: 1_000).events {
+                for event in try await events(after: last, limit: 1_000) ?? [] {
                     try await writer.write(
                         StateStreams.message(id: event.id, event: "event", data: try JSON.encode(event)))
                     last = event.id
@@ -117,14 +117,20 @@ final class StateStreams: Sendable {
     }
 
     /// Without a start, the newest event: the stream begins now.
-    private func position(_ start: UInt64?) async -> UInt64 {
+    private func position(_ start: UInt64?) async throws -> UInt64 {
         if let start { return start }
-        return await service.events(after: nil, limit: 1).events.last?.id ?? 0
+        return try await events(after: nil, limit: 1)?.last?.id ?? 0
+    }
+
+    /// `nil` while the controller is blocked, so that the console still gets the state.
+    private func events(after last: UInt64?, limit: Int) async throws -> [ClusterEvent]? {
+        guard let standby = service.standby else { return await service.events(after: last, limit: limit).events }
+        return try await standby.unlessStalled { [service] in await service.events(after: last, limit: limit).events }
     }
 
     /// New events with numbers above `start`.
     private func follow(from start: UInt64?, for client: EventStreams.Client) async throws -> Response {
-        let start = await position(start)
+        let start = try await position(start)
         return try streams.stream(for: client) { [self] writer in
             var last = start
             var silence = 0

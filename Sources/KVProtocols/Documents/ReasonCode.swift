@@ -10,6 +10,7 @@ package struct ReasonCode: DocumentWord {
     package static let controllerDiskFull: ReasonCode = "controller_disk_full"
     package static let controllerTokensStale: ReasonCode = "controller_tokens_stale"
     package static let noController: ReasonCode = "no_controller"
+    package static let partialView: ReasonCode = "partial_view"
     package static let leftBehind: ReasonCode = "left_behind"
     package static let noQuorum: ReasonCode = "no_quorum"
     package static let requestsFailing: ReasonCode = "requests_failing"

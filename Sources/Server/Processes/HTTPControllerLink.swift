@@ -8,6 +8,7 @@ import KVDocuments
 import KVNode
 import KVProtocols
 import KVSecurity
+import KVSystem
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -53,8 +54,9 @@ struct HTTPControllerLink: ControllerLink {
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         guard let local else { return try await post(heartbeat) }
         do {
-            return try await local.heartbeat(heartbeat)
-        } catch {
+            // Like a remote controller, a blocked one must not hold up the search for another.
+            return try await abandonable { try await local.heartbeat(heartbeat) }
+        } catch let error as ControllerError {
             guard error.code == .notActive else { throw ControllerLinkError(address: address, reason: error.message) }
             throw ControllerRedirect(address: nil)
         }

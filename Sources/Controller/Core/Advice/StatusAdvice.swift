@@ -31,9 +31,11 @@ struct StatusAdvice {
         if !diverged.isEmpty { steps.append(advice.choose(over: diverged)) }
         if reasons.contains(where: { [.noQuorum, .noController, .recoveryNeeded].contains($0.code) }) {
             // Nodes that run, but with failing disks or links, need a repair and not a recovery.
-            let needsRecovery: Bool = !hasController || !down.isEmpty || hasLostMember(map)
+            let lacksController: Bool = StandbyReport(view)?.needsRepair == false
+            let needsRecovery: Bool = lacksController || !down.isEmpty || hasLostMember(map)
             return steps + (needsRecovery ? [Advice.plan(without: down.map(\.name))] : [])
         }
+        guard hasController else { return steps }
         if !alarmed.isEmpty { steps.append(Advice.acknowledge(alarmed)) }
         let lost: [Int] = RestoreReport.unrestored(view.state.lost, wall: wall)
         if !lost.isEmpty { steps.append(Advice.restore(lost)) }

@@ -9,7 +9,10 @@ import Synchronization
 /// It blocks its own queue while a write commits, because an `await` would let other calls see a state that is about to
 /// change.
 package actor EmbeddedController {
+    nonisolated package let standby: StandbyController
     private let core: EmbeddedCore
+    private let system: any SystemPartition
+    private let isLeading = Atomic(false)
     private let claimants = Mutex<[String]>([])
     private let executor = QueueExecutor(label: "kv.controller")
 
@@ -22,6 +25,8 @@ package actor EmbeddedController {
         name: String, settings: ControllerSettings, mayFound: Bool, system: any SystemPartition, logger: Logger,
         transfer: @escaping @Sendable (NodeID) -> Void
     ) {
+        self.system = system
+        standby = StandbyController(host: name, settings: settings, watching: executor, logger: logger) { system.status }
         core = EmbeddedCore(
             name: name, settings: settings, mayFound: mayFound, system: system, logger: logger, clock: .system,
             transfer: transfer
@@ -32,6 +37,7 @@ package actor EmbeddedController {
     package func run() async {
         while true {
             core.tick()
+            isLeading.store(core.isLeading, ordering: .relaxed)
             let names: [String] = core.dropClaimants
             claimants.locked { $0 = names }
             do { try await Task.sleep(for: .milliseconds(100)) } catch { return }
@@ -46,9 +52,9 @@ package actor EmbeddedController {
         core.active().map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
     }
 
-    /// A read-only controller for status requests while none is active; `nil` without a system partition.
-    package func standby() -> Controller? {
-        core.standby().map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
+    /// Whether the controller runs on this node and responds. This does not wait for its queue, and may be a tick old.
+    nonisolated package var isActive: Bool {
+        isLeading.load(ordering: .relaxed) && !executor.isStalled && system.status.term != nil
     }
 
     /// See `Heartbeat.hearsCluster`.
@@ -67,8 +73,15 @@ package actor EmbeddedController {
 
     /// Takes every heartbeat that reaches this node. An inactive node relays its map, or founds the cluster.
     /// - Throws: `.notActive` if the sender should try another node, and the errors of `Controller.heartbeat`.
-    package func heartbeat(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
-        try core.heartbeat(heartbeat)
+    nonisolated package func heartbeat(_ heartbeat: Heartbeat) async throws(ControllerError) -> HeartbeatReply {
+        if !isActive { await standby.hear(heartbeat) }
+        guard !executor.isStalled else { throw .notActive }
+        return try await judge(heartbeat)
+    }
+
+    private func judge(_ heartbeat: Heartbeat) throws(ControllerError) -> HeartbeatReply {
+        defer { isLeading.store(core.isLeading, ordering: .relaxed) }
+        return try core.heartbeat(heartbeat)
     }
 
     /// Like `Controller.recover`, but also recreates the system partition. It needs no active controller.

@@ -13,6 +13,10 @@ package final class EmbeddedCore {
         case leading(ControllerCore, SystemPersistence)
     }
 
+    /// The pause after a takeover that has blocked for this long and failed. Otherwise each waiting call would try
+    /// again, and they would queue up without bound.
+    private static let takeoverPauseMilliseconds: Int = 1_000
+
     private let name: String
     private let settings: ControllerSettings
     private let system: any SystemPartition
@@ -22,7 +26,6 @@ package final class EmbeddedCore {
     private let makeRandom: () -> any RandomNumberGenerator
     private var role = Role.idle
     private var founding: Founding
-    private var observer = Standby()
     private var port = ControlPortMonitor()
     /// Takes precedence over the role, because the recovery's fence ends all leadership.
     private var recovering: ControllerCore?
@@ -32,6 +35,7 @@ package final class EmbeddedCore {
     private var peersClusters: [String: UInt64] = [:]
     private var claimants = Claimants()
     private var loggedFailure: String?
+    private var nextTakeover: Int = .min
     private var nextWaitingNotice: Int
 
     package init(
@@ -63,7 +67,8 @@ package final class EmbeddedCore {
         return takeOver(term)
     }
 
-    package func standby() -> ControllerCore? { observer.core(for: system.status.map, make: makeStandby) }
+    /// Whether the last call of `active` left a controller running. Unlike that call, this never blocks.
+    var isLeading: Bool { if case .leading = role { true } else { false } }
 
     /// See `Heartbeat.hearsCluster`.
     package var hearsCluster: Bool { founding.hearsCluster(now: clock.monotonic()) }
@@ -81,7 +86,6 @@ package final class EmbeddedCore {
 
     /// Call every 100 ms.
     package func tick() {
-        observer.tick(system.status, now: clock.monotonic(), make: makeStandby)
         if case let status = system.status, status.term == nil, status.leader != nil { port.endTenure() }
         guard recovering == nil else { return }
         logAwaitedNodes()
@@ -111,7 +115,6 @@ package final class EmbeddedCore {
             return try judge(heartbeat, by: core)
         }
         guard !reportsDrop(heartbeat) else { throw .notActive }
-        observer.hear(heartbeat)
         if heartbeat.credential.standing(among: system.status.map?.nodes ?? []).permits(.participate) {
             port.hear(heartbeat.node)
         }
@@ -198,12 +201,17 @@ package final class EmbeddedCore {
 
     private func takeOver(_ term: SystemStatus.Term) -> ControllerCore? {
         stepDown()
+        let begunAt: Int = clock.monotonic()
+        guard begunAt >= nextTakeover else { return nil }
         let persistence = SystemPersistence(system, term: term)
         do {
             let core = try makeCore(persistence, mode: .embedded(node: name))
             (role, loggedFailure) = (.leading(core, persistence), nil)
             return core
         } catch {
+            if clock.monotonic() - begunAt >= Self.takeoverPauseMilliseconds {
+                nextTakeover = clock.monotonic() + Self.takeoverPauseMilliseconds
+            }
             // Losing an election is routine.
             if persistence.revocation == nil { report(error) }
             return nil
@@ -265,11 +273,27 @@ package final class EmbeddedCore {
             recovering = core
             return nil
         }
-        guard document.done else { return document }
+        guard document.done else {
+            if core.view.settings.mode == .standIn { try requireWholeView(for: document) }
+            return document
+        }
         stepDown()
         let responders = document.nodes.filter { [.answered, .putBack].contains($0.state) }.map(\.name)
         seedMap = try core.systemChanges.seedMap(on: responders, isRecovery: true)
         return document
+    }
+
+    /// A plan must not count the data of a running peer as lost. Such a peer probably has a controller.
+    private func requireWholeView(for plan: RecoveryDocument) throws(ControllerError) {
+        let status: SystemStatus = system.status
+        let linked: [String] = status.connected.compactMap { status.map?.node($0)?.name }
+        let missed: [String] = plan.nodes.filter { $0.state == .silent && linked.contains($0.name) }.map(\.name)
+        guard !missed.isEmpty else { return }
+        throw ControllerError(
+            .conflict,
+            "Cannot plan a recovery, because \(name) has a partial view: it is connected to \(Wording.list(missed)), "
+                + "but gets no heartbeats from there. Run kv status against \(missed[0]), and check the links between "
+                + "the control ports.")
     }
 
     package func cancelRecovery() { recovering.take()?.cancelRecovery() }
@@ -294,16 +318,7 @@ package final class EmbeddedCore {
         return try makeCore(state, mode: .standIn)
     }
 
-    private func makeStandby(_ map: ClusterMap) -> ControllerCore? {
-        do {
-            return try makeCore(VolatileState(map, record: .absent), mode: .standIn, logger: Standby.logger)
-        } catch {
-            report(ControllerError(.unavailable, "\(error)"))
-            return nil
-        }
-    }
-
-    private func makeCore(_ persistence: any StatePersistence, mode: ControllerMode, logger: Logger? = nil)
+    private func makeCore(_ persistence: any StatePersistence, mode: ControllerMode)
         throws(ControllerError) -> ControllerCore
     {
         var settings = settings
@@ -311,7 +326,7 @@ package final class EmbeddedCore {
         if founding.isPossible { settings.allowsBootstrap = true }
         do {
             return try ControllerCore(
-                settings: settings, persistence: persistence, logger: logger ?? self.logger, clock: clock,
+                settings: settings, persistence: persistence, logger: logger, clock: clock,
                 random: makeRandom())
         } catch {
             throw ControllerError(.unavailable, "The controller cannot load its state: \(error)")

@@ -7,15 +7,8 @@ struct SystemReport {
     let view: ClusterView
 
     func reasons() -> [Reason] {
+        if let standby = StandbyReport(view) { return [standby.reason] }
         guard let system = view.clusterMap?.system else { return [] }
-        if view.settings.mode == .standIn {
-            let missing = system.everyone.filter { !canVote($0) }.map(view.name)
-            let cause = missing.isEmpty ? "" : " (no heartbeat from \(missing.joined(separator: ", ")))"
-            let message =
-                "No controller is active\(cause). Re-replication is paused until the missing nodes are back, or kv "
-                + "recover has run"
-            return [Reason(.noController, message)]
-        }
         // Nodes that are down have reasons of their own.
         guard system.everyone.contains(where: { view.clusterMap?.node($0) == nil }) else { return [] }
         return [Reason(.underReplicated, "The controller's state is under-replicated")]

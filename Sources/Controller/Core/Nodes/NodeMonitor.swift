@@ -19,6 +19,7 @@ final class NodeMonitor {
     private(set) var traffic = ClusterTraffic()
     private var blockages: [NodeID: Blockage] = [:]
     private var missingLinks: [PeerLink: Int] = [:]
+    var vantage: Vantage?
     private var alerts = NodeAlerts()
 
     private let settings: ControllerSettings
@@ -42,7 +43,7 @@ final class NodeMonitor {
         ClusterView(
             settings: settings, now: clock.monotonic(), startedAt: startedAt, state: store.state,
             clusterMap: store.clusterMap, detector: detector, reports: reports, blockages: blockages,
-            missingLinks: missingLinks)
+            missingLinks: missingLinks, vantage: vantage)
     }
 
     var invitations: Invitations { Invitations(store: store, view: view, wall: clock.wall()) }

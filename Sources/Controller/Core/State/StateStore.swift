@@ -10,6 +10,7 @@ final class StateStore {
     /// Why the last save failed; `nil` after a successful commit.
     private(set) var failure: String?
     let events: EventRecorder
+    let published = PublishedMap()
 
     private var persistence: any StatePersistence
     let clock: ControllerClock
@@ -32,6 +33,7 @@ final class StateStore {
         self.persistence = persistence
         self.clock = clock
         clusterMap = loaded.map
+        published.value = loaded.map
         events = EventRecorder(stored: loaded.events, logger: logger, clock: clock)
         lastSaved = now
         lastEventsSaved = now
@@ -98,6 +100,7 @@ final class StateStore {
             events.log(.alarmCleared, .info, "The controller can save its state again", code: .controllerStorageFailed)
         }
         (state, clusterMap) = (next, newMap ?? clusterMap)
+        published.value = clusterMap
         (failure, isDirty, lastSaved) = (nil, false, clock.monotonic())
     }
 

@@ -147,6 +147,8 @@ export function sentence() {
   const { health, partitions } = cluster;
   if (isDisconnected()) return disconnected();
   if (!health) return { tone: "idle", label: "", title: "Connecting to the controller…", detail: "" };
+  if (health.reason_codes?.includes("partial_view"))
+    return { tone: "warn", label: "Partial view", title: "Cluster state unknown.", detail: "", notes: otherReasons() };
   const away = awayNames();
   const names = list([...away]);
   if (!partitions.length) {

@@ -1,8 +1,7 @@
-import KVSystem
 import Synchronization
 
 /// Hands the first of several competing results to one waiting task.
-final class FirstResult<Value: Sendable, Failure: Error>: Sendable {
+package final class FirstResult<Value: Sendable, Failure: Error>: Sendable {
     private enum State {
         case empty
         case waiting(CheckedContinuation<Result<Value, Failure>, Never>)
@@ -12,8 +11,10 @@ final class FirstResult<Value: Sendable, Failure: Error>: Sendable {
 
     private let state = Mutex(State.empty)
 
+    package init() {}
+
     /// Safe from any thread. Later results are ignored.
-    func offer(_ result: Result<Value, Failure>) {
+    package func offer(_ result: Result<Value, Failure>) {
         let waiter: CheckedContinuation<Result<Value, Failure>, Never>? = state.locked { state in
             switch state {
             case .empty: state = .ready(result)
@@ -29,7 +30,7 @@ final class FirstResult<Value: Sendable, Failure: Error>: Sendable {
 
     /// Call it once.
     /// - Parameter cancellation: the result if the task is cancelled first.
-    func wait(cancellation: @Sendable () -> Failure) async -> Result<Value, Failure> {
+    package func wait(cancellation: @Sendable () -> Failure) async -> Result<Value, Failure> {
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let ready: Result<Value, Failure>? = state.locked { state in

@@ -1,0 +1,106 @@
+import KVProtocols
+import Logging
+
+/// Describes the cluster while no controller does, from the saved map and the heartbeats of the nodes that are
+/// searching for one. It decides and stores nothing, and needs no timer. Times are in milliseconds.
+struct Standby {
+    /// Shorter periods without a controller are ordinary elections.
+    private static let delay: Int = 1_000
+    /// A node that has no controller searches for one more often than this.
+    private static let longestSearch: Int = 5_000
+    /// Below the gap that the failure detector takes for a pause of its own.
+    private static let tickInterval: Int = 500
+    /// Its events are not part of the cluster's history.
+    private static let silence = Logger(label: "kv.standby") { _ in SwiftLogNoOpLogHandler() }
+
+    /// One period without a controller.
+    private struct Period {
+        let begunAt: Int
+        /// When this process was last known to lack one.
+        var confirmedAt: Int
+        var tickedAt: Int
+        var heardAt: [NodeID: Int] = [:]
+        var core: ControllerCore?
+    }
+
+    private let host: String?
+    private var settings: ControllerSettings
+    private let clock: ControllerClock
+    private var period: Period?
+
+    /// - Parameter host: the node that it runs on; `nil` in a separate controller.
+    init(host: String?, settings: ControllerSettings, clock: ControllerClock) {
+        self.host = host
+        self.settings = settings
+        self.settings.mode = .standIn
+        self.clock = clock
+    }
+
+    /// Takes a heartbeat that no controller in this process will handle.
+    mutating func hear(_ heartbeat: Heartbeat, _ status: SystemStatus) throws(StorageError) {
+        guard let map = status.map, heartbeat.cluster == map.cluster, heartbeat.isCopy != true,
+            map.node(heartbeat.node)?.name == heartbeat.name, !isDropped(by: heartbeat, in: map)
+        else { return }
+        let now: Int = clock.monotonic()
+        var current: Period = currentPeriod(now: now)
+        current.heardAt[heartbeat.node] = now
+        if host == nil || heartbeat.name == host { current.confirmedAt = now }
+        period = current
+        guard current.core != nil || now - current.begunAt >= Self.delay, let core = try core(for: status)
+        else { return }
+        // Responses and errors are both verdicts, which only an active controller may send.
+        _ = try? core.heartbeat(heartbeat)
+    }
+
+    /// A read-only core; `nil` without a map, and in a node whose cluster has a separate controller.
+    mutating func core(for status: SystemStatus) throws(StorageError) -> ControllerCore? {
+        guard let map = status.map, (map.system != nil) == (host != nil) else { return nil }
+        let now: Int = clock.monotonic()
+        var current: Period = currentPeriod(now: now)
+        defer { period = current }
+        if current.core?.clusterMap?.epoch != map.epoch {
+            // It draws only identifiers that never leave it.
+            current.core = try ControllerCore(
+                settings: settings, persistence: VolatileState(map, record: .absent), logger: Self.silence, clock: clock,
+                random: SystemRandomNumberGenerator())
+            current.tickedAt = now
+        }
+        current.core?.note(vantage(current, status, map, now: now))
+        while now - current.tickedAt >= 100 {
+            current.tickedAt = min(now, current.tickedAt + Self.tickInterval)
+            current.core?.tick(nowMilliseconds: current.tickedAt)
+        }
+        return current.core
+    }
+
+    private func isDropped(by heartbeat: Heartbeat, in map: ClusterMap) -> Bool {
+        heartbeat.dropped?.contains { host != nil && map.node($0)?.name == host } == true
+    }
+
+    private func currentPeriod(now: Int) -> Period {
+        if let period, now - period.confirmedAt < Self.longestSearch + settings.heartbeatMilliseconds { return period }
+        return Period(begunAt: now, confirmedAt: now, tickedAt: now)
+    }
+
+    private func vantage(_ period: Period, _ status: SystemStatus, _ map: ClusterMap, now: Int) -> Vantage {
+        // A search takes up to 2 s, and tries only eight of the nodes that do not replicate the controller's state.
+        let window: Int = (2_000 + 2 * settings.heartbeatMilliseconds) * (1 + map.nodes.count / 8)
+        let own: NodeID? = host.flatMap { map.node(named: $0)?.id }
+        let running: Set<NodeID> = Set(map.nodes.map(\.id).filter { $0 == own || status.connected.contains($0) })
+        return Vantage(
+            host: host, leader: status.leader, running: running,
+            unheard: running.filter { node in period.heardAt[node].map { now - $0 > window } ?? true })
+    }
+}
+
+/// What the process of a `Standby` knows besides heartbeats.
+struct Vantage {
+    /// `nil` in a separate controller.
+    let host: String?
+    /// The elected controller, which does not respond.
+    let leader: NodeID?
+    /// The host and the peers that it has a link to.
+    let running: Set<NodeID>
+    /// Those of them whose heartbeats do not arrive here, probably because they have found a controller.
+    let unheard: Set<NodeID>
+}

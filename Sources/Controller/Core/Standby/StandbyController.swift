@@ -1,0 +1,64 @@
+package import KVProtocols
+import KVSystem
+import Logging
+
+/// Runs a `Standby` on a queue of its own, so that the status never waits for a controller that is blocked on a disk.
+package actor StandbyController {
+    private var standby: Standby
+    private var isFailureLogged: Bool = false
+    private let watched: QueueExecutor
+    private let status: @Sendable () -> SystemStatus
+    private let logger: Logger
+    private let executor = QueueExecutor(label: "kv.standby")
+
+    nonisolated package var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
+
+    /// - Parameter watched: the queue of the controller in this process.
+    init(
+        host: String?, settings: ControllerSettings, watching watched: QueueExecutor, logger: Logger,
+        status: @escaping @Sendable () -> SystemStatus
+    ) {
+        standby = Standby(host: host, settings: settings, clock: .system)
+        self.watched = watched
+        self.logger = logger
+        self.status = status
+    }
+
+    nonisolated package var isControllerStalled: Bool { watched.isStalled }
+
+    /// The result of a call to the controller; `nil` if that is stalled, or does not return within 2 s.
+    nonisolated package func unlessStalled<Value: Sendable>(_ call: @escaping @Sendable () async throws -> Value)
+        async throws -> Value?
+    {
+        guard !watched.isStalled else { return nil }
+        return try await withThrowingTaskGroup(of: Value?.self) { group in
+            defer { group.cancelAll() }
+            group.addTask { try await abandonable(call) }
+            group.addTask {
+                try await Task.sleep(for: .milliseconds(QueueExecutor.patienceMilliseconds))
+                return nil
+            }
+            return try await group.next() ?? nil
+        }
+    }
+
+    /// See `Standby.hear`.
+    package func hear(_ heartbeat: Heartbeat) {
+        do { try standby.hear(heartbeat, status()) } catch { report(error) }
+    }
+
+    /// A read-only controller for one request; see `Standby.core`.
+    package func controller() -> Controller? {
+        do {
+            return try standby.core(for: status()).map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
+        } catch {
+            report(error)
+            return nil
+        }
+    }
+
+    private func report(_ error: StorageError) {
+        if !isFailureLogged { logger.error("failed to read the saved cluster map", metadata: ["error": "\(error)"]) }
+        isFailureLogged = true
+    }
+}

@@ -1,0 +1,86 @@
+import KVDocuments
+import KVPlacement
+import KVProtocols
+
+/// Explains why a `Standby` responds in place of the controller, and withholds what it cannot know.
+struct StandbyReport {
+    private let view: ClusterView
+    private let vantage: Vantage
+
+    /// `nil` for the view of a controller.
+    init?(_ view: ClusterView) {
+        guard let vantage = view.vantage else { return nil }
+        self.view = view
+        self.vantage = vantage
+    }
+
+    /// The nodes that are running, as far as is known, but whose state is not.
+    private var unheard: [NodeID] {
+        guard vantage.host == nil else { return vantage.unheard.sorted() }
+        return view.state.members.map(\.id).filter { view.detector.isLive($0) && view.reports[$0] == nil }
+    }
+
+    /// Whether the controller has its replicas, and needs only their disks or links to work again.
+    var needsRepair: Bool {
+        guard let system = view.clusterMap?.system else { return true }
+        let live: [NodeID] = system.everyone.filter { view.detector.isLive($0) || view.blockage(of: $0) != nil }
+        return system.canWork(with: live, policy: .standard)
+            && (vantage.leader != nil || live.contains(where: view.isUnresponsive))
+    }
+
+    var reason: Reason {
+        guard let system = view.clusterMap?.system else {
+            return Reason(
+                .controllerStorageFailed, "The controller is blocked, so re-replication is paused. Check its disk")
+        }
+        guard !needsRepair else {
+            return Reason(
+                .noController,
+                "No controller is active, because none can save its state or be reached. Re-replication is paused. "
+                    + "Check the disks, links and logs of \(Wording.list(system.everyone.map(view.name).sorted()))")
+        }
+        let missing: [String] = system.everyone.filter { view.reports[$0] == nil || !view.detector.isLive($0) }
+            .map(view.name)
+        let cause: String = missing.isEmpty ? "" : " (no heartbeat from \(missing.joined(separator: ", ")))"
+        return Reason(
+            .noController,
+            "No controller is active\(cause). Re-replication is paused until the missing nodes are back, or kv "
+                + "recover has run")
+    }
+
+    /// No node can tell the failure of its peers from its own isolation.
+    var notes: [String] {
+        guard let host = vantage.host, view.state.members.contains(where: { !view.detector.isLive($0.id) }) else {
+            return []
+        }
+        return ["This is the view of \(host). Nodes that it cannot reach may still be serving, so check them first"]
+    }
+
+    /// Removes the conclusions that would need the heartbeats of the unheard nodes.
+    func restrict(_ state: inout StateDocument) {
+        let names: [String] = unheard.map(view.name)
+        guard !names.isEmpty, view.leftBehind.isEmpty else { return }
+        let absence: Reason =
+            vantage.host.map {
+                Reason(.noController, "\($0) cannot reach the controller. Check its links, or query another node")
+            } ?? reason
+        let partial = Reason(
+            .partialView,
+            "This view is partial, because it lacks the heartbeats of \(Wording.list(names)). The state of the "
+                + "partitions is unknown; kv status --probe tests each node")
+        let reasons: [Reason] = [absence, partial]
+        state.health.verdict = .degraded
+        state.health.reasons = reasons.map(\.message)
+        state.health.reasonCodes = reasons.map(\.code)
+        state.health.reasonNodes = reasons.map(\.node)
+        state.health.notes = notes
+        state.health.advice = nil
+        state.health.alarm = nil
+        state.health.policy = nil
+        state.health.unavailable = nil
+        state.health.redundancy = nil
+        state.health.partitions = PartitionCountsDocument()
+        state.health.partitions.total = state.partitions.count
+        state.partitions = []
+    }
+}

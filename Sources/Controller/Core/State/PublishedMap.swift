@@ -1,0 +1,13 @@
+import KVProtocols
+import KVSystem
+import Synchronization
+
+/// A controller's newest durable map, for threads that must not wait for its queue.
+final class PublishedMap: Sendable {
+    private let map = Mutex<ClusterMap?>(nil)
+
+    var value: ClusterMap? {
+        get { map.locked { $0 } }
+        set { map.locked { $0 = newValue } }
+    }
+}

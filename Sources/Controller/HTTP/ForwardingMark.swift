@@ -1,0 +1,33 @@
+internal import HTTPTypes
+internal import KVHTTP
+
+/// How a request for the controller has reached this process. Releases before 0.5.0 take every mark for `direct`.
+enum ForwardingMark: Equatable {
+    /// A node takes this process for the controller. If it is not, it returns 421.
+    case direct
+    /// This node cannot reach the controller, and asks the receiver to forward the request once.
+    case relay(String)
+    /// Like `direct`, on behalf of this node.
+    case relayed(String)
+
+    private static let header: String = "x-kv-forwarded"
+
+    /// `nil` for a request from a client.
+    init?(_ request: RequestContext) {
+        guard let field = request.headers.first(where: { $0.name.canonicalName == Self.header }) else { return nil }
+        let words: [Substring] = field.value.split(separator: " ", maxSplits: 1)
+        switch (words.first, words.dropFirst().first) {
+        case ("relay", let origin?): self = .relay(String(origin))
+        case ("relayed", let origin?): self = .relayed(String(origin))
+        default: self = .direct
+        }
+    }
+
+    var field: (name: String, value: String) {
+        switch self {
+        case .direct: (Self.header, "true")
+        case .relay(let origin): (Self.header, "relay \(origin)")
+        case .relayed(let origin): (Self.header, "relayed \(origin)")
+        }
+    }
+}

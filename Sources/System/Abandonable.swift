@@ -1,0 +1,10 @@
+/// Runs `body` in a task of its own, so that the caller can stop waiting even if `body` is queued at a blocked actor.
+/// `body` is not cancelled.
+/// - Throws: `CancellationError` if the caller is cancelled first, and otherwise the errors of `body`.
+package func abandonable<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) async throws -> Value {
+    let first = FirstResult<Value, any Error>()
+    Task {
+        do { first.offer(.success(try await body())) } catch { first.offer(.failure(error)) }
+    }
+    return try await first.wait { CancellationError() }.get()
+}
