@@ -144,7 +144,7 @@ struct BackupScan: Sendable {
     private func isAhead(_ key: Key) -> Bool { position.map { $0 < key } ?? true }
 
     private mutating func enqueue(_ key: Key, _ record: Record) {
-        if record.isLive(at: cut.wall) { queue.append(KeyRecord(key: key, record: record)) }
+        if record.isLive(at: cut.wall), !key.isProbe { queue.append(KeyRecord(key: key, record: record)) }
     }
 
     private mutating func fail(_ state: BackupReply.State) { (failure, queue) = (state, BackupQueue()) }

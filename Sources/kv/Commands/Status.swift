@@ -13,6 +13,10 @@ struct Status: AsyncParsableCommand {
             By default, exits with status 0 even if the cluster is unhealthy. With --wait, exits with 0 only when \
             the health status is ok, all nodes are up, and all partitions and the controller's state are fully \
             replicated. It is then safe to stop the next node. Use --wait 0 to check once.
+
+            --probe tests an idle cluster. It writes and reads a small and a large value through every node's \
+            advertised address, and exits with status 1 if any of that fails. Listings, watches and backups do not \
+            show its keys. With security, it needs a write token without a prefix.
             """)
 
     @OptionGroup var target: TargetOptions
@@ -20,6 +24,9 @@ struct Status: AsyncParsableCommand {
 
     @Option(help: .duration("Wait this long for the cluster to be healthy, and exit with status 1 if it is not."))
     var wait: DurationArgument<Seconds>?
+
+    @Flag(help: "Also write and read through every node, and show the time or the failure of each request.")
+    var probe: Bool = false
 
     func validate() throws {
         if let wait, wait.seconds > 86_400 { throw ValidationError("--wait must be between 0 and 24h") }
@@ -52,18 +59,42 @@ struct Status: AsyncParsableCommand {
     }
 
     private func show(_ answer: ServerAnswer, _ client: CommandClient) async throws {
-        if output.output == .json { return answer.printJSON() }
+        if output.output == .json, !probe { return answer.printJSON() }
         let health = try client.decode(HealthDocument.self, from: answer)
         let nodes = try await client.document("/nodes", as: NodesDocument.self)
+        if output.output != .json { print(health, nodes) }
+        guard probe else { return }
+        let report: ProbeReport = try await runProbe(nodes, client)
+        if output.output == .json { Terminal.write(Output.json(try report.json(in: answer.body))) } else { report.print() }
+        guard report.failedNodes.isEmpty else {
+            throw CommandFailure(.error, "the probe failed through \(report.failedNodes.joined(separator: ", "))")
+        }
+    }
+
+    private func runProbe(_ nodes: NodesDocument, _ client: CommandClient) async throws -> ProbeReport {
+        let older: [String] = nodes.nodes.filter(\.showsProbeKeys).map(\.name)
+        guard older.isEmpty else {
+            throw CommandFailure(
+                .error,
+                "cannot probe, because releases before 0.5.0 would show the probe's keys to watchers; first upgrade "
+                    + older.joined(separator: ", "))
+        }
+        let map: MapDocument = try await client.document("/map", as: MapDocument.self)
+        return await ClusterProbe(map: map, target: target, server: try await client.server()).run()
+    }
+
+    private func print(_ health: HealthDocument, _ nodes: NodesDocument) {
         Output.line("cluster \(Terminal.printable(health.cluster)): \(health.verdict), map \(health.mapEpoch)")
         for line in health.reasons + (health.notes ?? []) { Output.line("  \(Terminal.printable(line))") }
         let partitions = health.partitions
-        Output.line(
-            "partitions: \(partitions.total), ok \(partitions.ok), moving \(partitions.moving), under-replicated "
-                + "\(partitions.underReplicated), leaderless \(partitions.leaderless)")
+        let counts: String =
+            "ok \(partitions.ok), moving \(partitions.moving), under-replicated "
+                + "\(partitions.underReplicated), leaderless \(partitions.leaderless)"
+        let isPartial: Bool = health.reasonCodes?.contains(.partialView) == true
+        Output.line("partitions: \(partitions.total), \(isPartial ? "state unknown" : counts)")
         health.policyLines.forEach(Output.line)
         if let replicas = health.controllerNodes {
-            let line = "controller: \(health.active ?? "none"), replicated on \(replicas.joined(separator: ", "))"
+            let line = "controller: \(health.active ?? (isPartial ? "unknown" : "none")), replicated on \(replicas.joined(separator: ", "))"
             Output.line(Terminal.printable(line) + (health.controllerMoving == true ? " (moving)" : ""))
         }
         nodes.table.print()
@@ -108,6 +139,10 @@ extension HealthDocument {
 }
 
 extension NodeDocument {
+    fileprivate var showsProbeKeys: Bool {
+        !version.isEmpty && version.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([0, 5])
+    }
+
     /// A plugin chooses its own name, so it is marked to tell it from a built-in backend of that name.
     fileprivate var backendText: String {
         guard let backendName, backendName != backend else { return backend }

@@ -56,7 +56,7 @@ struct PageMerge {
             if let found = entry.record {
                 let isLive = !found.isTombstone && (found.expiresAt == 0 || found.expiresAt > wall)
                 if !isLive, !found.isTombstone { expired[entry.key] = found.expiresAt }
-                if isLive, let record = request.values ? value(partition, entry.key) : found {
+                if isLive, !entry.key.isProbe, let record = request.values ? value(partition, entry.key) : found {
                     valueBytes += record.value?.count ?? 0
                     if valueBytes > PageBounds.valueBytes, !entries.isEmpty { return }
                     entries.append(KeyRecord(key: entry.key, record: record))

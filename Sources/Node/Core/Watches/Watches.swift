@@ -109,7 +109,7 @@ extension WaitingWatch {
     }
 
     fileprivate mutating func take(_ changes: [ChosenChange]) {
-        for change in changes where change.key.bytes.starts(with: prefix) {
+        for change in changes where change.key.bytes.starts(with: prefix) && !change.key.isProbe {
             var change = change
             if !values, change.record.value != nil { change.record.value = [] }
             found.append(change)

@@ -1,0 +1,83 @@
+import FoundationEssentials
+import KVClient
+import KVDocuments
+import KVProtocols
+
+/// Writes, reads and deletes a small and a large value through each node, as a client on this machine would.
+struct ClusterProbe: Sendable {
+    private static let smallBytes: Int = 16
+    /// Many packets, and more than one piece of a peer link.
+    private static let largeBytes: Int = 256 << 10
+    /// Removes a key whose delete fails. It exceeds the longest timeout of a write and a read together.
+    private static let ttlSeconds: Int = 180
+
+    let map: MapDocument
+    let target: TargetOptions
+    /// Provides the scheme, the credentials and the timeout.
+    let server: Endpoint
+
+    func run() async -> ProbeReport {
+        await withTaskGroup(of: ProbeReport.Row.self) { group in
+            for node in map.nodes {
+                for bytes in [Self.smallBytes, Self.largeBytes] { group.addTask { await probe(node, bytes: bytes) } }
+            }
+            let rows: [ProbeReport.Row] = await group.reduce(into: []) { $0.append($1) }
+            return ProbeReport(rows: rows.sorted { ($0.node, $0.bytes) < ($1.node, $1.bytes) })
+        }
+    }
+
+    private func probe(_ node: MapDocument.Node, bytes: Int) async -> ProbeReport.Row {
+        var endpoint: Endpoint = server.sibling(
+            at: node.publicURL ?? "\(server.usesTLS ? "https" : "http")://\(node.address)")
+        endpoint.clusterID = map.clusterID
+        let path: String = "/kv/\(key(for: node.name).percentEncoded)?timeout=\(target.timeout)"
+        let value: [UInt8] = Self.randomBytes(bytes)
+        var row = ProbeReport.Row(node: node.name, url: endpoint.url, bytes: bytes)
+        var start = ContinuousClock.now
+        do throws(CommandFailure) {
+            let answer: ServerAnswer = try await endpoint.request(
+                .put, path + "&ttl=\(Self.ttlSeconds)", headers: [("content-type", "application/octet-stream")],
+                body: value)
+            if case let other = answer.header("kv-served-by"), other != node.name {
+                throw CommandFailure(.error, "\(endpoint.url) leads to \(other); correct the node's advertised address")
+            }
+            row.write = ProbeReport.Step(since: start)
+        } catch {
+            // The cluster's limit on values is lower, which is not a fault.
+            if error.problemCode == "value_too_large", bytes > 1 { return await probe(node, bytes: bytes / 2) }
+            row.write.error = error.message
+        }
+        start = .now
+        do throws(CommandFailure) {
+            let answer: ServerAnswer = try await endpoint.request(
+                .get, path, headers: [("accept", "application/octet-stream")])
+            guard answer.body == value else { throw CommandFailure(.error, "the value differs from the written one") }
+            row.read = ProbeReport.Step(since: start)
+        } catch {
+            let isRightlyAbsent: Bool = error.code == .notFound && row.write.error != nil
+            if isRightlyAbsent { row.read = ProbeReport.Step(since: start) } else { row.read.error = error.message }
+        }
+        guard row.write.error == nil else { return row }
+        do throws(CommandFailure) { _ = try await endpoint.request(.delete, path) } catch {
+            row.write = ProbeReport.Step()
+            row.write.error = "cannot delete the value: \(error.message)"
+        }
+        return row
+    }
+
+    /// A new key, if possible in a partition that the node leads, so that each node is also tested as a leader.
+    private func key(for node: String) -> String {
+        let led: Set<Int> = Set(map.partitions.filter { $0.leader ?? $0.members.first == node }.map(\.partition))
+        let count: Int = map.partitions.count
+        func draw() -> Key { Key(unchecked: Key.probePrefix + String(UInt64.random(in: 0 ... .max), radix: 16).utf8) }
+        guard !led.isEmpty, count <= Slot.count else { return draw().description }
+        let candidates = (0..<20 * count).lazy.map { _ in draw() }
+        return (candidates.first { led.contains(Int($0.partition(of: count).rawValue)) } ?? draw()).description
+    }
+
+    /// They cannot be compressed on the way.
+    private static func randomBytes(_ count: Int) -> [UInt8] {
+        var generator = SplitMix64(seed: .random(in: 0 ... .max))
+        return (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
+    }
+}
