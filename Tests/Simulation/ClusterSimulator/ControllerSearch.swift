@@ -47,10 +47,12 @@ struct ControllerSearch {
 
     private func deliver(to name: String) -> HeartbeatReply? {
         controller.lastHeartbeats[heartbeat.name] = time.now
+        controller[name]?.overhear(heartbeat)
         let reply =
             name == ControllerHost.name
             ? controller.callSeparate { try $0.heartbeat(heartbeat) }
             : controller[name]?.call { try $0.heartbeat(heartbeat) }
+        if reply?.controller == nil { process.searchedAt = time.now }
         guard let map = reply?.map else { return reply }
         if reply?.isRelay == true { time.count(.relayedMaps) }
         // The founder may lose its first map in a crash, as long as no other node has seen it.

@@ -18,7 +18,16 @@ final class Drive: @unchecked Sendable {
         var fullJournal: UInt64 = 0
     }
 
+    /// What each call takes in addition, but no longer than `until`.
+    struct Delays {
+        var sync: UInt64 = 0
+        var flush: UInt64 = 0
+        var read: UInt64 = 0
+        var until: UInt64 = 0
+    }
+
     var faults = Faults()
+    var delays = Delays()
     /// `nil` if the disk has no size.
     var volume: Volume?
     /// The cluster has continued without this node, so it may be told to set its data aside.
@@ -59,8 +68,8 @@ final class Drive: @unchecked Sendable {
         }
     }
 
-    func writeLatency() -> UInt64 {
-        time.remaining(until: faults.hungWrites)
+    func writeLatency(isFlush: Bool) -> UInt64 {
+        time.remaining(until: faults.hungWrites) + min(isFlush ? delays.flush : delays.sync, time.remaining(until: delays.until))
             + time.random.around(time.now < faults.slowWrites ? 200_000 : scenario.syncLatency)
     }
 
@@ -149,7 +158,7 @@ final class Drive: @unchecked Sendable {
     fileprivate func chargeRead() {
         guard let before = spent else { return }
         let latency = time.now < faults.slowReads ? 20_000 : scenario.readLatency
-        spent = max(before, time.remaining(until: faults.hungReads)) + time.random.around(latency)
+        spent = max(before, time.remaining(until: faults.hungReads)) + time.random.around(latency) + min(delays.read, time.remaining(until: max(delays.until, before) - before))
     }
 
     fileprivate func admit(_ batch: [StorageOperation]) throws(StorageError) {

@@ -1,3 +1,4 @@
+import KVDocuments
 import KVProtocols
 
 @testable import KVController
@@ -14,11 +15,13 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
     private(set) var isBusy = false
     var isRecovering = false
     private var core: EmbeddedCore?
+    private var standby: Standby
     private unowned let controller: ControllerHost
     private let time: Timeline
 
     init(_ process: NodeProcess, mayFound: Bool, controller: ControllerHost, time: Timeline) {
         (self.process, self.controller, self.time) = (process, controller, time)
+        standby = Standby(host: process.name, settings: controller.settings, clock: controller.clock)
         core = EmbeddedCore(
             name: process.name, settings: controller.settings, mayFound: mayFound, system: self,
             logger: TraceLog.logger("\(process.name) controller", time: time), clock: controller.clock,
@@ -35,6 +38,13 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
     func notePeer(_ heartbeat: Heartbeat) {}
 
     func noteDrop(of node: NodeID, by witness: NodeID) { process.put(.perform { $0?.noteDrop(of: node, by: witness) }) }
+
+    /// As in `EmbeddedController.heartbeat`.
+    func overhear(_ heartbeat: Heartbeat) {
+        if isBusy || core?.isLeading != true || status.term == nil { try! standby.hear(heartbeat, status) }
+    }
+
+    func standbyState() -> StateDocument? { try! standby.core(for: status)?.snapshot() }
 
     func stop() { core = nil }
 

@@ -35,6 +35,7 @@ struct HeartbeatLoop: @unchecked Sendable {
         ControllerSearch(heartbeat: heartbeat, process: process, controller: controller, network: network, time: time) {
             reply in
             guard let reply else { return fail(retryingAfter: 100) }
+            process.answeredAt = time.now
             process.exchange.bond.delivered(owed)
             process.put(.perform { if let core = $0 { apply(reply, to: core) } })
         }.start()

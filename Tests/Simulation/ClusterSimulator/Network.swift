@@ -6,6 +6,14 @@ import KVReplication
 
 /// The listening processes and the partitions between their hosts.
 final class Network {
+    /// A fault of one direction of a peer link, which leaves its connection up.
+    struct Impairment {
+        var delay: UInt64 = 0
+        var loses: (PeerMessage) -> Bool = { _ in false }
+    }
+
+    /// By the names of the sender and the receiver.
+    var impairments: [[String]: Impairment] = [:]
     var listeners: [String: Endpoint] = [:]
     /// The bytes per second of each connection that is opened from now on; `nil` is unlimited.
     var bandwidth: UInt64?
@@ -144,7 +152,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     }
 
     private func transmit(_ messages: [PeerMessage], over connection: Connection) {
-        let due = max(time.now + network.latency(), connection.inFlight.last?.due ?? 0)
+        let impairment = network.impairments.isEmpty ? nil : connection.sender.flatMap { network.impairments[[identity.name, $0.peer.name]] }
+        let messages = impairment.map { fault in messages.filter { !fault.loses($0) } } ?? messages
+        let due = max(time.now + network.latency() + (impairment?.delay ?? 0), connection.inFlight.last?.due ?? 0)
         connection.inFlight.append((due, messages))
         time.after(due - time.now) { Self.deliver(connection) }
     }

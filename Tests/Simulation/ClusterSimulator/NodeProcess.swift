@@ -23,6 +23,10 @@ final class NodeProcess: @unchecked Sendable {
     /// Its heartbeats are lost.
     var isMuted = false
     var hasReachedController = false
+    /// When its search last found a controller.
+    var answeredAt: UInt64 = 0
+    /// When a heartbeat of it last reached a process that did not respond as a controller.
+    var searchedAt: UInt64 = 0
     /// Restarts the node with an empty data directory.
     var discardData: () -> Void = {}
     private(set) var isAlive = true
@@ -155,7 +159,7 @@ final class NodeProcess: @unchecked Sendable {
     private func wake(_ worker: some StorageWorker, delay: UInt64 = 0) {
         guard !busyWorkers.contains(ObjectIdentifier(worker)) else { return }
         busyWorkers.append(ObjectIdentifier(worker))
-        after(delay + drive.writeLatency()) { [self] in
+        after(delay + drive.writeLatency(isFlush: worker === storage.flusher)) { [self] in
             drive.updateFreeSpace()
             var step = worker.step()
             while step == .worked { step = worker.step() }

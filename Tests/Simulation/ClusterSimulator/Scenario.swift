@@ -42,15 +42,18 @@ enum ClusterProfile: String, CaseIterable {
     case fullDisks
     /// Also Redis clients, which must be able to drain their collections before anything is deleted.
     case fullRedis
+    /// End with a `PartialFault`, under a separate or an embedded controller.
+    case partial, embeddedPartial
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
-            || self == .embeddedCopies || self == .emptyFounders
+            || self == .embeddedCopies || self == .emptyFounders || self == .embeddedPartial
     }
     var hasRedis: Bool {
         [.redis, .redisFailovers, .laxRedis, .redisEvents, .redisHandOvers, .fullRedis].contains(self)
     }
     var hasSizedDisks: Bool { self == .fullDisks || self == .fullRedis }
+    var hasPartialFault: Bool { self == .partial || self == .embeddedPartial }
     var hasLaxBackends: Bool { self == .lax || self == .laxRedis }
 
     var faults: [ClusterFault] {
@@ -68,7 +71,7 @@ enum ClusterProfile: String, CaseIterable {
         case .recovery: [.recovery, .recovery, .activeCrash, .powerCut, .isolation, .drain]
         case .controllerLoss: [.controllerLoss, .crash, .linkReset]
         case .crashes: [.crash, .powerCut, .blackout, .gracefulRestart, .slowWrites]
-        case .rollback, .copies, .embeddedCopies, .emptyFounders: [.crash, .powerCut, .linkReset]
+        case .rollback, .copies, .embeddedCopies, .emptyFounders, .partial, .embeddedPartial: [.crash, .powerCut, .linkReset]
         case .policies:
             [
                 .policyChange, .policyChange, .crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition,
@@ -120,7 +123,14 @@ struct Scenario {
 
     init(_ profile: ClusterProfile, seed: UInt64, random: inout KVSimulator.Random) {
         self.profile = profile
-        policy = profile == .policies ? Self.policies[Int(seed % UInt64(Self.policies.count))] : .standard
+        policy =
+            if profile == .policies {
+                Self.policies[Int(seed % UInt64(Self.policies.count))]
+            } else if profile.hasPartialFault, random.chance(0.6) {
+                random.pick(Self.policies.filter { $0.replicas <= 3 })
+            } else {
+                .standard
+            }
         let sizes: [ClusterProfile: [Int]] = [
             .controllerLoss: [4, 5], .zones: [6], .emptyFounders: [5],
             .policies: [max(3, policy.replicas), max(4, policy.replicas + 1)],

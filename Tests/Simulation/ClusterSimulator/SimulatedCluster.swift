@@ -164,6 +164,7 @@ final class SimulatedCluster {
         case .rollback: RollbackFault(self).run
         case .copies, .embeddedCopies: CopyFault(self).run
         case .emptyFounders: EmptyFoundersFault(self).run
+        case .partial, .embeddedPartial: PartialFault(self).run
         default: nil
         }
     }

@@ -91,6 +91,7 @@ enum Activity: String, CaseIterable {
     case rollbacks, rejectedCopies, emptyFounders, splitValues
     case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
     case judgedVerdicts, judgedReplicas, judgedOutages, readOnlyPartitions, plannedLosses, replacements
+    case judgedFailures, failuresWithoutCondition, judgedCalm, excusedFailures, judgedStandbys, partialViews
     case redisResponses, redisRejections, redisUncertain, redisResends, redisConflicts, redisPartialBatches
     case redisWriteSetSteps, redisStalledSteps, redisExpiryHolds, redisExpirations, redisCancellations
     case redisAbortedTransactions, redisWakeUps, redisMessages, redisEvents, redisDisconnectedSubscribers

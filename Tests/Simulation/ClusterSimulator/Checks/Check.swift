@@ -10,7 +10,7 @@ struct Check {
     }
 
     static var all: [Check] {
-        SeedChecks.all + SlowLinkChecks.all + LeftBehindChecks.all + GrowthChecks.all + ExtremeMessageChecks.all
+        SeedChecks.all + SlowLinkChecks.all + LeftBehindChecks.all + GrowthChecks.all + MoveSpaceChecks.all + ExtremeMessageChecks.all
     }
 }
 
