@@ -149,6 +149,7 @@ SYSTEM = [
     system("monitoring", "Monitoring"),
     system("packages", "Packages"),
     system("surroundings", "Surroundings"),
+    system("status", "Status"),
     system("heap", "Heap"),
     system("limits-completeness", "Limits"),
     Program(name="http-api", groups="system", line="Tests/System/API/run"),

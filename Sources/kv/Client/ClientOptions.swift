@@ -61,13 +61,19 @@ struct TargetOptions: ParsableArguments {
     }
 
     /// The client's timeout is a little longer than the server's, which knows better how an operation ended.
-    private func endpoint(_ url: String) -> Endpoint { Endpoint(url: url, timeout: .milliseconds(timeout + 3_000)) }
+    var clientTimeout: Duration { .milliseconds(timeout + 3_000) }
 
-    private func client(to destination: EndpointProbe.Destination) -> CommandClient {
+    private func endpoint(_ url: String) -> Endpoint { Endpoint(url: url, timeout: clientTimeout) }
+
+    /// The user's endpoints, or else those of the built-in cluster.
+    var endpoints: [Endpoint] {
         // The built-in cluster has no tokens, and a token must not go to a guessed port.
         let triesNodes = Self.variable("KV_TOKEN") == nil
-        let defaults = [Self.standardURL] + (triesNodes ? Self.standardNodes : [])
-        return CommandClient((urls ?? defaults).map(endpoint), to: destination, areDefaults: urls == nil)
+        return (urls ?? [Self.standardURL] + (triesNodes ? Self.standardNodes : [])).map(endpoint)
+    }
+
+    private func client(to destination: EndpointProbe.Destination) -> CommandClient {
+        CommandClient(endpoints, to: destination, areDefaults: urls == nil)
     }
 
     /// An environment variable, unless it is empty. `ProcessInfo` would convert all of them on each call.

@@ -48,12 +48,12 @@ struct Status: AsyncParsableCommand {
 
     private func health(_ client: CommandClient) async throws(CommandFailure) -> ServerAnswer {
         do { return try await client.request(.get, "/health") } catch {
+            guard error.isTransient else { throw error }
+            var lines: [String] = [error.message] + (await NodeViews.lines(for: target))
             // The default address is that of `kv up`, and its error already says how to start that cluster.
-            guard error.isTransient, target.urls != nil else { throw error }
+            if target.urls != nil { lines += ["what to do:"] + Advice.withoutResponse.flatMap { $0.lines(for: target) } }
             var failure: CommandFailure = error
-            failure.message =
-                ([error.message, "what to do:"] + Advice.withoutResponse.flatMap { $0.lines(for: target) })
-                .joined(separator: "\n")
+            failure.message = lines.joined(separator: "\n")
             throw failure
         }
     }

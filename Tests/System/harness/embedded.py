@@ -9,7 +9,7 @@ from . import configuration, processes
 from .cluster import Cluster
 from .configuration import CONTROLLER
 from .http import SECURITY, Connection, NotSent, get_json, request
-from .ports import free_address, host_port
+from .ports import host_port
 from .waiting import eventually
 
 
@@ -18,10 +18,11 @@ class EmbeddedCluster(Cluster):
 
     With `separate`, the cluster begins with a controller process that is ready to be retired."""
 
-    def __init__(self, executable, folder, nodes=3, backend="lmdb", settings=None, separate=False):
-        self.control = {name: free_address() for name in configuration.node_names(nodes)}
+    def __init__(self, executable, folder, nodes=3, backend="lmdb", settings=None, separate=False, network=None):
+        self._network = network
+        self.control = {name: self._address(name) for name in configuration.node_names(nodes)}
         self.environment = {}
-        super().__init__(executable, folder, nodes, backend, settings, self._control_port)
+        super().__init__(executable, folder, nodes, backend, settings, self._control_port, network)
         if not separate:
             self.embed()
 

@@ -1,0 +1,26 @@
+import KVClient
+import KVDocuments
+import KVServer
+
+/// What the nodes among a command's endpoints report about themselves, for when no controller responds.
+enum NodeViews {
+    /// Empty if no node responds within a second.
+    static func lines(for target: TargetOptions) async -> [String] {
+        let views: [NodeHealthDocument] = await withTaskGroup(of: NodeHealthDocument?.self) { group in
+            for endpoint in target.endpoints {
+                // The caller's error already covers the endpoints that do not respond.
+                group.addTask {
+                    let answer: ServerAnswer? = try? await endpoint.limited(to: .seconds(1)).send(.get, "/health")
+                    return answer.flatMap { try? endpoint.decode(NodeHealthDocument.self, from: $0) }
+                }
+            }
+            return await group.reduce(into: []) { if let view = $1 { $0.append(view) } }
+        }
+        // A guessed port may belong to another cluster.
+        let lines: [String] = views.filter { target.urls != nil || $0.controller == TargetOptions.standardURL }.map {
+            let summary: String = "  \($0.node): \($0.verdict), connected to \($0.peers.connected) of \($0.peers.total) peers"
+            return Terminal.printable(([summary] + $0.reasons).joined(separator: "; "))
+        }
+        return lines.isEmpty ? [] : ["the nodes' own views, which are partial:"] + lines.sorted()
+    }
+}

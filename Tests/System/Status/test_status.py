@@ -1,0 +1,183 @@
+"""The status of real processes whose disks or links fail partly, and `kv status --probe`."""
+
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import pathlib
+import struct
+import sys
+import tempfile
+import unittest
+
+from harness import processes
+from harness.configuration import CONTROLLER
+from harness.embedded import EmbeddedCluster
+from harness.http import get_json, request
+from harness.program import ROOT, executable
+from harness.waiting import eventually
+
+sys.path.append(f"{ROOT}/Tests/System/Nemesis")
+import network
+
+FOREVER = 3_600_000
+PROBE_PREFIX = ".kv-probe-5d1c7be04a96f382/"
+
+
+class Case(unittest.TestCase):
+    def make(self, separate=False, net=None, **settings):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kv-status-")))
+        settings = {"partitions": 4, "replace_after_ms": FOREVER} | settings
+        self.cluster = EmbeddedCluster(executable(), self.directory, settings=settings, separate=separate, network=net)
+        self.addCleanup(self.cluster.kill)
+        shim = f"{self.directory}/disturb.so"
+        processes.output(["cc", "-shared", "-fPIC", "-o", shim, f"{ROOT}/Tests/System/Nemesis/disturb.c", "-ldl"])
+        for name, server in self.cluster.servers.items():
+            (self.directory / name).write_bytes(bytes(24))
+            server.environment = {"LD_PRELOAD": shim, "NEMESIS_CONTROL": str(self.directory / name)}
+        return self.cluster
+
+    def start(self, cluster):
+        cluster.start()
+        cluster.await_settled()
+        return cluster
+
+    def delay_syncs(self, name, milliseconds):
+        with open(self.directory / name, "r+b") as control:
+            control.write(struct.pack("=qq", 0, milliseconds))
+
+    def await_health(self, address, condition, meanwhile=lambda: None):
+        """Every request must get a response."""
+        seen = []
+
+        def look():
+            meanwhile()
+            seen[:] = [get_json(address, "/health", 60)]
+            return condition(seen[0]) and seen[0]
+
+        return eventually(look, lambda: f"the status is {seen}")
+
+    def put(self, address, key, timeout=5000):
+        return request(address, "PUT", f"/kv/{key}?timeout={timeout}", {"Content-Type": "text/plain"}, b"value")[0]
+
+
+class Disks(Case):
+    def test_writes_that_wait_for_a_slow_disk_are_reported_and_nothing_moves(self):
+        cluster = self.start(self.make(replication={"replicas": 3, "write_quorum": 3, "read_quorum": 1}))
+        active = cluster.await_active()
+        slow = next(name for name in cluster.nodes if name != active)
+        members = [set(row["members"]) for row in cluster.ask("/map")["partitions"]]
+        self.delay_syncs(slow, 2500)
+        with concurrent.futures.ThreadPoolExecutor(24) as pool:
+            health = self.await_health(
+                cluster.control[active],
+                lambda health: "requests_failing" in health["reason_codes"],
+                lambda: list(pool.map(lambda key: self.put(cluster.http[active], key, 2000), range(24))),
+            )
+        self.assertEqual((health["verdict"], health["unavailable"]), ("degraded", {"reads": 0, "writes": 4}))
+        self.assertIn(f"of {slow} ", health["reasons"][health["reason_codes"].index("requests_failing")])
+        self.assertEqual([request(cluster.http[name], "GET", "/readyz")[0] for name in cluster.nodes], [200] * 3)
+        self.assertEqual([set(row["members"]) for row in cluster.ask("/map")["partitions"]], members)
+        self.delay_syncs(slow, 0)
+        cluster.await_healthy()
+
+    def test_every_node_reports_two_hung_disks_and_advises_no_recovery(self):
+        cluster = self.start(self.make())
+        active = cluster.await_active()
+        hung = {name for name in cluster.nodes if name != active}
+        for name in hung:
+            self.delay_syncs(name, FOREVER)
+
+        def is_reported(health):
+            stalled = {entry["node"] for entry in health.get("conditions", []) if entry["code"] == "disk_stalled"}
+            return stalled == hung and health["verdict"] == "failed" and "no_controller" in health["reason_codes"]
+
+        for name in cluster.nodes:
+            health = self.await_health(cluster.control[name], is_reported)
+            self.assertEqual((health["unavailable"]["writes"], health["redundancy"]["node_failures"]), (4, 0))
+            self.assertNotIn("recover", json.dumps([health["reasons"], health.get("advice")]))
+
+    def test_a_separate_controller_with_a_hung_disk_reports_a_failure_and_forwards_writes(self):
+        cluster = self.start(self.make(separate=True))
+        self.delay_syncs(CONTROLLER, FOREVER)
+        cluster.servers["worker3"].kill()
+        wanted = {"controller_storage_failed", "node_down"}
+        self.await_health(
+            cluster.http[CONTROLLER],
+            lambda health: wanted <= set(health["reason_codes"]) and health["nodes"]["up"] == 2,
+        )
+        self.assertEqual(self.put(cluster.http[CONTROLLER], "key"), 200)
+
+    def test_the_nodes_speak_for_a_controller_that_is_paused(self):
+        cluster = self.make(separate=True)
+        cluster.edit(lambda content: [node.pop("control_listen") for node in content["nodes"]])
+        cluster.control = dict.fromkeys(cluster.nodes, cluster.http[CONTROLLER])
+        self.start(cluster).servers[CONTROLLER].pause()
+        done = cluster.kv("status", "--url", f"{cluster.url()},{cluster.url('worker2')}")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("worker2: ok, connected to 2 of 2 peers", done.stderr)
+
+
+class Links(Case):
+    def test_a_node_that_is_cut_off_from_the_controller_uses_its_peer_or_admits_a_partial_view(self):
+        net = network.private_or_loopback(["worker1", "worker2", "worker3", CONTROLLER])
+        if isinstance(net, network.Loopback):
+            self.skipTest("cutting links needs root")
+        cluster = self.start(self.make(net=net))
+        active = cluster.await_active()
+        cut, third = (name for name in cluster.nodes if name != active)
+        net.drop(active, cut)
+        net.drop(cut, active)
+        health = self.await_health(
+            cluster.control[cut],
+            lambda health: "through a peer" in str(health["notes"]) and health["nodes"]["down"] == 1,
+        )
+        self.assertEqual((health["verdict"], health["active"], health.get("advice")), ("degraded", active, None))
+        plan = cluster.kv("recover", through=cut)
+        self.assertEqual((plan.returncode, plan.stdout), (1, ""))
+        self.assertIn(f"Run kv status against {third}", plan.stderr)
+        self.assertIn(f"controller: {active}", cluster.kv("status", through=third).stdout)
+
+        port = str(cluster.control[third][1])
+        net.inside(cut, "iptables", "-w", "-I", "OUTPUT", "-p", "tcp", "--dport", port, "-j", "DROP")
+        health = self.await_health(cluster.control[cut], lambda health: "partial_view" in health["reason_codes"])
+        self.assertEqual(health["verdict"], "degraded")
+        self.assertFalse({"advice", "unavailable", "redundancy"} & set(health))
+        self.assertIn("partitions: 4, state unknown", cluster.kv("status", through=cut).stdout)
+
+
+class Probe(Case):
+    def probe(self):
+        done = self.cluster.kv("status", "--probe", "-o", "json")
+        rows = json.loads(done.stdout)["probes"]
+        return done.returncode, [(row["node"], row["bytes"], *row["write"], *row["read"]) for row in rows]
+
+    def test_it_reaches_every_node_and_leaves_nothing_visible(self):
+        cluster = self.start(self.make())
+        address = cluster.http["worker1"]
+        watch = self.enterContext(contextlib.closing(http.client.HTTPConnection(*address, timeout=120)))
+        watch.request("GET", "/watch", headers={"Accept": "text/event-stream"})
+        lines = iter(watch.getresponse().readline, b"")
+        next(line for line in lines if b"reset" in line)
+        rows = [(name, size, "duration_ms", "duration_ms") for name in cluster.nodes for size in (16, 256 << 10)]
+        self.assertEqual(self.probe(), (0, rows))
+
+        # The first key stands for one that a probe could not delete. The others follow it in every partition.
+        keys = {f"key{number}" for number in range(20)}
+        self.assertEqual({self.put(address, key) for key in [f"{PROBE_PREFIX}left", *keys]}, {200})
+        events = (json.loads(line[5:])["key"] for line in lines if line.startswith(b"data:") and b'"key"' in line)
+        self.assertEqual({next(events) for _ in keys}, keys)
+        self.assertEqual({entry["key"] for entry in cluster.ask("/keys")["keys"]}, keys)
+        self.assertEqual(cluster.kv("count").stdout, "20\n")
+        snapshot = self.directory / "snapshot"
+        self.assertEqual(cluster.kv("snapshot", "save", str(snapshot)).returncode, 0)
+        self.assertEqual([word in snapshot.read_bytes() for word in (b"key19", PROBE_PREFIX.encode())], [True, False])
+
+    def test_it_keeps_to_the_value_limit_and_names_the_node_that_fails(self):
+        cluster = self.make()
+        cluster.edit(lambda content: [node.update(limits={"max_value_bytes": 40_000}) for node in content["nodes"]])
+        self.start(cluster).servers["worker3"].stop()
+        cluster.await_active()
+        rows = [(name, size, "duration_ms", "duration_ms") for name in cluster.nodes[:2] for size in (16, 32 << 10)]
+        self.assertEqual(self.probe(), (1, rows + [("worker3", size, "error", "error") for size in (16, 256 << 10)]))
+        self.assertIn("the probe failed through worker3", cluster.kv("status", "--probe").stderr)
