@@ -29,6 +29,23 @@ class Scenarios:
         self.assertEqual(tokens, sorted(set(tokens)))
         self.assertEqual(self.keys(), [])
 
+    def test_a_waiter_joins_with_one_request_although_others_keep_arriving(self):
+        tail, proxy, joins = f"{self.name}/.queue{{{self.name}}}", self.proxy(), []
+
+        def overtake(body, send):
+            if tail in [step["key"] for step in json.loads(body)["then"]] and f"{tail}/" not in str(self.keys()):
+                joins.append(body)
+                self.store.put(tail, b"rival%d" % min(len(joins), 5))
+            return send()
+
+        proxy.on_write = overtake
+        self.store.put(self.name, b"other")
+        waiter = self.start(url=proxy.url)
+        self.await_waiters(1)
+        self.assertEqual(len(joins), 1)
+        self.store.delete(self.name)
+        self.token(waiter)
+
     def test_a_timeout_names_the_holder(self):
         self.token(self.other(label="host7"))
         for wait in (0, 0.2):
@@ -75,7 +92,8 @@ class Scenarios:
 
         def lose_first(body, send):
             response, request = send(), json.loads(body)
-            kind = (*sorted(request["if"][0]), request["if"][0]["key"], request["then"][0]["op"])
+            comparison = (request.get("if") or [{}])[0]
+            kind = (*sorted(comparison), comparison.get("key"), request["then"][0]["op"])
             if kind in seen or b'"committed":true' not in response.peek():
                 return response
             seen.add(kind)

@@ -35,7 +35,7 @@ class _Busy(NamedTuple):
 
 
 class _Claim:
-    """One acquisition. Every write is conditional or affects only its own place, so a delayed one is harmless."""
+    """One acquisition. Every write is conditional or affects only the queue, so a delayed one is safe."""
 
     def __init__(self, client: _BaseClient, name: str, ttl: float, label: str) -> None:
         self.client, self.runtime, self.name, self.ttl = client, client._router.runtime, name, ttl
@@ -82,17 +82,14 @@ class _Claim:
                 return None
             version = holder.version
 
-    async def join(self, tail: Entry | None) -> None:
+    async def join(self) -> None:
         # After an unknown outcome, others may be waiting for the old place. Reusing it could form a cycle.
         stale = self._leave()
         self._ticket = ticket = secrets.token_hex(16).encode()
-        while True:
-            unchanged = Comparison(self._tail, value=tail.value) if tail else Comparison(self._tail, exists=False)
-            done = await _transaction(self.client, [unchanged], self._entries(ticket) + stale, [Get(self._tail)])
-            if done.committed:
-                self.is_queued, self.ahead = True, self._place(tail.value) if tail else None
-                return
-            tail = done.results[0].entry
+        # The get returns the previous tail. With compare-and-swap, each arrival would make all others retry.
+        done = await _transaction(self.client, [], [Get(self._tail), *self._entries(ticket), *stale], [])
+        tail = done.results[0].entry
+        self.is_queued, self.ahead = True, self._place(tail.value) if tail else None
 
     async def keep_place(self) -> None:
         if self._ticket is not None:

@@ -64,7 +64,7 @@ class _Waiter:
                 raise Unavailable("acquiring the lock took more than half of its TTL; use a longer TTL")
             return found
         if not claim.is_queued:
-            await claim.join(found.queue)
+            await claim.join()
             self._refresh_at = _now() + claim.place_ttl / 3
         elif found.queue is None:
             claim.ahead = None

@@ -4,7 +4,7 @@ internal import KVProtocols
 
 /// The transactions of one acquisition, as in docs/reference/clients.md. `_lock_claim.py` is the Python equivalent.
 ///
-/// Every write is conditional or affects only this claim's place in the queue, so a delayed one is harmless.
+/// Every write is conditional or affects only the queue, so a delayed one is safe.
 struct LockClaim: Sendable {
     /// An acknowledged write of the lock's key. Its TTL began no earlier than `sentAt`.
     struct Lease {
@@ -74,20 +74,15 @@ struct LockClaim: Sendable {
         }
     }
 
-    mutating func join(behind last: Entry?) async throws(StoreError) {
+    mutating func join() async throws(StoreError) {
         // After an unknown outcome, others may be waiting for the old place. Reusing it could form a cycle.
         let stale = leaving
         let ticket = Self.randomID()
         self.ticket = ticket
-        var last = last
-        while true {
-            let unchanged: Comparison = if let last { .value(tail, last.value) } else { .absent(tail) }
-            let done = try await store.transaction(if: [unchanged], then: entries(ticket) + stale, else: [.get(tail)])
-            if done.isCommitted { break }
-            last = done.results[0].entry
-        }
+        // The get returns the previous tail. With compare-and-swap, each arrival would make all others retry.
+        let last: Entry? = try await store.transaction(then: [.get(tail)] + entries(ticket) + stale).results[0].entry
         isQueued = true
-        if let last { ahead = place(last.value) }
+        ahead = last.map { place($0.value) }
     }
 
     func keepPlace() async throws(StoreError) {

@@ -73,7 +73,7 @@ struct LockWaiter {
             guard ContinuousClock.now >= refreshAt else { return }
             try await claim.keepPlace()
         } else {
-            try await claim.join(behind: queue)
+            try await claim.join()
             onQueued()
         }
         refreshAt = .now + claim.placeTTL / 3
