@@ -4,10 +4,10 @@ internal import KVProtocols
 /// The requests for all keys with a prefix.
 extension HTTPConnection {
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
-        var query = [("prefix", listing.prefix)]
+        var query: [(String, String)] = listing.keys.query
         if let delimiter = listing.delimiter { query.append(("delimiter", delimiter)) }
         if listing.values { query.append(("values", "true")) }
-        query.append(("limit", String(ListingRequest.pageSize)))
+        query.append(("limit", String(listing.pageSize)))
         if !cursor.isEmpty { query.append(("cursor", cursor)) }
         return try await call(Request(.get, "/keys", query, isTimed: false)) { reply throws(StoreError) in
             let document = try reply.document(KeysDocument.self)
@@ -22,11 +22,11 @@ extension HTTPConnection {
         }
     }
 
-    func scan(prefix: String, deletes: Bool, total: inout Int) async throws(StoreError) {
+    func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError) {
         let first =
             deletes
-            ? Request(.delete, "/keys", [("prefix", prefix), ("all", String(prefix.isEmpty))], isWrite: true)
-            : Request(.get, "/count", [("prefix", prefix)])
+            ? Request(.delete, "/keys", keys.query + [("all", String(keys.prefix.isEmpty))], isWrite: true)
+            : Request(.get, "/count", keys.query)
         var cursor: String? = ""
         while let current = cursor {
             var request = first

@@ -9,7 +9,23 @@ extension StoreClient {
     ///   - delimiter: groups keys that contain it after the prefix, as folders do: `keys("a/", delimiter: "/")` gives
     ///     `a/b` and `a/c/`.
     public func keys(_ prefix: String = "", delimiter: String? = nil) -> Listing<String> {
-        Listing(connection, ListingRequest(prefix: prefix, delimiter: delimiter, values: false)) { page in
+        keys(prefix, delimiter: delimiter, limit: nil)
+    }
+
+    /// The keys of a range, in the order of their bytes. Servers before release 0.5.0 reject `start` and `end`.
+    /// - Parameters:
+    ///   - prefix: empty for all keys.
+    ///   - delimiter: groups the keys of the range that contain it after the prefix.
+    ///   - start: the first possible key; empty for no bound.
+    ///   - end: the key before which the range ends; empty for no bound.
+    ///   - limit: the maximum number of keys and groups. With a negative one, the listing throws `invalid`.
+    public func keys(
+        _ prefix: String = "", delimiter: String? = nil, start: String = "", end: String = "", limit: Int? = nil
+    ) -> Listing<String> {
+        let request = ListingRequest(
+            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: delimiter, values: false,
+            limit: limit ?? .max)
+        return Listing(connection, request) { page in
             let names = page.keys + page.prefixes
             return page.prefixes.isEmpty ? names : names.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
         }
@@ -17,7 +33,14 @@ extension StoreClient {
 
     /// As `keys`, with values and versions. A page holds up to 4 MiB of values.
     public func entries(_ prefix: String = "") -> Listing<Entry> {
-        Listing(connection, ListingRequest(prefix: prefix, delimiter: nil, values: true)) { $0.entries }
+        entries(prefix, limit: nil)
+    }
+
+    /// As `keys` for a range, with values and versions.
+    public func entries(_ prefix: String = "", start: String = "", end: String = "", limit: Int? = nil) -> Listing<Entry> {
+        let request = ListingRequest(
+            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: nil, values: true, limit: limit ?? .max)
+        return Listing(connection, request) { $0.entries }
     }
 }
 
@@ -40,28 +63,46 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
 
     public struct AsyncIterator: AsyncIteratorProtocol {
         let listing: Listing
+        /// With the limit that remains.
+        private var request: ListingRequest
         private var page: ArraySlice<Element> = []
         /// `nil` after the last page.
         private var cursor: String? = ""
 
-        init(listing: Listing) { self.listing = listing }
+        init(listing: Listing) {
+            self.listing = listing
+            request = listing.request
+        }
 
         public mutating func next() async throws(StoreError) -> Element? {
-            while page.isEmpty, let last = cursor {
-                let next = try await listing.connection.page(of: listing.request, after: last)
-                (page, cursor) = (listing.read(next)[...], next.cursor)
+            guard request.limit >= 0 else { throw StoreError(.invalid, "the limit must not be negative") }
+            while page.isEmpty, request.limit > 0, let last = cursor {
+                let next = try await listing.connection.page(of: request, after: last)
+                (page, cursor) = (listing.read(next).prefix(request.limit), next.cursor)
+                request.limit -= page.count
             }
             return page.popFirst()
         }
     }
 }
 
-package struct ListingRequest: Sendable {
-    package static let pageSize = 1_000
-
+/// The keys with a prefix, within a range. An empty bound is no bound.
+package struct KeySelection: Sendable {
     package let prefix: String
+    package var start: String = ""
+    package var end: String = ""
+
+    /// Unused bounds are left out, because earlier releases reject them.
+    var query: [(String, String)] { [("prefix", prefix)] + [("start", start), ("end", end)].filter { !$0.1.isEmpty } }
+}
+
+package struct ListingRequest: Sendable {
+    package let keys: KeySelection
     package let delimiter: String?
     package let values: Bool
+    var limit: Int
+
+    package var pageSize: Int { min(limit, 1_000) }
 }
 
 package struct ListingPage: Sendable {

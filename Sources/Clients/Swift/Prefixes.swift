@@ -23,8 +23,14 @@ extension StoreClient {
     /// Cost: the servers scan the keys. The timeout applies to each request, not to the whole call.
     /// - Throws: the errors of `get`; `unavailable` if any partition is.
     public func count(prefix: String = "") async throws(StoreError) -> Int {
+        try await count(prefix: prefix, start: "")
+    }
+
+    /// The same for the keys from `start` up to, but not including, `end`. An empty bound is no bound. Servers before
+    /// release 0.5.0 reject the others.
+    public func count(prefix: String = "", start: String = "", end: String = "") async throws(StoreError) -> Int {
         var total = 0
-        try await connection.scan(prefix: prefix, deletes: false, total: &total)
+        try await connection.scan(KeySelection(prefix: prefix, start: start, end: end), deletes: false, total: &total)
         return total
     }
 
@@ -43,7 +49,7 @@ extension StoreClient {
         }
         var total = 0
         do {
-            try await connection.scan(prefix: prefix, deletes: true, total: &total)
+            try await connection.scan(KeySelection(prefix: prefix), deletes: true, total: &total)
         } catch {
             guard total > 0 else { throw error }
             throw StoreError(

@@ -26,7 +26,7 @@ package protocol StoreConnection: Sendable {
     /// - Parameter cursor: that of the previous page; empty for the first.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage
     /// Counts or deletes keys. `total` shows the progress even after an error.
-    func scan(prefix: String, deletes: Bool, total: inout Int) async throws(StoreError)
+    func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError)
 
     /// Makes one attempt to start a watch.
     /// - Throws: the code `bad_event_id` if the store does not know `position`.

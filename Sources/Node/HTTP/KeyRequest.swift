@@ -16,7 +16,7 @@ struct KeyRequest {
     }
 
     let key: Key
-    let accept: String?
+    private(set) var accept: String?
     let ifMatch: String?
     let ifNoneMatch: String?
     /// The media type of the body.
@@ -57,7 +57,7 @@ struct KeyRequest {
         }
         let own =
             switch verb {
-            case .get: ["consistency"]
+            case .get: ["consistency", "raw"]
             case .put: ["ttl", "expires_at", "trace"]
             case .delete, .increment: [String]()
             }
@@ -65,6 +65,7 @@ struct KeyRequest {
         timeout = try query.timeout()
         isLocal = try query.isLocal(service)
         isTraced = try query.boolean("trace") ?? false
+        if try query.boolean("raw") == true { accept = "application/octet-stream" }
         ttl = query.bytes("ttl")
         expiresAt = try query.integer("expires_at", in: 1...Int.max).map { UInt64($0) }
         if expiresAt != nil, ttl != nil || ValueBody.isJSON(mediaType) {

@@ -16,18 +16,22 @@ struct KeysEndpoint {
         if request.method == .delete { return try await PrefixEndpoint(service: service).delete(request) }
         let query = try QueryParameters(
             request.query,
-            known: ["prefix", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency"])
+            known: ["prefix", "start", "end", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency"])
         let preview = try query.integer("preview", in: ServiceLimits.previewBytes)
         let values = try query.boolean("values") ?? (preview != nil)
         let wanted = ListingQuery(
             prefix: query.bytes("prefix") ?? [], delimiter: query.bytes("delimiter"),
             limit: try query.integer("limit", in: ServiceLimits.pageSizes) ?? KeysEndpoint.defaultLimit,
             after: try KeysEndpoint.cursor(query), values: values, preview: preview,
-            isLocal: try query.isLocal(service))
+            isLocal: try query.isLocal(service), range: try Self.range(query))
         let listing = try await service.list(wanted, as: request.grant, lease: request.lease)
         let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
         let body = await LargeWork.run(bytes: bytes) { listing.body(values) }
         return Response(status: .ok, headers: [.contentType: HTTPField.json.value], body: body)
+    }
+
+    static func range(_ query: QueryParameters) throws(ServiceError) -> KeyRange {
+        try KeyRange(start: query.bytes("start") ?? [], end: query.bytes("end") ?? [])
     }
 
     static func cursor(_ query: QueryParameters) throws(Problem) -> Key? {

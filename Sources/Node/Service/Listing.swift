@@ -29,7 +29,7 @@ package struct Listing: Sendable {
             let request = ListRequest(
                 prefix: prefix, after: after, limit: query.limit - count, values: query.values,
                 localOnly: query.isLocal)
-            add(await node.list(request))
+            add(await query.range.page(for: request, from: node))
             guard hasMore, count < query.limit, skipped else { return }
         }
     }
@@ -86,7 +86,7 @@ package struct Listing: Sendable {
     }
 
     /// The greatest key that starts with `group`: padded with the greatest characters of UTF-8.
-    private static func last(in group: [UInt8]) -> Key {
+    static func last(in group: [UInt8]) -> Key {
         var bytes = group
         while bytes.count < Key.maximumLength {
             switch Key.maximumLength - bytes.count {

@@ -13,11 +13,13 @@ package struct ListingQuery: Sendable {
     let preview: Int?
     /// Whether to read only this node's replicas.
     let isLocal: Bool
+    let range: KeyRange
 
     package init(
         prefix: [UInt8] = [], delimiter: [UInt8]? = nil, limit: Int, after: Key? = nil, values: Bool = false,
-        preview: Int? = nil, isLocal: Bool = false
+        preview: Int? = nil, isLocal: Bool = false, range: KeyRange = .all
     ) {
+        self.range = range
         (self.prefix, self.delimiter, self.limit, self.after) = (prefix, delimiter, limit, after)
         (self.values, self.preview, self.isLocal) = (values, preview, isLocal)
     }

@@ -36,6 +36,7 @@ struct PrefixScan: Sendable {
 
     private let node: any NodeService
     private let prefix: [UInt8]
+    private let range: KeyRange
     /// The running scans share `concurrency`, so that together they leave most of `max_inflight` to other clients.
     private let scans: ReadQueue
     /// No page starts after this time. It is early because clients give up on a read long before its timeout.
@@ -45,9 +46,10 @@ struct PrefixScan: Sendable {
     private let deadline: ContinuousClock.Instant
 
     /// - Parameter timeout: in milliseconds.
-    init(node: any NodeService, prefix: [UInt8], timeout: Int, among scans: ReadQueue) {
+    init(node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, among scans: ReadQueue) {
         let (now, limit) = (ContinuousClock.now, Duration.milliseconds(timeout))
         (self.node, self.prefix, self.scans) = (node, prefix, scans)
+        self.range = range
         lastPage = now + limit / 5
         lastDelete = now + limit / 2
         deadline = now + limit
@@ -78,7 +80,7 @@ struct PrefixScan: Sendable {
                 prefix: prefix, after: progress.after, limit: ServiceLimits.pageSizes.upperBound, values: false,
                 localOnly: false)
             request.acceptsUncommitted = deletes && progress.pass != .final
-            let page = await node.list(request)
+            let page = await range.page(for: request, from: node)
             if !page.incomplete.isEmpty {
                 guard request.acceptsUncommitted, page.isBlockedBySpace else {
                     if hasAdvanced { break }

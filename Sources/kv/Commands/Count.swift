@@ -15,6 +15,7 @@ struct Count: AsyncParsableCommand {
     var node: String?
 
     @OptionGroup var keys: PrefixOptions
+    @OptionGroup var range: RangeOptions
 
     private var prefix: String? { keys.prefix }
 
@@ -37,7 +38,7 @@ struct Count: AsyncParsableCommand {
             let page: KeysDocument = try await reader.list("{", cursor: nil, limit: 1).page
             mayHaveRedis = !page.keys.isEmpty || page.nextCursor != nil
         }
-        guard mayHaveRedis else { return try await PrefixRequest(reader: reader, prefix: prefix).count() }
-        return try await InternalRecordFilter(reader: reader).count(prefix)
+        guard mayHaveRedis else { return try await PrefixRequest(reader: reader, prefix: prefix).count(in: range) }
+        return try await InternalRecordFilter(reader: reader).count(prefix, in: range)
     }
 }

@@ -26,6 +26,7 @@ struct List: AsyncParsableCommand {
     var node: String?
 
     @OptionGroup var keys: PrefixOptions
+    @OptionGroup var range: RangeOptions
 
     private var prefix: String? { keys.prefix }
 
@@ -41,7 +42,7 @@ struct List: AsyncParsableCommand {
         var table = values ? Table("key", "value", "version") : Table("key", "version")
         repeat {
             let (stored, answer) = try await reader.list(
-                prefix, cursor: cursor, limit: min(left, List.pageLength), [("values", values ? "true" : nil)])
+                prefix, cursor: cursor, limit: min(left, List.pageLength), [("values", values ? "true" : nil)] + range.parameters)
             let page: KeysDocument =
                 records.hides(under: prefix) ? try await InternalRecordFilter(reader: reader).apply(to: stored) : stored
             switch output.output ?? .raw {

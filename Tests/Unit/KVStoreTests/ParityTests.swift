@@ -142,6 +142,16 @@ import Testing
             await transcript.note("pages") {
                 try await $0.store.keys($0.key("n/")).reduce(into: Set()) { $0.insert($1) }.count
             }
+            await transcript.note("range") {
+                let (store, prefix) = ($0.store, $0.key("n/"))
+                let all: [String] = try await store.keys(prefix).reduce(into: []) { $0.append($1) }
+                let first = store.keys(prefix, start: all[1], limit: 1_001)
+                #expect(try await first.reduce(into: []) { $0.append($1) } == Array(all[1...].prefix(1_001)))
+                let inner = store.entries(start: all[2], end: all[5])
+                #expect(try await inner.reduce(into: []) { $0.append($1.key) } == Array(all[2..<5]))
+                #expect(try await store.count(prefix: prefix, end: all[7]) == 7)
+                return try await store.count(start: "\0")
+            }
             await transcript.note("prefix") { try await $0.store.delete(prefix: $0.key("")) }
         }
         #expect(lines.prefix(9).allSatisfy { $0.contains("-> invalid") }, "\(lines.prefix(9))")

@@ -18,7 +18,7 @@ from ._batches import _batch
 from ._errors import _closed
 from ._expiry import Expiry, _get_ttl, _set_ttl
 from ._keys import _delete, _get, _increment, _put
-from ._listing import _list_entries, _list_keys
+from ._listing import _list_entries, _list_keys, _selection
 from ._prefixes import _count, _delete_prefix
 from ._protocol import Parsed, _Answer, _Request
 from ._routing import _Attempts
@@ -121,9 +121,9 @@ class AsyncClient(_BaseClient):
 
     # Several keys
 
-    async def count(self, prefix: str | bytes = "", *, timeout: float | timedelta | None = None) -> int:
+    async def count(self, prefix: str | bytes = "", *, start: str | bytes = "", end: str | bytes = "", timeout: float | timedelta | None = None) -> int:
         """Counts the keys that start with `prefix`. See `Client.count`."""
-        return await _count(self._limited_to(timeout), _utf8(prefix))
+        return await _count(self._limited_to(timeout), _selection(prefix, start, end))
 
     async def delete_prefix(
         self, prefix: str | bytes, *, all: bool = False, timeout: float | timedelta | None = None
@@ -135,14 +135,14 @@ class AsyncClient(_BaseClient):
         return await _delete_prefix(self._limited_to(timeout), _utf8(prefix), all)
 
     def keys(
-        self, prefix: str | bytes = "", *, delimiter: str = "", timeout: float | timedelta | None = None
+        self, prefix: str | bytes = "", *, delimiter: str = "", start: str | bytes = "", end: str | bytes = "", limit: int | None = None, timeout: float | timedelta | None = None
     ) -> AsyncIterator[str]:
         """Iterates with `async for` over the keys that start with `prefix`, in byte order. See `Client.keys`."""
-        return _AsyncListing(_list_keys(self._limited_to(timeout), prefix, delimiter))
+        return _AsyncListing(_list_keys(self._limited_to(timeout), _selection(prefix, start, end), delimiter, limit))
 
-    def entries(self, prefix: str | bytes = "", *, timeout: float | timedelta | None = None) -> AsyncIterator[Entry]:
+    def entries(self, prefix: str | bytes = "", *, start: str | bytes = "", end: str | bytes = "", limit: int | None = None, timeout: float | timedelta | None = None) -> AsyncIterator[Entry]:
         """Like `keys`, with values and versions. See `Client.entries`."""
-        return _AsyncListing(_list_entries(self._limited_to(timeout), prefix))
+        return _AsyncListing(_list_entries(self._limited_to(timeout), _selection(prefix, start, end), limit))
 
     async def batch(self, operations: Iterable[Operation], *, timeout: float | timedelta | None = None) -> list[Result]:
         """Runs many operations in few requests and returns their results in order. See `Client.batch`.

@@ -12,7 +12,7 @@ from ._batches import _batch
 from ._blocking_runtime import _BlockingRuntime
 from ._expiry import Expiry, _get_ttl, _set_ttl
 from ._keys import _delete, _get, _increment, _put
-from ._listing import _list_entries, _list_keys, _Listing
+from ._listing import _list_entries, _list_keys, _Listing, _selection
 from ._lock import HeldLock, _lock
 from ._prefixes import _count, _delete_prefix
 from ._protocol import Parsed
@@ -139,12 +139,12 @@ class Client(_BaseClient):
 
     # Several keys
 
-    def count(self, prefix: str | bytes = "", *, timeout: float | timedelta | None = None) -> int:
+    def count(self, prefix: str | bytes = "", *, start: str | bytes = "", end: str | bytes = "", timeout: float | timedelta | None = None) -> int:
         """Counts the keys that start with `prefix`. Concurrent changes may or may not be counted.
 
-        Cost: the servers scan the keys. The timeout applies to each request. Errors are the same as for `keys`.
+        Cost: the servers scan the keys. The timeout applies to each request. See `keys` for the range and the errors.
         """
-        return _run(_count(self._limited_to(timeout), _utf8(prefix)))
+        return _run(_count(self._limited_to(timeout), _selection(prefix, start, end)))
 
     def delete_prefix(self, prefix: str | bytes, *, all: bool = False, timeout: float | timedelta | None = None) -> int:
         """Durably deletes the keys that start with `prefix`, and returns their number.
@@ -162,7 +162,7 @@ class Client(_BaseClient):
         return _run(_delete_prefix(self._limited_to(timeout), _utf8(prefix), all))
 
     def keys(
-        self, prefix: str | bytes = "", *, delimiter: str = "", timeout: float | timedelta | None = None
+        self, prefix: str | bytes = "", *, delimiter: str = "", start: str | bytes = "", end: str | bytes = "", limit: int | None = None, timeout: float | timedelta | None = None
     ) -> Iterator[str]:
         """Iterates over the keys that start with `prefix`, in byte order.
 
@@ -172,15 +172,20 @@ class Client(_BaseClient):
         Pages of up to 1000 keys are fetched on demand. They contain only committed values, but are not a snapshot:
         concurrent changes may or may not appear.
 
+        Args:
+            start: the first possible key. Servers before release 0.5.0 reject it, and `end`.
+            end: the key before which the listing stops. An empty bound is no bound.
+            limit: the maximum number of keys and groups.
+
         Raises:
             Unavailable: some partitions did not respond in time. Their keys are never silently omitted.
             Invalid, Refused, NotThisStore
         """
-        return _iterate(_list_keys(self._limited_to(timeout), prefix, delimiter))
+        return _iterate(_list_keys(self._limited_to(timeout), _selection(prefix, start, end), delimiter, limit))
 
-    def entries(self, prefix: str | bytes = "", *, timeout: float | timedelta | None = None) -> Iterator[Entry]:
+    def entries(self, prefix: str | bytes = "", *, start: str | bytes = "", end: str | bytes = "", limit: int | None = None, timeout: float | timedelta | None = None) -> Iterator[Entry]:
         """Like `keys`, with values and versions. A page holds up to 4 MiB of values."""
-        return _iterate(_list_entries(self._limited_to(timeout), prefix))
+        return _iterate(_list_entries(self._limited_to(timeout), _selection(prefix, start, end), limit))
 
     def batch(self, operations: Iterable[Operation], *, timeout: float | timedelta | None = None) -> list[Result]:
         """Runs many operations in few requests and returns their results in order.

@@ -8,9 +8,9 @@ from ._protocol import _Answer, _Request
 from ._validation import _text
 
 
-async def _count(client: _BaseClient, prefix: str) -> int:
+async def _count(client: _BaseClient, selection: dict[str, str]) -> int:
     counts: list[int] = []
-    await _collect(client, "GET", "/count", {"prefix": prefix}, counts)
+    await _collect(client, "GET", "/count", selection, counts)
     return sum(counts)
 
 

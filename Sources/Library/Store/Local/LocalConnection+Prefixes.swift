@@ -9,14 +9,14 @@ import KVService
 extension LocalConnection {
     /// The cursor is the key after which the page starts.
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
-        let query = ListingQuery(
-            prefix: Array(listing.prefix.utf8), delimiter: listing.delimiter.map { Array($0.utf8) },
-            limit: ListingRequest.pageSize, after: cursor.isEmpty ? nil : try Arguments.key(cursor),
-            values: listing.values)
+        let after: Key? = cursor.isEmpty ? nil : try Arguments.key(cursor)
         return try await retrying(isWrite: false) { attempt throws(StoreError) in
             let page = try await attempt.listener.perform(isWrite: false, within: attempt.limit) {
                 service throws(ServiceError) in
-                try await service.list(query, as: Self.grant, lease: MemoryLease(service.responses))
+                let query = ListingQuery(
+                    prefix: Array(listing.keys.prefix.utf8), delimiter: listing.delimiter.map { Array($0.utf8) },
+                    limit: listing.pageSize, after: after, values: listing.values, range: try KeyRange(listing.keys))
+                return try await service.list(query, as: Self.grant, lease: MemoryLease(service.responses))
             }
             return try ListingPage(
                 keys: page.entries.map(\.key.description),
@@ -26,27 +26,33 @@ extension LocalConnection {
         }
     }
 
-    func scan(prefix: String, deletes: Bool, total: inout Int) async throws(StoreError) {
+    func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError) {
         var reached: PrefixProgress?
         while reached?.isComplete != true {
-            let progress = try await step(Array(prefix.utf8), deletes: deletes, after: reached)
+            let progress = try await step(keys, deletes: deletes, after: reached)
             total += progress.count
             reached = progress
         }
     }
 
     private func step(
-        _ prefix: [UInt8], deletes: Bool, after last: PrefixProgress?
+        _ keys: KeySelection, deletes: Bool, after last: PrefixProgress?
     ) async throws(StoreError) -> PrefixProgress {
         try await retrying(isWrite: deletes) { attempt throws(StoreError) in
             let (progress, failure) = try await attempt.listener.perform(isWrite: deletes, within: attempt.limit) {
                 service throws(ServiceError) in
                 try await service.scan(
-                    prefix, after: last?.after, pass: last?.pass ?? .only, deletes ? .delete : .count,
+                    Array(keys.prefix.utf8), range: KeyRange(keys), after: last?.after, pass: last?.pass ?? .only, deletes ? .delete : .count,
                     timeout: attempt.nodeMilliseconds, as: Self.grant)
             }
             if let failure { throw StoreError(StatusMapping.problem(ofScan: failure), isWrite: deletes) }
             return progress
         }
+    }
+}
+
+extension KeyRange {
+    fileprivate init(_ keys: KeySelection) throws(ServiceError) {
+        try self.init(start: Array(keys.start.utf8), end: Array(keys.end.utf8))
     }
 }

@@ -1,0 +1,49 @@
+internal import KVNode
+internal import KVProtocols
+
+/// The keys from `start` up to, but not including, `end`, in byte order.
+///
+/// The node that a client calls applies it to the leaders' pages, so the other nodes need not know ranges.
+package struct KeyRange: Sendable {
+    package static let all = KeyRange(before: nil, end: nil)
+
+    /// The greatest possible key below the start, because scans begin after a key.
+    private let before: Key?
+    private let end: Key?
+
+    private init(before: Key?, end: Key?) {
+        self.before = before
+        self.end = end
+    }
+
+    /// An empty bound is no bound.
+    /// - Throws: `badParameter` unless the others are valid keys.
+    package init(start: [UInt8], end: [UInt8]) throws(ServiceError) {
+        func bound(_ bytes: [UInt8], _ name: String) throws(ServiceError) -> Key? {
+            do { return bytes.isEmpty ? nil : try Key(validating: bytes) } catch {
+                throw ServiceError(.badParameter, "the \(name) of the range is invalid: \(error)")
+            }
+        }
+        self.init(before: try bound(start, "start").flatMap(Self.predecessor), end: try bound(end, "end"))
+    }
+
+    /// The node's page for the request, without the keys outside the range.
+    func page(for request: ListRequest, from node: any NodeService) async -> ListReply {
+        var request: ListRequest = request
+        if let before { request.after = max(request.after ?? before, before) }
+        var page: ListReply = await node.list(request)
+        guard let end else { return page }
+        page.entries.removeAll { $0.key >= end }
+        if let reach = page.reach, reach >= end { page.reach = nil }
+        return page
+    }
+
+    private static func predecessor(of key: Key) -> Key? {
+        var scalars: String.UnicodeScalarView = key.description.unicodeScalars
+        let last: UInt32 = scalars.removeLast().value
+        // No key contains NUL, and the surrogates follow U+D7FF.
+        guard last > 1 else { return scalars.isEmpty ? nil : Key(unchecked: Array(String(scalars).utf8)) }
+        scalars.append(Unicode.Scalar(last - 1) ?? "\u{D7FF}")
+        return Listing.last(in: Array(String(scalars).utf8))
+    }
+}
