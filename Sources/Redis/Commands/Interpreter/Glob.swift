@@ -22,8 +22,8 @@ package struct Glob: Hashable, Sendable {
 
     package func matches(_ text: Bytes, within budget: RequestBudget) throws -> Bool {
         var steps = 0
-        let isMatch = try matches(text, steps: &steps) { try budget.spend(Work.examining($0)) }
-        try budget.spend(Work.step + Work.examining(steps))
+        let isMatch = try matches(text, steps: &steps) { try budget.spend(Work.matching($0)) }
+        try budget.spend(Work.step + Work.matching(steps))
         return isMatch
     }
 
@@ -32,7 +32,7 @@ package struct Glob: Hashable, Sendable {
         var (position, index, stars) = (0, 0, 0)
         var lastStar: (position: Int, index: Int)?
         while index < text.count {
-            steps += 2
+            steps += 1
             if steps >= Self.stepsPerCharge {
                 try charge(steps)
                 steps = 0

@@ -108,6 +108,8 @@ enum Work {
     static func sending(_ bytes: Int) -> Int { 2 * bytes }
     /// For a loop that handles each byte separately.
     static func examining(_ bytes: Int) -> Int { 2 * bytes }
+    /// For comparing one element of a pattern, which takes several branches.
+    static func matching(_ steps: Int) -> Int { 10 * steps }
     static func digesting(_ bytes: Int) -> Int { 8 * bytes }
 }
 
