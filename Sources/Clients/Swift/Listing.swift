@@ -37,9 +37,12 @@ extension StoreClient {
     }
 
     /// As `keys` for a range, with values and versions.
-    public func entries(_ prefix: String = "", start: String = "", end: String = "", limit: Int? = nil) -> Listing<Entry> {
+    public func entries(_ prefix: String = "", start: String = "", end: String = "", limit: Int? = nil) -> Listing<
+        Entry
+    > {
         let request = ListingRequest(
-            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: nil, values: true, limit: limit ?? .max)
+            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: nil, values: true,
+            limit: limit ?? .max)
         return Listing(connection, request) { $0.entries }
     }
 }

@@ -14,7 +14,9 @@ struct ClusterEndpoints {
 
     func health(_ request: RequestContext) async throws -> Response {
         var health: HealthDocument = try await service.promptly { await $0.health() }
-        if case .relayed(let origin) = ForwardingMark(request), await service.members().contains(where: { $0.name == origin }) {
+        if case .relayed(let origin) = ForwardingMark(request),
+            await service.members().contains(where: { $0.name == origin })
+        {
             let note: String =
                 "\(origin) is running but cannot reach the controller, so this status came through a peer. Check the "
                 + "link from \(origin) to \(health.active ?? "the controller")"
@@ -30,7 +32,9 @@ struct ClusterEndpoints {
     func map(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
         let query = try QueryParameters(request.query, known: ["key"])
-        guard let key = query.bytes("key") else { return try JSON.response(await service.promptly { try await $0.map() }) }
+        guard let key = query.bytes("key") else {
+            return try JSON.response(await service.promptly { try await $0.map() })
+        }
         guard let text = String(validating: key, as: UTF8.self) else {
             throw Problem.badRequest("bad_key", KeyError.notUTF8.description)
         }

@@ -28,7 +28,8 @@ struct ControllerForwarder: Sendable {
     private func respond(_ request: RequestContext, _ local: Endpoint) async throws -> Response {
         if let response = try await probe(request, local) { return response }
         let mark: ForwardingMark? = ForwardingMark(request)
-        let deadline = ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTime : Self.statusPatience)
+        let deadline =
+            ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTime : Self.statusPatience)
         while true {
             let location = await service.location()
             if location == .here {
@@ -86,13 +87,17 @@ struct ControllerForwarder: Sendable {
     }
 
     /// - Returns: `nil` if the request had no effect and can be sent again.
-    private func forward(_ request: RequestContext, to location: ControllerLocation, _ mark: ForwardingMark, until deadline: ContinuousClock.Instant) async throws -> Response? {
+    private func forward(
+        _ request: RequestContext, to location: ControllerLocation, _ mark: ForwardingMark,
+        until deadline: ContinuousClock.Instant
+    ) async throws -> Response? {
         do {
             switch location {
             case .here, .unknown: return nil
             case .retired(let nodes): return try await passThrough.ask(call(request, location, nil), anyOf: nodes)
             case .at(let address):
-                let response = try await send(call(request, location, mark), to: address, until: Self.isStatus(request) ? deadline : nil)
+                let response = try await send(
+                    call(request, location, mark), to: address, until: Self.isStatus(request) ? deadline : nil)
                 // A former controller that is shutting down rejects requests without applying them.
                 if response?.status == .serviceUnavailable, await service.location() != location { return nil }
                 return response?.status == .misdirectedRequest ? nil : response
@@ -108,7 +113,9 @@ struct ControllerForwarder: Sendable {
     /// Sends a read through a few peers, and returns the first response from a controller.
     private func relay(_ request: RequestContext, from location: ControllerLocation) async throws -> Response? {
         // A plan would take this node for failed, and concurrent plans block each other.
-        guard request.method == .get, request.path != "/recover", let (origin, peers) = service.relays else { return nil }
+        guard request.method == .get, request.path != "/recover", let (origin, peers) = service.relays else {
+            return nil
+        }
         let call: NodeCall = try await call(request, location, .relay(origin))
         let deadline = ContinuousClock.now + Self.statusPatience
         let addresses: [String] = peers.map(\.address).filter { location != .at($0) }.shuffled()
@@ -119,13 +126,17 @@ struct ControllerForwarder: Sendable {
         return nil
     }
 
-    private func call(_ request: RequestContext, _ location: ControllerLocation, _ mark: ForwardingMark?) async throws -> NodeCall {
+    private func call(_ request: RequestContext, _ location: ControllerLocation, _ mark: ForwardingMark?) async throws
+        -> NodeCall
+    {
         let body = try await request.body.collect(upTo: Self.maximumBodyLength)
         return try NodeCall(request, body, forControllerWith: mark) { await service.location() != location }
     }
 
     /// Abandons a read as soon as another controller is known, because a hung one accepts connections.
-    private func send(_ call: NodeCall, to address: String, until deadline: ContinuousClock.Instant?) async throws -> Response? {
+    private func send(_ call: NodeCall, to address: String, until deadline: ContinuousClock.Instant?) async throws
+        -> Response?
+    {
         try await withThrowingTaskGroup(of: Response?.self) { group in
             defer { group.cancelAll() }
             group.addTask {
@@ -137,7 +148,9 @@ struct ControllerForwarder: Sendable {
             }
             if call.isRead, let isObsolete = call.isObsolete {
                 group.addTask {
-                    repeat { try await Task.sleep(for: Self.pollInterval) } while await !isObsolete() && deadline.map({ .now < $0 }) != false
+                    repeat {
+                        try await Task.sleep(for: Self.pollInterval)
+                    } while await !isObsolete() && deadline.map({ .now < $0 }) != false
                     return nil
                 }
             }

@@ -33,7 +33,9 @@ extension Routes {
                 respond: nodes.heartbeat),
             .get("/health", label: "state", respond: cluster.health),
             .get("/nodes", label: "state") { _ in try JSON.response(await service.promptly { await $0.nodes() }) },
-            .get("/partitions", label: "state") { _ in try JSON.response(await service.promptly { try await $0.partitions() }) },
+            .get("/partitions", label: "state") { _ in
+                try JSON.response(await service.promptly { try await $0.partitions() })
+            },
             Route(
                 "/nodes/*", label: "state", access: operating, inputs: [.get: [], .post: [], .delete: []],
                 respond: nodes.respond),

@@ -41,7 +41,10 @@ package struct EmbeddedService: ControllerService {
     package var relays: (origin: String, peers: [NodeEndpoint])? {
         let status: SystemStatus = directory.status
         let linked: [NodeInfo] = (status.map?.nodes ?? []).filter { status.connected.contains($0.id) }
-        return (own.name, linked.compactMap { node in node.controlAddress.map { NodeEndpoint(name: node.name, address: $0) } })
+        return (
+            own.name,
+            linked.compactMap { node in node.controlAddress.map { NodeEndpoint(name: node.name, address: $0) } }
+        )
     }
 
     package func unreadiness() async -> String? { await nodeUnreadiness() }

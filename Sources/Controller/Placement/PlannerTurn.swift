@@ -146,7 +146,8 @@ struct PlannerTurn {
         sets[partition] = isolation.fill(
             kept, to: membership.members.count, from: candidates, like: [membership.members, previous])
         let target = Assignment.repaired(
-            sets, nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas, space: space).sets[partition]
+            sets, nodes: placementNodes(settledOnly: false), replicas: input.policy.replicas, space: space
+        ).sets[partition]
         guard Set(target) != Set(membership.members), let next = membership.moving(to: target),
             isSafe(next, for: partition)
         else { return }

@@ -89,7 +89,8 @@ extension Heartbeat {
         }
         result.failures = failures?.prefix(FailedRequests.maximumSeries).map {
             FailedRequests(
-                isWrite: $0.isWrite, cause: $0.cause, node: $0.node, partitions: Array($0.partitions.prefix(Slot.count)),
+                isWrite: $0.isWrite, cause: $0.cause, node: $0.node,
+                partitions: Array($0.partitions.prefix(Slot.count)),
                 sinceFirst: clamp($0.sinceFirst), sinceLast: clamp($0.sinceLast))
         }
         result.backendChange?.percent = min(max(backendChange?.percent ?? 0, 0), 100)

@@ -59,7 +59,8 @@ extension Node {
         core.run { core in
             guard let operations = core?.operations else { return }
             for partition in partitions {
-                operations.outcomes.note(unlisted: partition, leader: operations.leader(of: partition), begunAt: begunAt)
+                operations.outcomes.note(
+                    unlisted: partition, leader: operations.leader(of: partition), begunAt: begunAt)
             }
         }
     }

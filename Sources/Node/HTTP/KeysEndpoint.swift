@@ -16,7 +16,9 @@ struct KeysEndpoint {
         if request.method == .delete { return try await PrefixEndpoint(service: service).delete(request) }
         let query = try QueryParameters(
             request.query,
-            known: ["prefix", "start", "end", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency"])
+            known: [
+                "prefix", "start", "end", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency",
+            ])
         let preview = try query.integer("preview", in: ServiceLimits.previewBytes)
         let values = try query.boolean("values") ?? (preview != nil)
         let wanted = ListingQuery(

@@ -16,7 +16,8 @@ struct PrefixEndpoint {
 
     func count(_ request: RequestContext) async throws -> Response {
         try request.allow(.get, .head)
-        return try await run(.count, try QueryParameters(request.query, known: Self.parameters + ["start", "end"]), request)
+        return try await run(
+            .count, try QueryParameters(request.query, known: Self.parameters + ["start", "end"]), request)
     }
 
     func delete(_ request: RequestContext) async throws -> Response {
@@ -42,7 +43,8 @@ struct PrefixEndpoint {
         try query.checkNode(service)
         let (after, pass) = try Self.position(query)
         let (progress, failure) = try await service.scan(
-            query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: after, pass: pass, action, timeout: try query.timeout(),
+            query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: after, pass: pass, action,
+            timeout: try query.timeout(),
             as: request.grant)
         if let failure { throw StatusMapping.problem(ofScan: failure) }
         var json = JSONWriter(capacity: 128)

@@ -205,7 +205,8 @@ public final class KeyService: Sendable {
     /// Counts or deletes the next keys with a prefix. It is not atomic.
     /// - Returns: also a failure: a refusal if nothing was deleted, or the unknown outcome of a delete.
     package func scan(
-        _ prefix: [UInt8], range: KeyRange = .all, after: Key?, pass: PrefixPass = .only, _ action: PrefixAction, timeout: Int, as grant: Grant
+        _ prefix: [UInt8], range: KeyRange = .all, after: Key?, pass: PrefixPass = .only, _ action: PrefixAction,
+        timeout: Int, as grant: Grant
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
         let scan = PrefixScan(node: node, prefix: prefix, range: range, timeout: timeout, among: prefixScans)

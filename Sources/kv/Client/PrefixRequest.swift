@@ -5,7 +5,9 @@ struct PrefixRequest {
     let reader: KeyReader
     let prefix: String?
 
-    func count(in range: RangeOptions) async throws(CommandFailure) -> Int { try await run(.get, "/count", range.parameters, deletes: false) }
+    func count(in range: RangeOptions) async throws(CommandFailure) -> Int {
+        try await run(.get, "/count", range.parameters, deletes: false)
+    }
 
     /// - Parameter start: keys up to this one are kept.
     func delete(all: Bool, dryRun: Bool, after start: String? = nil) async throws(CommandFailure) -> Int {

@@ -42,7 +42,8 @@ struct List: AsyncParsableCommand {
         var table = values ? Table("key", "value", "version") : Table("key", "version")
         repeat {
             let (stored, answer) = try await reader.list(
-                prefix, cursor: cursor, limit: min(left, List.pageLength), [("values", values ? "true" : nil)] + range.parameters)
+                prefix, cursor: cursor, limit: min(left, List.pageLength),
+                [("values", values ? "true" : nil)] + range.parameters)
             let page: KeysDocument =
                 records.hides(under: prefix) ? try await InternalRecordFilter(reader: reader).apply(to: stored) : stored
             switch output.output ?? .raw {

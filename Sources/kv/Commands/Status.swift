@@ -51,7 +51,9 @@ struct Status: AsyncParsableCommand {
             guard error.isTransient else { throw error }
             var lines: [String] = [error.message] + (await NodeViews.lines(for: target))
             // The default address is that of `kv up`, and its error already says how to start that cluster.
-            if target.urls != nil { lines += ["what to do:"] + Advice.withoutResponse.flatMap { $0.lines(for: target) } }
+            if target.urls != nil {
+                lines += ["what to do:"] + Advice.withoutResponse.flatMap { $0.lines(for: target) }
+            }
             var failure: CommandFailure = error
             failure.message = lines.joined(separator: "\n")
             throw failure
@@ -65,7 +67,11 @@ struct Status: AsyncParsableCommand {
         if output.output != .json { print(health, nodes) }
         guard probe else { return }
         let report: ProbeReport = try await runProbe(nodes, client)
-        if output.output == .json { Terminal.write(Output.json(try report.json(in: answer.body))) } else { report.print() }
+        if output.output == .json {
+            Terminal.write(Output.json(try report.json(in: answer.body)))
+        } else {
+            report.print()
+        }
         guard report.failedNodes.isEmpty else {
             throw CommandFailure(.error, "the probe failed through \(report.failedNodes.joined(separator: ", "))")
         }
@@ -89,12 +95,13 @@ struct Status: AsyncParsableCommand {
         let partitions = health.partitions
         let counts: String =
             "ok \(partitions.ok), moving \(partitions.moving), under-replicated "
-                + "\(partitions.underReplicated), leaderless \(partitions.leaderless)"
+            + "\(partitions.underReplicated), leaderless \(partitions.leaderless)"
         let isPartial: Bool = health.reasonCodes?.contains(.partialView) == true
         Output.line("partitions: \(partitions.total), \(isPartial ? "state unknown" : counts)")
         health.policyLines.forEach(Output.line)
         if let replicas = health.controllerNodes {
-            let line = "controller: \(health.active ?? (isPartial ? "unknown" : "none")), replicated on \(replicas.joined(separator: ", "))"
+            let line =
+                "controller: \(health.active ?? (isPartial ? "unknown" : "none")), replicated on \(replicas.joined(separator: ", "))"
             Output.line(Terminal.printable(line) + (health.controllerMoving == true ? " (moving)" : ""))
         }
         nodes.table.print()

@@ -28,7 +28,8 @@ struct ClusterProbe: Sendable {
 
     private func probe(_ node: MapDocument.Node, bytes: Int) async -> ProbeReport.Row {
         var endpoint: Endpoint = server.sibling(
-            at: node.publicURL ?? "\(server.usesTLS ? "https" : "http")://\(node.address)").limited(to: target.clientTimeout)
+            at: node.publicURL ?? "\(server.usesTLS ? "https" : "http")://\(node.address)"
+        ).limited(to: target.clientTimeout)
         endpoint.clusterID = map.clusterID
         let path: String = "/kv/\(key(for: node.name).percentEncoded)?timeout=\(target.timeout)"
         let value: [UInt8] = Self.randomBytes(bytes)
@@ -44,7 +45,9 @@ struct ClusterProbe: Sendable {
             row.write = ProbeReport.Step(since: start)
         } catch {
             // The cluster's limit on values is lower, which is not a fault.
-            if ["value_too_large", "body_too_large"].contains(error.problemCode), bytes > 1 { return await probe(node, bytes: bytes / 2) }
+            if ["value_too_large", "body_too_large"].contains(error.problemCode), bytes > 1 {
+                return await probe(node, bytes: bytes / 2)
+            }
             row.write.error = error.message
         }
         start = .now

@@ -18,7 +18,8 @@ enum NodeViews {
         }
         // A guessed port may belong to another cluster.
         let lines: [String] = views.filter { target.urls != nil || $0.controller == TargetOptions.standardURL }.map {
-            let summary: String = "  \($0.node): \($0.verdict), connected to \($0.peers.connected) of \($0.peers.total) peers"
+            let summary: String =
+                "  \($0.node): \($0.verdict), connected to \($0.peers.connected) of \($0.peers.total) peers"
             return Terminal.printable(([summary] + $0.reasons).joined(separator: "; "))
         }
         return lines.isEmpty ? [] : ["the nodes' own views, which are partial:"] + lines.sorted()

@@ -32,7 +32,9 @@ struct ProbeReport: Sendable {
 
     let rows: [Row]
 
-    var failedNodes: [String] { Set(rows.filter { $0.write.error != nil || $0.read.error != nil }.map(\.node)).sorted() }
+    var failedNodes: [String] {
+        Set(rows.filter { $0.write.error != nil || $0.read.error != nil }.map(\.node)).sorted()
+    }
 
     func print() {
         var table = Table("probe", "url", "value", "write", "read")

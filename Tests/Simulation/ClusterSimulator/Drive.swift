@@ -69,7 +69,8 @@ final class Drive: @unchecked Sendable {
     }
 
     func writeLatency(isFlush: Bool) -> UInt64 {
-        time.remaining(until: faults.hungWrites) + min(isFlush ? delays.flush : delays.sync, time.remaining(until: delays.until))
+        time.remaining(until: faults.hungWrites)
+            + min(isFlush ? delays.flush : delays.sync, time.remaining(until: delays.until))
             + time.random.around(time.now < faults.slowWrites ? 200_000 : scenario.syncLatency)
     }
 
@@ -158,7 +159,9 @@ final class Drive: @unchecked Sendable {
     fileprivate func chargeRead() {
         guard let before = spent else { return }
         let latency = time.now < faults.slowReads ? 20_000 : scenario.readLatency
-        spent = max(before, time.remaining(until: faults.hungReads)) + time.random.around(latency) + min(delays.read, time.remaining(until: max(delays.until, before) - before))
+        spent =
+            max(before, time.remaining(until: faults.hungReads)) + time.random.around(latency)
+            + min(delays.read, time.remaining(until: max(delays.until, before) - before))
     }
 
     fileprivate func admit(_ batch: [StorageOperation]) throws(StorageError) {

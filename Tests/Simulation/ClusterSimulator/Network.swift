@@ -152,7 +152,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     }
 
     private func transmit(_ messages: [PeerMessage], over connection: Connection) {
-        let impairment = network.impairments.isEmpty ? nil : connection.sender.flatMap { network.impairments[[identity.name, $0.peer.name]] }
+        let impairment =
+            network.impairments.isEmpty
+            ? nil : connection.sender.flatMap { network.impairments[[identity.name, $0.peer.name]] }
         let messages = impairment.map { fault in messages.filter { !fault.loses($0) } } ?? messages
         let due = max(time.now + network.latency() + (impairment?.delay ?? 0), connection.inFlight.last?.due ?? 0)
         connection.inFlight.append((due, messages))

@@ -71,7 +71,8 @@ enum ClusterProfile: String, CaseIterable {
         case .recovery: [.recovery, .recovery, .activeCrash, .powerCut, .isolation, .drain]
         case .controllerLoss: [.controllerLoss, .crash, .linkReset]
         case .crashes: [.crash, .powerCut, .blackout, .gracefulRestart, .slowWrites]
-        case .rollback, .copies, .embeddedCopies, .emptyFounders, .partial, .embeddedPartial: [.crash, .powerCut, .linkReset]
+        case .rollback, .copies, .embeddedCopies, .emptyFounders, .partial, .embeddedPartial:
+            [.crash, .powerCut, .linkReset]
         case .policies:
             [
                 .policyChange, .policyChange, .crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition,

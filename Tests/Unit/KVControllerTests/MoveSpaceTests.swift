@@ -10,7 +10,8 @@ import Testing
         for _ in 0..<40 {
             for index in cluster.fake.nodes.indices {
                 let id = cluster.fake.nodes[index].id
-                let used = 1_000 * cluster.core.clusterMap!.partitions.count { ($0.previous ?? $0.members).contains(id) }
+                let used =
+                    1_000 * cluster.core.clusterMap!.partitions.count { ($0.previous ?? $0.members).contains(id) }
                 try #require(used < capacity)
                 cluster.fake.nodes[index].adjust = {
                     $0.bytesOnDisk = UInt64(used)

@@ -32,7 +32,8 @@ import Testing
         #expect(health.verdict == .degraded && health.reasonCodes == [.requestsFailing])
         #expect(health.unavailable == UnavailableDocument(reads: 0, writes: 2))
         #expect(health.redundancy?.nodeFailures == 0)
-        #expect(health.reasons[0].contains("for 15 s, now in 2 partitions: the votes of worker4 do not reach worker2 and"))
+        #expect(
+            health.reasons[0].contains("for 15 s, now in 2 partitions: the votes of worker4 do not reach worker2 and"))
     }
 
     @Test func `a series that has ended is not reported`() throws {

@@ -150,13 +150,14 @@ import Testing
                 let inner = store.entries(start: all[2], end: all[5])
                 #expect(try await inner.reduce(into: []) { $0.append($1.key) } == Array(all[2..<5]))
                 #expect(try await store.count(prefix: prefix, end: all[7]) == 7)
-                return try await store.count(start: "\0")
+                await #expect(throws: StoreError.self) { try await store.count(start: "\0") }
+                return try await store.count(prefix: prefix, start: all[7])
             }
             await transcript.note("prefix") { try await $0.store.delete(prefix: $0.key("")) }
         }
         #expect(lines.prefix(9).allSatisfy { $0.contains("-> invalid") }, "\(lines.prefix(9))")
         #expect(lines[9].ranges(of: "1048576").count == 5)
-        #expect(lines.suffix(3) == ["long batch -> 1100", "pages -> 1100", "prefix -> 1105"])
+        #expect(lines.suffix(4) == ["long batch -> 1100", "pages -> 1100", "range -> 1093", "prefix -> 1105"])
     }
 
     @Test func `watches report the same changes, and resume at each other's positions`() async throws {

@@ -121,7 +121,14 @@ class AsyncClient(_BaseClient):
 
     # Several keys
 
-    async def count(self, prefix: str | bytes = "", *, start: str | bytes = "", end: str | bytes = "", timeout: float | timedelta | None = None) -> int:
+    async def count(
+        self,
+        prefix: str | bytes = "",
+        *,
+        start: str | bytes = "",
+        end: str | bytes = "",
+        timeout: float | timedelta | None = None,
+    ) -> int:
         """Counts the keys that start with `prefix`. See `Client.count`."""
         return await _count(self._limited_to(timeout), _selection(prefix, start, end))
 
@@ -135,12 +142,27 @@ class AsyncClient(_BaseClient):
         return await _delete_prefix(self._limited_to(timeout), _utf8(prefix), all)
 
     def keys(
-        self, prefix: str | bytes = "", *, delimiter: str = "", start: str | bytes = "", end: str | bytes = "", limit: int | None = None, timeout: float | timedelta | None = None
+        self,
+        prefix: str | bytes = "",
+        *,
+        delimiter: str = "",
+        start: str | bytes = "",
+        end: str | bytes = "",
+        limit: int | None = None,
+        timeout: float | timedelta | None = None,
     ) -> AsyncIterator[str]:
         """Iterates with `async for` over the keys that start with `prefix`, in byte order. See `Client.keys`."""
         return _AsyncListing(_list_keys(self._limited_to(timeout), _selection(prefix, start, end), delimiter, limit))
 
-    def entries(self, prefix: str | bytes = "", *, start: str | bytes = "", end: str | bytes = "", limit: int | None = None, timeout: float | timedelta | None = None) -> AsyncIterator[Entry]:
+    def entries(
+        self,
+        prefix: str | bytes = "",
+        *,
+        start: str | bytes = "",
+        end: str | bytes = "",
+        limit: int | None = None,
+        timeout: float | timedelta | None = None,
+    ) -> AsyncIterator[Entry]:
         """Like `keys`, with values and versions. See `Client.entries`."""
         return _AsyncListing(_list_entries(self._limited_to(timeout), _selection(prefix, start, end), limit))
 

@@ -139,7 +139,14 @@ class Client(_BaseClient):
 
     # Several keys
 
-    def count(self, prefix: str | bytes = "", *, start: str | bytes = "", end: str | bytes = "", timeout: float | timedelta | None = None) -> int:
+    def count(
+        self,
+        prefix: str | bytes = "",
+        *,
+        start: str | bytes = "",
+        end: str | bytes = "",
+        timeout: float | timedelta | None = None,
+    ) -> int:
         """Counts the keys that start with `prefix`. Concurrent changes may or may not be counted.
 
         Cost: the servers scan the keys. The timeout applies to each request. See `keys` for the range and the errors.
@@ -162,7 +169,14 @@ class Client(_BaseClient):
         return _run(_delete_prefix(self._limited_to(timeout), _utf8(prefix), all))
 
     def keys(
-        self, prefix: str | bytes = "", *, delimiter: str = "", start: str | bytes = "", end: str | bytes = "", limit: int | None = None, timeout: float | timedelta | None = None
+        self,
+        prefix: str | bytes = "",
+        *,
+        delimiter: str = "",
+        start: str | bytes = "",
+        end: str | bytes = "",
+        limit: int | None = None,
+        timeout: float | timedelta | None = None,
     ) -> Iterator[str]:
         """Iterates over the keys that start with `prefix`, in byte order.
 
@@ -183,7 +197,15 @@ class Client(_BaseClient):
         """
         return _iterate(_list_keys(self._limited_to(timeout), _selection(prefix, start, end), delimiter, limit))
 
-    def entries(self, prefix: str | bytes = "", *, start: str | bytes = "", end: str | bytes = "", limit: int | None = None, timeout: float | timedelta | None = None) -> Iterator[Entry]:
+    def entries(
+        self,
+        prefix: str | bytes = "",
+        *,
+        start: str | bytes = "",
+        end: str | bytes = "",
+        limit: int | None = None,
+        timeout: float | timedelta | None = None,
+    ) -> Iterator[Entry]:
         """Like `keys`, with values and versions. A page holds up to 4 MiB of values."""
         return _iterate(_list_entries(self._limited_to(timeout), _selection(prefix, start, end), limit))
 

@@ -26,7 +26,9 @@ package actor EmbeddedController {
         transfer: @escaping @Sendable (NodeID) -> Void
     ) {
         self.system = system
-        standby = StandbyController(host: name, settings: settings, watching: executor, logger: logger) { system.status }
+        standby = StandbyController(host: name, settings: settings, watching: executor, logger: logger) {
+            system.status
+        }
         core = EmbeddedCore(
             name: name, settings: settings, mayFound: mayFound, system: system, logger: logger, clock: .system,
             transfer: transfer

@@ -53,7 +53,8 @@ struct HealthReport {
         health.waitingForSpace = ShortageDocument(shortage, view)
         health.conditions = conditionDocuments()
         if SystemReport(view: view).isMoving(changes.verdictMemory) { health.controllerMoving = true }
-        health.controllerNodes = view.clusterMap?.system?.members.compactMap { view.clusterMap?.node($0)?.name }.sorted()
+        health.controllerNodes = view.clusterMap?.system?.members.compactMap { view.clusterMap?.node($0)?.name }
+            .sorted()
         health.clusterID = view.clusterMap.map { String($0.cluster) }
         health.policy = view.clusterMap.map { PolicyStatus(view: view).document(of: $0, alarm: alarm) }
         (health.unavailable, health.redundancy) = (assessment.unavailable, assessment.redundancy)
@@ -160,7 +161,8 @@ struct HealthReport {
 
     private func notes() -> [String] {
         [
-            StandbyReport(view)?.notes ?? [], continuations.notes(), failures.notes(), changes.changeNotes(assessment), UpgradeStatus(view: view).notes(),
+            StandbyReport(view)?.notes ?? [], continuations.notes(), failures.notes(), changes.changeNotes(assessment),
+            UpgradeStatus(view: view).notes(),
             PolicyStatus(view: view).notes(alarm: alarm),
             SystemReport(view: view).notes(), BackendChanges.notes(view), intruders.notes,
             ZoneReport(view: view).notes(assessment),

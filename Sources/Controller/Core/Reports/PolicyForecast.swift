@@ -20,7 +20,9 @@ package enum PolicyForecast {
 
     /// For a change in a running cluster. Sizes are estimates: each node's files divided by its replicas.
     /// O(partitions × nodes).
-    static func plan(for policy: ReplicationPolicy, _ view: ClusterView, space: SpaceBudget) throws(ControllerError) -> PolicyPlanDocument {
+    static func plan(for policy: ReplicationPolicy, _ view: ClusterView, space: SpaceBudget) throws(ControllerError)
+        -> PolicyPlanDocument
+    {
         let map: ClusterMap = try view.currentMap()
         let nodes: [PlacementNode] = view.orderedMembers.map {
             PlacementNode(
@@ -29,7 +31,8 @@ package enum PolicyForecast {
             ).excludingSiblings(view.isolatesZones)
         }
         let (sets, shortage): ([[NodeID]], SpaceShortage) = Assignment.repaired(
-            map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas, space: space.afterMoves(in: map.partitions))
+            map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas,
+            space: space.afterMoves(in: map.partitions))
         guard let redundancy = redundancy(of: policy, sets: sets, nodes: nodes) else {
             throw ControllerError(.notReady, "The cluster has no partitions yet.")
         }

@@ -61,7 +61,8 @@ struct Standby {
         if current.core?.clusterMap?.epoch != map.epoch {
             // It draws only identifiers that never leave it.
             current.core = try ControllerCore(
-                settings: settings, persistence: VolatileState(map, record: .absent), logger: Self.silence, clock: clock,
+                settings: settings, persistence: VolatileState(map, record: .absent), logger: Self.silence,
+                clock: clock,
                 random: SystemRandomNumberGenerator())
             current.tickedAt = now
         }

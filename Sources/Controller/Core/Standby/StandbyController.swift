@@ -50,7 +50,9 @@ package actor StandbyController {
     /// A read-only controller for one request; see `Standby.core`.
     package func controller() -> Controller? {
         do {
-            return try standby.core(for: status()).map { Controller(Controller.SharedCore(core: $0, executor: executor)) }
+            return try standby.core(for: status()).map {
+                Controller(Controller.SharedCore(core: $0, executor: executor))
+            }
         } catch {
             report(error)
             return nil

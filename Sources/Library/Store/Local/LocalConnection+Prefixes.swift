@@ -42,7 +42,8 @@ extension LocalConnection {
             let (progress, failure) = try await attempt.listener.perform(isWrite: deletes, within: attempt.limit) {
                 service throws(ServiceError) in
                 try await service.scan(
-                    Array(keys.prefix.utf8), range: KeyRange(keys), after: last?.after, pass: last?.pass ?? .only, deletes ? .delete : .count,
+                    Array(keys.prefix.utf8), range: KeyRange(keys), after: last?.after, pass: last?.pass ?? .only,
+                    deletes ? .delete : .count,
                     timeout: attempt.nodeMilliseconds, as: Self.grant)
             }
             if let failure { throw StoreError(StatusMapping.problem(ofScan: failure), isWrite: deletes) }

@@ -43,12 +43,13 @@ struct InternalRecordFilter: Sendable {
     }
 
     /// Counts by listing, because the server's count cannot skip a range.
-    func count(_ prefix: String?, in range: RangeOptions) async throws -> Int {
+    func count(_ prefix: String?, in range: RangeOptions? = nil) async throws -> Int {
         let progress: ProgressBar = ProgressBar()
         defer { progress.end() }
         var (total, cursor): (Int, String?) = (0, nil)
         repeat {
-            let page: KeysDocument = try await apply(to: reader.list(prefix, cursor: cursor, range.parameters).page)
+            let page: KeysDocument = try await apply(
+                to: reader.list(prefix, cursor: cursor, range?.parameters ?? []).page)
             try KeyReader.requireComplete(page)
             (total, cursor) = (total + page.keys.count, page.nextCursor)
             progress.show("counted", UInt64(total), of: 0)

@@ -10,7 +10,8 @@ struct Check {
     }
 
     static var all: [Check] {
-        SeedChecks.all + SlowLinkChecks.all + LeftBehindChecks.all + GrowthChecks.all + MoveSpaceChecks.all + ExtremeMessageChecks.all
+        SeedChecks.all + SlowLinkChecks.all + LeftBehindChecks.all + GrowthChecks.all + MoveSpaceChecks.all
+            + ExtremeMessageChecks.all
     }
 }
 

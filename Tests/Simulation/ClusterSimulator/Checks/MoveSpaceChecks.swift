@@ -58,7 +58,9 @@ enum MoveSpaceChecks {
         let write = Operation.put(key, value: Array(repeating: 1, count: bytes), expiresAt: 0, .none)
         nonisolated(unsafe) var outcome: Outcome?
         process.put(
-            .operation(key.partition(of: cluster.scenario.partitions), write, deadline: process.deadline(after: 5_000_000)) {
+            .operation(
+                key.partition(of: cluster.scenario.partitions), write, deadline: process.deadline(after: 5_000_000)
+            ) {
                 outcome = $0.outcome
             })
         cluster.time.run(for: 6_000_000) { outcome != nil }

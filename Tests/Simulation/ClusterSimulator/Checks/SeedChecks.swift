@@ -33,7 +33,11 @@ enum SeedChecks {
             let isLong =
                 profile.hasControlPorts || profile.hasSizedDisks
                 || [.rollback, .zones, .copies, .lax, .laxRedis].contains(profile)
-            let count = profile == .policies ? Scenario.policies.count : profile.hasPartialFault ? 2 * PartialFault.Kind.allCases.count : isLong ? 6 : profile.hasRedis ? 12 : 16
+            let count =
+                profile == .policies
+                ? Scenario.policies.count
+                : profile.hasPartialFault
+                    ? 2 * PartialFault.Kind.allCases.count : isLong ? 6 : profile.hasRedis ? 12 : 16
             for seed in 100 * index..<100 * index + count {
                 counts.merge(try run(UInt64(seed), profile).counts, uniquingKeysWith: +)
             }

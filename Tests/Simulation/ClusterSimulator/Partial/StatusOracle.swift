@@ -45,7 +45,9 @@ final class StatusOracle {
 
     private func check(_ state: StateDocument, isSettled: Bool) {
         let (health, codes) = (state.health, state.health.reasonCodes ?? [])
-        func fail(_ text: String) { time.fail(.health, "\(text), but the status is \(health.verdict): \(health.reasons)") }
+        func fail(_ text: String) {
+            time.fail(.health, "\(text), but the status is \(health.verdict): \(health.reasons)")
+        }
         guard !culprits.isEmpty else {
             time.count(.judgedCalm)
             return health.verdict == .ok ? () : fail("the cluster is healthy")

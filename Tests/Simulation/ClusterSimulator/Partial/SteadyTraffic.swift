@@ -55,7 +55,9 @@ final class SteadyTraffic: @unchecked Sendable {
         }
     }
 
-    private func send(_ operation: Operation, timeout: UInt64, onFailure: @escaping @Sendable (Failure, Outcome) -> Void) {
+    private func send(
+        _ operation: Operation, timeout: UInt64, onFailure: @escaping @Sendable (Failure, Outcome) -> Void
+    ) {
         guard let process = time.random.pick(cluster.hosts).process else { return }
         let (partition, name) = (operation.key!.partition(of: cluster.scenario.partitions), process.name)
         process.put(
