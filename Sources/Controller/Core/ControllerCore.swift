@@ -129,6 +129,7 @@ package final class ControllerCore {
             verdict: .welcome, cluster: cluster, node: heartbeat.node, map: newer,
             nextMilliseconds: isMoving ? Self.movingHeartbeatMilliseconds : nil)
         reply.missedBy = view.missedBy(heartbeat.node)
+        if !monitor.silent.isEmpty { reply.silent = monitor.silent }
         if handovers.nodes(view).contains(heartbeat.node) { reply.isYielding = true }
         reply.rollout = RolloutCheck.status(for: heartbeat, view)
         reply.compaction = monitor.backendChanges.compaction(for: heartbeat, now: now)

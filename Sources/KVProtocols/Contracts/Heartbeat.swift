@@ -118,6 +118,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var latency: LatencyReport?
     /// Absent unless requests have failed in the last seconds.
     package var failures: [FailedRequests]?
+    /// The partitions in which this node follows one of `HeartbeatReply.silent`.
+    package var following: [PartitionID]?
 
     public struct Health: Hashable, Sendable, Codable {
         /// `false` when the node's storage failed: it is then treated as failed.
@@ -221,7 +223,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case bytesReusable = "bytes_reusable"
         case bytesReserved = "bytes_reserved"
         case bytesForMoves = "bytes_for_moves"
-        case latency, notes, failures
+        case latency, notes, failures, following
         case system
         case isUnconfirmed = "unconfirmed"
         case isCopy = "copy"
@@ -297,6 +299,8 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var isProvisional: Bool?
     /// Live members that resolve this node's name but can't reach its peer address.
     public var missedBy: [NodeID]?
+    /// The members whose heartbeats are missing. They may still lead partitions, which only their peers can report.
+    package var silent: [NodeID]?
     /// Whether an operator has requested that this node transfer its leadership.
     package var isYielding: Bool?
     /// The number of an operator's request to compact the backend, until a heartbeat reports a change with that ID.

@@ -56,6 +56,7 @@ extension Heartbeat {
             "launch, drop_claimants or notes",
             words.allSatisfy { $0.count <= Limit.words && $0.allSatisfy { $0.utf8.count <= Limit.text } })
         try RangeError.require("leading", leading.count <= Slot.count)
+        try RangeError.require("following", following?.count ?? 0 <= Slot.count)
         for entry in leading + (system.map { [$0] } ?? []) {
             try RangeError.require("leading", counters: entry.ballot.counter, entry.epoch)
         }
@@ -103,6 +104,7 @@ extension HeartbeatReply {
     package func checked() throws(RangeError) -> HeartbeatReply {
         try RangeError.require("mapEpoch, fence or ballot", counters: mapEpoch, fence, ballot?.counter)
         try RangeError.require("missedBy", missedBy?.count ?? 0 <= Limit.nodes)
+        try RangeError.require("silent", silent?.count ?? 0 <= Limit.nodes)
         try map?.check()
         return self
     }

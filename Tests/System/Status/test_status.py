@@ -123,7 +123,7 @@ class Links(Case):
         net = network.private_or_loopback(["worker1", "worker2", "worker3", CONTROLLER])
         if isinstance(net, network.Loopback):
             self.skipTest("cutting links needs root")
-        cluster = self.start(self.make(net=net))
+        cluster = self.start(self.make(net=net, allow_insecure_network=True))
         active = cluster.await_active()
         cut, third = (name for name in cluster.nodes if name != active)
         net.drop(active, cut)
@@ -133,6 +133,7 @@ class Links(Case):
             lambda health: "through a peer" in str(health["notes"]) and health["nodes"]["down"] == 1,
         )
         self.assertEqual((health["verdict"], health["active"], health.get("advice")), ("degraded", active, None))
+        self.await_health(cluster.control[cut], lambda health: health["unavailable"] == {"reads": 0, "writes": 0})
         plan = cluster.kv("recover", through=cut)
         self.assertEqual((plan.returncode, plan.stdout), (1, ""))
         self.assertIn(f"Run kv status against {third}", plan.stderr)

@@ -15,6 +15,8 @@ final class NodeMonitor {
 
     private(set) var detector: FailureDetector
     private(set) var reports: [NodeID: Heartbeat] = [:]
+    /// See `HeartbeatReply.silent`.
+    private(set) var silent: [NodeID] = []
     private(set) var clocks = ClockMonitor()
     private(set) var traffic = ClusterTraffic()
     private var blockages: [NodeID: Blockage] = [:]
@@ -98,6 +100,9 @@ final class NodeMonitor {
 
     func detectFailures(now: Int) {
         for change in detector.step(now: now) { note(change) }
+        silent = store.state.members.map(\.id).filter {
+            detector.status(of: $0).map { $0.condition != .up && !$0.isFailing } ?? false
+        }
     }
 
     func checkLinksAndClocks(now: Int) {

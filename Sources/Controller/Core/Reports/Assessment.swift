@@ -36,6 +36,8 @@ struct Assessment {
         let isMoving: Bool =
             memberships.contains(where: \.isJoint) || view.now < memory.map.since + VerdictMemory.planningMilliseconds
         let observed = ObservedFailures(view, memory)
+        let followed: Set<PartitionID> = Set(
+            view.reports.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
         self.health = health
         self.observed = observed
         partitions = memberships.enumerated().map { index, membership in
@@ -43,7 +45,9 @@ struct Assessment {
             let replicas: ReplicaGaps.State = memory.replicas.state(of: index, partition, isMoving: membership.isJoint)
             let isShort: Bool = membership.members.count < wanted
             let state: PartitionsDocument.State =
-                if leaders[index] == nil {
+                if leaders[index] == nil, partition.hasQuorum, followed.contains(PartitionID(UInt16(index))) {
+                    .underReplicated
+                } else if leaders[index] == nil {
                     changes.leaderlessState(index, membership)
                 } else if replicas == .incomplete || isShort {
                     .underReplicated

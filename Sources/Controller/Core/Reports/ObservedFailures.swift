@@ -33,12 +33,8 @@ struct ObservedFailures {
                 period.contains(where: { $0.last - first >= Self.lastingMilliseconds })
             else { continue }
             for series in period {
-                // An outage has a reason of its own, and the status must not outlast it.
-                let unexplained: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter { partition in
-                    // An embedded controller often starts because an outage has ended.
-                    let outage: Int? =
-                        memory.lastOutages[partition] ?? (series.requests.cause == .leader ? view.startedAt : nil)
-                    return partition < count && outage.map { series.last > $0 + Self.aftermathMilliseconds } != false
+                let unexplained: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter {
+                    $0 < count && !Self.isExplained(series, by: memory.outages[$0], view)
                 }
                 guard !unexplained.isEmpty else { continue }
                 if series.requests.isWrite { writes.formUnion(unexplained) } else { reads.formUnion(unexplained) }
@@ -46,6 +42,16 @@ struct ObservedFailures {
                 since = first
             }
         }
+    }
+
+    /// An outage has a reason of its own. Its failures count only briefly after it, in case a node is flapping.
+    private static func isExplained(_ series: Series, by outage: VerdictMemory.Outage?, _ view: ClusterView) -> Bool {
+        if outage?.isOver == false { return true }
+        // An embedded controller often starts because an outage has ended.
+        guard let end = outage?.seenAt ?? (series.requests.cause == .leader ? view.startedAt : nil) else {
+            return false
+        }
+        return series.last <= end + aftermathMilliseconds && view.now >= end + 2 * aftermathMilliseconds
     }
 
     /// A node that is down or isolated is reported as such, and its failures say nothing about the partitions.

@@ -62,6 +62,7 @@ struct HeartbeatExchange: Sendable {
         }
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
         if !report.failures.isEmpty { heartbeat.failures = report.failures }
+        if !report.following.isEmpty { heartbeat.following = report.following }
         if report.isLeaving { heartbeat.isStopping = true }
         if [.full, .readOnly].contains(report.degradation?.code) { heartbeat.isFull = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
@@ -85,6 +86,7 @@ struct HeartbeatExchange: Sendable {
         // A separate controller that still responds runs on a copy of its directory from before its retirement.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
         if let ballot = reply.ballot { core.system.note(responder: ballot.node) }
+        core.peers.silent = reply.silent ?? []
         // An operator's request to transfer leadership takes precedence over the backoff.
         if reply.isYielding == true { core.peers.resetBackoff() }
         if let fence = reply.fence {

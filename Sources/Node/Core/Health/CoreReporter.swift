@@ -26,7 +26,8 @@ struct CoreReporter {
             traffic: core.operations.traffic, storageHealth: Self.storageHealth(core), system: core.system.leading,
             latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups },
             aftermath: core.auditor.aftermath, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
-            isServing: cluster.leftBehind?.wasServing ?? core.isServing, failures: core.operations.outcomes.report())
+            isServing: cluster.leftBehind?.wasServing ?? core.isServing, failures: core.operations.outcomes.report(),
+            following: Self.following(members, core.peers))
     }
 
     /// The node's map and replicas, for a recovery of the cluster.
@@ -81,6 +82,12 @@ struct CoreReporter {
                 partitions: replicas)
         }
         return leading
+    }
+
+    private static func following(_ replicas: [Replica], _ peers: Peers) -> [PartitionID] {
+        let leaders: [NodeID] = peers.silent.filter(peers.connected.contains)
+        return leaders.isEmpty
+            ? [] : replicas.filter { $0.machine.leader.map(leaders.contains) == true }.map(\.partition)
     }
 
     private static func counters(_ core: NodeCore) -> CoreCounters {

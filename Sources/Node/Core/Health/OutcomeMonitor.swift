@@ -96,7 +96,7 @@ final class OutcomeMonitor {
         case .prefetching:
             return (.storage, [cluster.me])
         case .forwarded(let node):
-            guard isRemote else { return (.link, [node]) }
+            guard isRemote, !peers.silent.contains(node) else { return (.link, [node]) }
             // After a search for the leader, the rest of the timeout may have been too short for it to count.
             return pending.waitingSince != nil || pending.lastRefusal != .timeout ? missingLeader(of: partition) : nil
         case .atMachine:

@@ -66,6 +66,8 @@ struct CoreReport: Sendable {
     /// See `Heartbeat.isServing`.
     var isServing = false
     var failures: [FailedRequests] = []
+    /// See `Heartbeat.following`.
+    var following: [PartitionID] = []
 }
 
 /// Counters since the start of the process.

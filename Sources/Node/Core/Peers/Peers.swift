@@ -14,6 +14,8 @@ final class Peers {
 
     let links: any PeerLinks
     private(set) var connected: Set<NodeID> = []
+    /// See `HeartbeatReply.silent`.
+    var silent: [NodeID] = []
     /// Peers that are shutting down.
     private(set) var leavers: Set<NodeID> = []
     /// The leavers that no longer accept operations.

@@ -35,9 +35,10 @@ final class StatusOracle {
 
     func stop() { isRunning = false }
 
-    /// Whether these have gone on for 10 s, without a pause of more than 3 s, and still do.
+    /// Whether these have gone on for 10 s, without a pause of more than 3 s, and did when the last heartbeats left.
     private func keepComing(_ failures: [SteadyTraffic.Failure]) -> Bool {
-        guard let last = failures.last?.at, time.now - last < 500_000 else { return false }
+        let failures = failures.prefix { time.now - $0.at > 600_000 }
+        guard let last = failures.last?.at, time.now - last < 1_500_000 else { return false }
         var first = last
         for failure in failures.reversed() where first - failure.at <= 3_000_000 { first = failure.at }
         return last - first >= 10_000_000

@@ -44,9 +44,10 @@ final class SteadyTraffic: @unchecked Sendable {
 
     private func sendHeavyRequests() {
         let (hot, other) = (try! Key("{hot}a"), try! Key("{hot}b"))
-        let both = Transaction(tests: [], then: [.increment(hot, by: 1), .increment(other, by: 1)], otherwise: [])
+        // Negative numbers cannot be mistaken for the values of the other clients' history.
+        let both = Transaction(tests: [], then: [.increment(hot, by: -1), .increment(other, by: -1)], otherwise: [])
         let requests: [(Operation, UInt64)] = [
-            (.transaction(both), 2_000_000), (.transaction(both), 2_000_000), (.increment(hot, by: 1), 2_000_000),
+            (.transaction(both), 2_000_000), (.transaction(both), 2_000_000), (.increment(hot, by: -1), 2_000_000),
             (.get(hot), 2_000_000), (.put(hot, value: [48], expiresAt: 0, .absent), 2_000_000),
             (.put(try! Key("hasty"), value: [0], expiresAt: 0, .none), 1_000),
         ]
