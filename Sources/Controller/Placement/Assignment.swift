@@ -67,12 +67,14 @@ public enum Assignment {
             while kept.count < replicas, let position = substitute(besides: unfit, kept, roster: roster, load: load) {
                 kept.append(nodes[position].id)
                 load[position] += 1
-                space.charge(partition, to: [nodes[position].id])
             }
             if kept.count < replicas, let position = substitute(besides: members, kept, roster: roster, load: load) {
                 shortage.partitions.insert(partition)
                 shortage.nodes.insert(nodes[position].id)
+                // Neither the old nor the new policy's quorums suit a set that has grown halfway.
+                while kept.count > members.count { roster.position(of: kept.removeLast()).map { load[$0] -= 1 } }
             }
+            space.charge(partition, to: kept.filter { !members.contains($0) })
             // Members that still answer come before those that don't.
             let leaving = members.filter { !kept.contains($0) }
             let inOrder = leaving.filter(roster.isLive) + leaving.filter { !roster.isLive($0) }

@@ -156,6 +156,11 @@ struct PlannerTurn {
 
     // MARK: New moves
 
+    /// The sizes for the partition's next move; `nil` keeps the current ones.
+    private func quorum(for partition: Int) -> Quorum? {
+        shortage.keepsQuorum(of: partition, partitions[partition], policy: input.policy) ? nil : input.quorum
+    }
+
     private func rebuild(of partition: Int) -> ReplicaRebuild {
         ReplicaRebuild(
             membership: partitions[partition], corrupt: input.quarantined[partition] ?? [],
@@ -193,7 +198,7 @@ struct PlannerTurn {
         func candidates(_ wanted: MovePlanner.Reason) -> [(live: Int, partition: Int)] {
             partitions.indices.compactMap { partition in
                 let now = partitions[partition]
-                let isResized = input.quorum != nil && now.quorum != input.quorum
+                let isResized = quorum(for: partition).map { $0 != now.quorum } ?? false
                 guard !now.isJoint, !isTaken[partition], isResized || Set(targets[partition]) != Set(now.members)
                 else { return nil }
                 let isDamaged = now.members.contains(where: isLost) || targets[partition].count > now.members.count
@@ -206,7 +211,7 @@ struct PlannerTurn {
         for reason in [MovePlanner.Reason.repair, .drain, .rebalance] {
             for (_, partition) in candidates(reason).sorted(by: <) {
                 guard !input.isHalted,
-                    let next = partitions[partition].moving(to: targets[partition], quorum: input.quorum),
+                    let next = partitions[partition].moving(to: targets[partition], quorum: quorum(for: partition)),
                     isSafe(next, for: partition), hasRoom(partition, for: next)
                 else {
                     waiting += 1
@@ -241,7 +246,7 @@ struct PlannerTurn {
         for partition in partitions.indices where targets[partition] != sets[partition] {
             let now = partitions[partition]
             guard !now.isJoint, started < limit,
-                let next = now.moving(to: targets[partition], quorum: input.quorum),
+                let next = now.moving(to: targets[partition], quorum: quorum(for: partition)),
                 next.everyone.allSatisfy(isLive), isolation.allows(next.members, after: now),
                 hasRoom(partition, for: next)
             else {

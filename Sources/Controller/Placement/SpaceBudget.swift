@@ -44,4 +44,10 @@ package struct SpaceShortage: Hashable, Sendable {
     package var nodes: Set<NodeID> = []
 
     package init() {}
+
+    /// Whether the partition cannot grow to a new policy's size. It then keeps its quorums too, because larger ones
+    /// without further replicas would survive fewer failures.
+    package func keepsQuorum(of partition: Int, _ membership: Membership, policy: ReplicationPolicy) -> Bool {
+        partitions.contains(partition) && membership.members.count < policy.replicas
+    }
 }

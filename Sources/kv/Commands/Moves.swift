@@ -1,5 +1,6 @@
 import ArgumentParser
 import KVClient
+import KVController
 import KVDocuments
 import KVServer
 
@@ -18,6 +19,9 @@ struct Moves: AsyncParsableCommand {
         if output.output == .json { return answer.printJSON() }
         let document = try client.decode(PartitionsDocument.self, from: answer)
         for work in document.work { Output.line(Moves.line(work)) }
+        if let waiting = try await client.document("/health", as: HealthDocument.self).waitingForSpace {
+            Output.line(Terminal.printable(waiting.text("must wait")))
+        }
         let moving = document.partitions.filter { $0.previous != nil || $0.progress != nil }
         guard !moving.isEmpty else {
             let waiting = document.summary.waiting

@@ -26,7 +26,7 @@ import Testing
     @Test func `readers at one moment share one state`() async throws {
         let shared = SharedState(service: ScriptedController())
         let samples = await withTaskGroup { group in
-            for _ in 0..<50 { group.addTask { await shared.current() } }
+            for _ in 0..<50 { group.addTask { try await shared.current() } }
             return await group.reduce(into: []) { $0.append($1) }
         }
         #expect(samples.count == 50)

@@ -48,5 +48,6 @@ import Testing
         try run(&cluster, capacity: capacity)
         #expect(cluster.core.health().waitingForSpace == plan.waitingForSpace)
         #expect(cluster.core.health().redundancy == plan.redundancy)
+        #expect(plan.redundancy.nodeFailures == 1, "a partition that cannot grow keeps its quorums")
     }
 }

@@ -100,7 +100,7 @@ struct HealthReport {
             reasons.append(Reason(.underReplicated, message + (both == 0 ? "" : ", including \(both) leaderless")))
         }
         if let waiting = ShortageDocument(shortage, view) {
-            reasons.append(Reason(.waitingForSpace, waiting.text(waiting.partitions.count == 1 ? "waits" : "wait")))
+            reasons.append(Reason(.waitingForSpace, waiting.text("must wait")))
         }
         reasons += linkReasons().map { Reason(.linkDown, $0) }
         return reasons + clocks.clockReasons(view).map { Reason(.clockSkew, $0) }

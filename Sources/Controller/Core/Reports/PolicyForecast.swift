@@ -15,7 +15,7 @@ package enum PolicyForecast {
             ).excludingSiblings(isolatesZones)
         }
         let sets: [[NodeID]] = Assignment.initial(nodes: placed, partitions: partitions, replicas: policy.replicas)
-        return redundancy(of: policy, sets: sets, nodes: placed)
+        return redundancy(of: policy, sets: sets.map { Membership(initial: $0, quorum: policy.quorum) }, nodes: placed)
     }
 
     /// For a change in a running cluster. Sizes are estimates: each node's files divided by its replicas.
@@ -33,7 +33,11 @@ package enum PolicyForecast {
         let (sets, shortage): ([[NodeID]], SpaceShortage) = Assignment.repaired(
             map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas,
             space: space.afterMoves(in: map.partitions))
-        guard let redundancy = redundancy(of: policy, sets: sets, nodes: nodes) else {
+        let planned: [Membership] = map.partitions.enumerated().map { index, old in
+            let keepsQuorum: Bool = shortage.keepsQuorum(of: index, old, policy: policy)
+            return Membership(initial: sets[index], quorum: keepsQuorum ? old.quorum : policy.quorum)
+        }
+        guard let redundancy = redundancy(of: policy, sets: planned, nodes: nodes) else {
             throw ControllerError(.notReady, "The cluster has no partitions yet.")
         }
         var plan = PolicyPlanDocument(redundancy: redundancy)
@@ -50,11 +54,11 @@ package enum PolicyForecast {
         return plan
     }
 
-    private static func redundancy(of policy: ReplicationPolicy, sets: [[NodeID]], nodes: [PlacementNode])
+    private static func redundancy(of policy: ReplicationPolicy, sets: [Membership], nodes: [PlacementNode])
         -> RedundancyDocument?
     {
         let health = ClusterHealth(
-            partitions: sets.map { Membership(initial: $0, quorum: policy.quorum) }, policy: policy,
+            partitions: sets, policy: policy,
             nodes: Dictionary(nodes.map { ($0.id, ClusterHealth.Node(zone: $0.zone)) }) { first, _ in first })
         return RedundancyDocument(
             weakestOf: sets.indices.map {

@@ -14,8 +14,9 @@ extension ShortageDocument {
     /// - Parameter verb: such as `would wait`.
     package func text(_ verb: String) -> String {
         let listed: String = Wording.ranges(Array(partitions.prefix(Self.maximumListed)))
-        return
-            "\(Wording.partitions(partitions.count)) (\(listed)\(partitions.count > Self.maximumListed ? ", ..." : "")) "
-            + "\(verb) for disk space on \(Wording.list(nodes)). Add a node, enlarge the disks, or delete keys"
+        let more: String =
+            partitions.count > Self.maximumListed ? " and \(partitions.count - Self.maximumListed) more" : ""
+        return "\(partitions.count == 1 ? "Partition" : "Partitions") \(listed)\(more) \(verb) for disk space on "
+            + "\(Wording.list(nodes)). Add a node, enlarge the disks, or delete keys"
     }
 }
