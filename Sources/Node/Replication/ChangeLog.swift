@@ -67,7 +67,8 @@ struct ChangeLog: Sendable {
     /// The proposal `next` is chosen. `change` is `nil` when its record was reported already or has been replaced.
     mutating func tell(_ change: ChosenChange?) {
         next += 1
-        guard let change, change.record.version > floor else { return }
+        // A probe's large value would displace the changes that watchers still need.
+        guard let change, change.record.version > floor, !change.key.isProbe else { return }
         entries.append(change)
         bytes += change.bytes
         trim()

@@ -174,6 +174,19 @@ class Probe(Case):
         self.assertEqual(cluster.kv("snapshot", "save", str(snapshot)).returncode, 0)
         self.assertEqual([word in snapshot.read_bytes() for word in (b"key19", PROBE_PREFIX.encode())], [True, False])
 
+    def test_a_watch_resumes_across_it_without_a_reset(self):
+        address = self.start(self.make(partitions=1)).http["worker1"]
+
+        def watch(headers):
+            connection = self.enterContext(contextlib.closing(http.client.HTTPConnection(*address, timeout=120)))
+            connection.request("GET", "/watch", headers={"Accept": "text/event-stream"} | headers)
+            return iter(connection.getresponse().readline, b"")
+
+        position = next(line[3:].strip() for line in watch({}) if line.startswith(b"id:"))
+        self.assertEqual([self.put(address, "key"), self.put(address, "key"), self.probe()[0]], [200, 200, 0])
+        events = (line[6:].strip() for line in watch({"Last-Event-ID": position}) if line.startswith(b"event:"))
+        self.assertEqual([next(events), next(events)], [b"put", b"put"])
+
     def test_it_keeps_to_the_value_limit_and_names_the_node_that_fails(self):
         cluster = self.make()
         cluster.edit(lambda content: [node.update(limits={"max_value_bytes": 40_000}) for node in content["nodes"]])
