@@ -13,6 +13,11 @@ package struct FailedRequests: Hashable, Sendable, Codable {
         package static let link = Cause(rawValue: "link")
         /// A leader with a quorum, in partitions of which `node` is a replica.
         package static let leader = Cause(rawValue: "leader")
+        /// The Redis database that `node` leads. It runs one command at a time, so this is contention unless the
+        /// leader reports `slowCommit`.
+        package static let application = Cause(rawValue: "application")
+        /// Not a failure by itself: the commits of a Redis database are waiting for `node`.
+        package static let slowCommit = Cause(rawValue: "slow_commit")
     }
 
     /// A longer time between a failure and the start of the next failed request ends a series.

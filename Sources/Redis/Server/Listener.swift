@@ -180,6 +180,10 @@ final class Listener: ClientHost {
             traffic.refused += UInt64(requests.count)
             metrics.notApplied.count(requests.count)
         }
+        if case .failed(let failure) = completion, failure == .uncertain || failure == .unavailable {
+            node.noteFailure(
+                at: layout.root, isWrite: requests.contains(where: \.mayWrite), afterMilliseconds: duration / 1_000)
+        }
     }
 
     private func sweep() {

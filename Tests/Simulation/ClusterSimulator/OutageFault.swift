@@ -123,10 +123,15 @@ final class OutageFault {
 
     private func settledReport() -> StateDocument? {
         time.run(for: 2_000_000)
-        for _ in 0..<4 {
+        for _ in 0..<8 {
             let before = summary(report())
             time.run(for: 1_500_000)
-            if let state = report(), summary(state) == before { return state }
+            // Requests that have failed at some nodes stay in the report for a while. `StatusOracle` checks that part.
+            if let state = report(), summary(state) == before,
+                state.health.reasonCodes?.contains(.requestsFailing) != true
+            {
+                return state
+            }
         }
         return nil
     }

@@ -10,10 +10,11 @@ import sys
 import tempfile
 import unittest
 
-from harness import processes
+from harness import processes, resp
 from harness.configuration import CONTROLLER
 from harness.embedded import EmbeddedCluster
 from harness.http import get_json, request
+from harness.ports import free_address, host_port
 from harness.program import ROOT, executable
 from harness.waiting import eventually
 
@@ -80,6 +81,20 @@ class Disks(Case):
         self.assertEqual([set(row["members"]) for row in cluster.ask("/map")["partitions"]], members)
         self.delay_syncs(slow, 0)
         cluster.await_healthy()
+
+    def test_redis_commands_that_wait_for_a_slow_disk_are_reported(self):
+        cluster, address = self.make(replication={"replicas": 3, "write_quorum": 3, "read_quorum": 1}), free_address()
+        cluster.edit(lambda content: content["nodes"][0].update(redis=[{"listen": host_port(address)}]))
+        active = self.start(cluster).await_active()
+        slow = next(name for name in cluster.nodes if name != active)
+        redis = self.enterContext(resp.Connection(address))
+        self.delay_syncs(slow, 2500)
+        health = self.await_health(
+            cluster.control[active],
+            lambda health: f"Redis database wait for {slow}" in str(health["reasons"]),
+            lambda: redis.call("SET", "key", "value"),
+        )
+        self.assertEqual((health["verdict"], health["unavailable"]["writes"]), ("degraded", 1))
 
     def test_every_node_reports_two_hung_disks_and_advises_no_recovery(self):
         cluster = self.start(self.make())

@@ -52,6 +52,7 @@ final class ListenerFixture {
         }
 
         func count(_ traffic: Traffic) {}
+        func noteFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64) {}
         func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)? { nil }
         func checkLinks(to key: Key, completion: @escaping @Sendable (Bool) -> Void) {
             completion(isCutOff.load(ordering: .relaxed))

@@ -35,7 +35,7 @@ struct Assessment {
         let wanted: Int = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).takers)
         let isMoving: Bool =
             memberships.contains(where: \.isJoint) || view.now < memory.map.since + VerdictMemory.planningMilliseconds
-        let observed = ObservedFailures(view, memory)
+        let observed = ObservedFailures(view, memory, health)
         let followed: Set<PartitionID> = Set(
             view.reports.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
         self.health = health

@@ -26,31 +26,37 @@ struct ObservedFailures {
     private var since: Int = 0
 
     /// O(nodes), plus the size of the reported failures.
-    init(_ view: ClusterView, _ memory: VerdictMemory) {
+    init(_ view: ClusterView, _ memory: VerdictMemory, _ health: ClusterHealth) {
         let count: Int = view.clusterMap?.partitions.count ?? 0
-        for period in Self.periods(of: Self.series(view)) {
+        let all: [Series] = Self.series(view)
+        let delays: [Series] = all.filter { $0.requests.cause == .slowCommit }
+        let delayed: Set<PartitionID> = Set(delays.flatMap(\.requests.partitions))
+        let failures: [Series] = all.filter {
+            $0.requests.cause == .application
+                ? !delayed.isDisjoint(with: $0.requests.partitions) : $0.requests.cause != .slowCommit
+        }
+        for period in Self.periods(of: failures) {
             guard let first = period.first?.first,
                 period.contains(where: { $0.last - first >= Self.lastingMilliseconds })
             else { continue }
             for series in period {
-                let unexplained: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter {
-                    $0 < count && !Self.isExplained(series, by: memory.outages[$0], view)
+                // An outage has a reason of its own.
+                let failing: [Int] = series.requests.partitions.map { Int($0.rawValue) }.filter {
+                    $0 < count && health.partition($0).writes
+                        && !Self.hasEnded(series, with: memory.lastOutages[$0], view)
                 }
-                guard !unexplained.isEmpty else { continue }
-                if series.requests.isWrite { writes.formUnion(unexplained) } else { reads.formUnion(unexplained) }
-                current.append(series)
+                guard !failing.isEmpty else { continue }
+                if series.requests.isWrite { writes.formUnion(failing) } else { reads.formUnion(failing) }
+                current += series.requests.cause == .application ? delays : [series]
                 since = first
             }
         }
     }
 
-    /// An outage has a reason of its own. Its failures count only briefly after it, in case a node is flapping.
-    private static func isExplained(_ series: Series, by outage: VerdictMemory.Outage?, _ view: ClusterView) -> Bool {
-        if outage?.isOver == false { return true }
+    /// The failures of an outage count only briefly after it, in case a node is flapping.
+    private static func hasEnded(_ series: Series, with outage: Int?, _ view: ClusterView) -> Bool {
         // An embedded controller often starts because an outage has ended.
-        guard let end = outage?.seenAt ?? (series.requests.cause == .leader ? view.startedAt : nil) else {
-            return false
-        }
+        guard let end = outage ?? (series.requests.cause == .leader ? view.startedAt : nil) else { return false }
         return series.last <= end + aftermathMilliseconds && view.now >= end + 2 * aftermathMilliseconds
     }
 
@@ -90,7 +96,7 @@ struct ObservedFailures {
                 + "the disks and links of these nodes; kv status --probe tests each node")
     }
 
-    /// The causes that affect the most partitions come first.
+    /// The causes that affect the most partitions come first. A missing leader is usually their effect.
     private func causes(_ view: ClusterView) -> [String] {
         func names(_ nodes: [NodeID]) -> String { Wording.list(Set(nodes).map(view.name).sorted()) }
         let groups: [String: [Series]] = Dictionary(grouping: current) {
@@ -103,10 +109,11 @@ struct ObservedFailures {
                 switch group[0].requests.cause {
                 case .storage: "the storage of \(nodes) is slow, full or failing"
                 case .replica: "the votes of \(nodes) do not reach \(reporters) in time"
-                case .leader: "\(reporters) cannot find a working leader for partitions on \(nodes)"
+                case .slowCommit: "the commits of a Redis database wait for \(nodes)"
+                case .leader: "requests at \(reporters) find no working leader among \(nodes)"
                 default: "the responses of \(nodes) do not reach \(reporters) in time"
                 }
-            return (-Set(group.flatMap(\.requests.partitions)).count, text)
+            return (group[0].requests.cause == .leader ? 0 : -Set(group.flatMap(\.requests.partitions)).count, text)
         }
         return causes.sorted(by: <).prefix(Self.maximumCauses).map(\.text)
     }

@@ -3,12 +3,6 @@ import KVProtocols
 
 /// The state that the verdict keeps between two calls, in memory only.
 struct VerdictMemory {
-    /// A period in which `ClusterHealth` expected a partition to reject writes.
-    struct Outage {
-        let seenAt: Int
-        var isOver: Bool = false
-    }
-
     /// The longest planned change of leaders: an election, its repetition, and the operations in flight before them.
     private static let handoverMilliseconds = 2_000
     /// The longest pause between two moves of one plan.
@@ -18,8 +12,8 @@ struct VerdictMemory {
 
     private(set) var gaps: LeadGaps
     private(set) var replicas: ReplicaGaps
-    /// The latest one of each partition.
-    private(set) var outages: [Int: Outage] = [:]
+    /// When each partition was last known to reject writes.
+    private(set) var lastOutages: [Int: Int] = [:]
     /// When the map last changed, and to which epoch.
     private(set) var map: (epoch: UInt64, since: Int)
     /// The system partition's membership, and the epoch of the first map in which this process saw it.
@@ -39,9 +33,7 @@ struct VerdictMemory {
     mutating func step(_ view: ClusterView, leaders: [LeaderReport?], health: [ClusterHealth.Partition], now: Int) {
         gaps.step(isLed: leaders.map { $0 != nil }, now: now)
         replicas.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
-        for index in health.indices {
-            if health[index].writes { outages[index]?.isOver = true } else { outages[index] = Outage(seenAt: now) }
-        }
+        for index in health.indices where !health[index].writes { lastOutages[index] = now }
         if let epoch = view.clusterMap?.epoch, epoch != map.epoch { map = (epoch, now) }
         if let current = view.clusterMap { system = (current.system, epoch(ofSystemIn: current)) }
     }

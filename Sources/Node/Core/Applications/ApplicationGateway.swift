@@ -17,6 +17,9 @@ package protocol ApplicationGateway: Sendable {
     /// Adds a front end's requests to the traffic that the console shows.
     func count(_ traffic: Traffic)
 
+    /// Reports, for the cluster's status, that a client's request has failed after this long without a response.
+    func noteFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64)
+
     /// The partition's number of replicas and write quorum; `nil` without a cluster map.
     func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)?
 
@@ -55,6 +58,15 @@ extension Node: ApplicationGateway {
     }
 
     package func count(_ traffic: Traffic) { core.run { $0?.operations.add(traffic) } }
+
+    package func noteFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64) {
+        let partition: PartitionID = key.partition(of: settings.partitions)
+        core.run { core in
+            guard let operations = core?.operations else { return }
+            operations.outcomes.note(
+                unanswered: partition, leader: operations.leader(of: partition), isWrite: isWrite, after: duration)
+        }
+    }
 
     package func replication(at key: Key) async -> (replicas: Int, writeQuorum: Int)? {
         guard let map = await clusterMap() else { return nil }

@@ -55,6 +55,8 @@ final class Applications {
         }
     }
 
+    func checkCommits() { for entry in running { operations.outcomes.checkCommits(in: entry.host.partition) } }
+
     func end() { stop { _ in true } }
 
     private func stop(where hasEnded: (LeadershipHost) -> Bool) {

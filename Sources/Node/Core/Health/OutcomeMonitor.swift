@@ -12,6 +12,8 @@ final class OutcomeMonitor {
 
     /// Shorter timeouts can expire in a healthy cluster. This is 2 s, less an allowance for forwarding.
     private static let shortestTimeout: UInt64 = 1_900
+    /// The same for a Redis listener, whose default is 1.5 s. A command may have to wait for two commits.
+    private static let shortestCommandTimeout: UInt64 = 1_400
     /// While commits are faster than this, a queue for one key is due to its clients.
     private static let promptCommit: UInt64 = 1_000
     /// While they are slower than this, a full queue is not due to the load.
@@ -57,6 +59,21 @@ final class OutcomeMonitor {
         let blame: Blame =
             leader.map { $0 == cluster.me ? awaited(in: partition) : (.link, [$0]) } ?? missingLeader(of: partition)
         record(blame, isWrite: false, in: partition, begunAt: min(begunAt, context.now))
+    }
+
+    /// Takes a command that a Redis listener has stopped waiting for.
+    func note(unanswered partition: PartitionID, leader: NodeID?, isWrite: Bool, after duration: UInt64) {
+        guard duration >= Self.shortestCommandTimeout else { return }
+        let blame: Blame = leader.map { (.application, [$0]) } ?? missingLeader(of: partition)
+        record(blame, isWrite: isWrite, in: partition, begunAt: context.now - min(duration, context.now))
+    }
+
+    /// Call regularly for a partition with an application. Its operations outlast the commands, and seldom fail.
+    func checkCommits(in partition: PartitionID) {
+        guard commitDelay(in: partition) >= Self.shortestCommandTimeout / 2 else { return }
+        record(
+            (.slowCommit, replicas[partition]?.machine.awaited ?? []), isWrite: true, in: partition,
+            begunAt: context.now)
     }
 
     private func record(_ blame: Blame, isWrite: Bool, in partition: PartitionID, begunAt: UInt64) {

@@ -164,7 +164,10 @@ final class NodeCore {
             || replica.machine.isLeading && replica.machine.state.membership.isJoint
     }
 
-    func report() -> CoreReport { reporter.report(on: self) }
+    func report() -> CoreReport {
+        applications.checkCommits()
+        return reporter.report(on: self)
+    }
 
     /// Whether a partition of this node has a leader and a connected write quorum.
     var isServing: Bool {
