@@ -173,6 +173,12 @@ struct ClusterView {
             .sorted { ($0.from, $0.to) < ($1.from, $1.to) }
     }
 
+    /// The live nodes whose link to this one keeps breaking. Both ends must say so, which a restarted node does not.
+    func unstablePeers(of node: NodeID) -> [NodeID] {
+        guard let peers = reports[node]?.unstable, detector.isLive(node) else { return [] }
+        return peers.filter { detector.isLive($0) && reports[$0]?.unstable?.contains(node) == true }
+    }
+
     /// Live nodes that resolve this one's name but can't reach its peer address, which it can't notice by itself.
     func missedBy(_ node: NodeID) -> [NodeID]? {
         let missing = lostLinks().filter { $0.to == node && reports[$0.from]?.unnamed?.contains(node) != true }

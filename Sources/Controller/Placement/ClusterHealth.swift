@@ -15,6 +15,8 @@ package struct ClusterHealth: Sendable {
         package var quarantined: Set<Int> = []
         /// The nodes to which it has had no link for a while.
         package var unreachable: Set<NodeID> = []
+        /// The nodes whose link to it keeps breaking. No margin may rely on such a link.
+        package var unstable: [NodeID] = []
         /// The partitions in which it is a synced leader. With a small read quorum, it can remain one although a node
         /// behind a missing link has elected itself under a higher ballot.
         package var leads: Set<Int> = []
@@ -197,8 +199,11 @@ package struct ClusterHealth: Sendable {
                 }
                 // Of two nodes without a link, the one with fewer links is left out.
                 return !set.contains { other in
-                    guard let peer = nodes[other], peer.isUp, !areLinked(id, other) else { return false }
-                    return (node.unreachable.count, id) > (peer.unreachable.count, other)
+                    guard let peer = nodes[other], peer.isUp, !areLinked(id, other) || node.unstable.contains(other)
+                    else { return false }
+                    return (node.unreachable.count + node.unstable.count, id) > (
+                        peer.unreachable.count + peer.unstable.count, other
+                    )
                 }
             }
             let sizes: Quorum = quorum ?? policy.quorum

@@ -40,6 +40,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var clusterName: String?
     /// Members of the cluster that this node can't reach at their peer address.
     public var unreachable: [NodeID]?
+    /// The members whose link to this node keeps breaking.
+    package var unstable: [NodeID]?
     /// The unreachable members whose names can't be resolved.
     public var unnamed: [NodeID]?
     /// Whether the node was told to stop and is handing over its leadership.
@@ -223,7 +225,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case bytesReusable = "bytes_reusable"
         case bytesReserved = "bytes_reserved"
         case bytesForMoves = "bytes_for_moves"
-        case latency, notes, failures, following
+        case latency, notes, failures, following, unstable
         case system
         case isUnconfirmed = "unconfirmed"
         case isCopy = "copy"

@@ -47,7 +47,7 @@ extension Heartbeat {
         try RangeError.require("weight", weight.map((1...10_000).contains) ?? true)
         let texts: [String?] = [name, address, peerAddress, controlAddress, zone, backend, backendName, version]
         try RangeError.require("name, address or version", texts.allSatisfy { $0?.utf8.count ?? 0 <= Limit.text })
-        let lists: [[NodeID]?] = [unreachable, unnamed, dropped, system?.lagging] + leading.map(\.lagging)
+        let lists: [[NodeID]?] = [unreachable, unstable, unnamed, dropped, system?.lagging] + leading.map(\.lagging)
         try RangeError.require("list of nodes", lists.allSatisfy { $0?.count ?? 0 <= Limit.nodes })
         let words: [[String]] = [
             launch.map { [$0.directory] + ($0.arguments ?? []) } ?? [], dropClaimants ?? [], notes ?? [],

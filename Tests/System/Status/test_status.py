@@ -58,8 +58,8 @@ class Case(unittest.TestCase):
 
         return eventually(look, lambda: f"the status is {seen}")
 
-    def put(self, address, key, timeout=5000):
-        return request(address, "PUT", f"/kv/{key}?timeout={timeout}", {"Content-Type": "text/plain"}, b"value")[0]
+    def put(self, address, key, timeout=5000, value=b"value"):
+        return request(address, "PUT", f"/kv/{key}?timeout={timeout}", {"Content-Type": "text/plain"}, value)[0]
 
 
 class Disks(Case):
@@ -134,11 +134,27 @@ class Disks(Case):
 
 
 class Links(Case):
-    def test_a_node_that_is_cut_off_from_the_controller_uses_its_peer_or_admits_a_partial_view(self):
+    def start_apart(self):
         net = network.private_or_loopback(["worker1", "worker2", "worker3", CONTROLLER])
         if isinstance(net, network.Loopback):
             self.skipTest("cutting links needs root")
-        cluster = self.start(self.make(net=net, allow_insecure_network=True))
+        return net, self.start(self.make(net=net, allow_insecure_network=True))
+
+    def test_a_link_that_drops_large_packets_is_named_and_is_no_margin(self):
+        net, cluster = self.start_apart()
+        active = cluster.await_active()
+        one, other = (name for name in cluster.nodes if name != active)
+        large = ["-m", "length", "--length", "1200:65535"]
+        net.inside(one, "iptables", "-w", "-I", "INPUT", "-s", net.addresses[other], *large, "-j", "DROP")
+        health = self.await_health(
+            cluster.control[active],
+            lambda health: any("keeps losing" in text and one in text and other in text for text in health["reasons"]),
+            lambda: [self.put(cluster.http[active], key, value=bytes(4000)) for key in range(8)],
+        )
+        self.assertEqual((health["verdict"], health["redundancy"]["node_failures"]), ("degraded", 0))
+
+    def test_a_node_that_is_cut_off_from_the_controller_uses_its_peer_or_admits_a_partial_view(self):
+        net, cluster = self.start_apart()
         active = cluster.await_active()
         cut, third = (name for name in cluster.nodes if name != active)
         net.drop(active, cut)

@@ -104,6 +104,7 @@ extension ClusterView {
             node.isStalled = conditions(of: record.id).contains { $0.code == .diskStalled }
             node.quarantined = Set((report?.corruption?.quarantined ?? []).map { Int($0.rawValue) })
             node.leads = Set((report?.leading ?? []).filter(\.synced).map { Int($0.partition.rawValue) })
+            node.unstable = unstablePeers(of: record.id)
             nodes[record.id] = node
         }
         for link in lostLinks() {

@@ -102,7 +102,7 @@ struct HealthReport {
         if let waiting = ShortageDocument(shortage, view) {
             reasons.append(Reason(.waitingForSpace, waiting.text("must wait")))
         }
-        reasons += linkReasons().map { Reason(.linkDown, $0) }
+        reasons += (linkReasons() + unstableLinkReasons()).map { Reason(.linkDown, $0) }
         return reasons + clocks.clockReasons(view).map { Reason(.clockSkew, $0) }
     }
 
@@ -151,6 +151,17 @@ struct HealthReport {
             lost.removeAll { isTarget ? $0.to == targets.key : $0.from == sources.key }
         }
         return reasons
+    }
+
+    /// Each link is listed once, at the end that has more of them.
+    private func unstableLinkReasons() -> [String] {
+        view.state.members.compactMap { node in
+            let all: [NodeID] = view.unstablePeers(of: node.id)
+            let peers: [NodeID] = all.filter { (view.unstablePeers(of: $0).count, node.id) < (all.count, $0) }
+            guard !peers.isEmpty else { return nil }
+            return "\(node.name) keeps losing its connection to \(Wording.list(peers.map(view.name))). Check for lost "
+                + "packets, a wrong MTU or an overloaded machine"
+        }
     }
 
     private static func isLesser(

@@ -56,6 +56,13 @@ struct StandbyReport {
         return ["This is the view of \(host). Nodes that it cannot reach may still be serving, so check them first"]
     }
 
+    /// The problems that nodes have reported themselves.
+    private static func firstHand(_ health: HealthDocument) -> [Reason] {
+        zip(health.reasonCodes ?? [], zip(health.reasons, health.reasonNodes ?? []))
+            .map { Reason($0, $1.0, node: $1.1) }
+            .filter { [.requestsFailing, .nodeDegraded, .nodeFailed, .linkDown].contains($0.code) }
+    }
+
     /// Removes the conclusions that would need the heartbeats of the unheard nodes.
     func restrict(_ state: inout StateDocument) {
         let names: [String] = unheard.map(view.name)
@@ -68,7 +75,7 @@ struct StandbyReport {
             .partialView,
             "This view is partial, because it lacks the heartbeats of \(Wording.list(names)). The state of the "
                 + "partitions is unknown; kv status --probe tests each node")
-        let reasons: [Reason] = [absence, partial]
+        let reasons: [Reason] = [absence, partial] + Self.firstHand(state.health)
         state.health.verdict = .degraded
         state.health.reasons = reasons.map(\.message)
         state.health.reasonCodes = reasons.map(\.code)

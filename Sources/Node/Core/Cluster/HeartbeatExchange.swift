@@ -63,6 +63,7 @@ struct HeartbeatExchange: Sendable {
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
         if !report.failures.isEmpty { heartbeat.failures = report.failures }
         if !report.following.isEmpty { heartbeat.following = report.following }
+        if !report.unstable.isEmpty { heartbeat.unstable = report.unstable }
         if report.isLeaving { heartbeat.isStopping = true }
         if [.full, .readOnly].contains(report.degradation?.code) { heartbeat.isFull = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }

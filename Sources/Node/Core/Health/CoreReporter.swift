@@ -27,7 +27,7 @@ struct CoreReporter {
             latency: storage.latency, backupScans: all.reduce(0) { $0 + $1.machine.activeBackups },
             aftermath: core.auditor.aftermath, leftBehind: cluster.leftBehind, servedBoot: cluster.servedBoot,
             isServing: cluster.leftBehind?.wasServing ?? core.isServing, failures: core.operations.outcomes.report(),
-            following: Self.following(members, core.peers))
+            unstable: core.peers.breaks.unstable(now: core.context.now), following: Self.following(members, core.peers))
     }
 
     /// The node's map and replicas, for a recovery of the cluster.

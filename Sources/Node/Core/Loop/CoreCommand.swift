@@ -66,6 +66,7 @@ struct CoreReport: Sendable {
     /// See `Heartbeat.isServing`.
     var isServing = false
     var failures: [FailedRequests] = []
+    var unstable: [NodeID] = []
     /// See `Heartbeat.following`.
     var following: [PartitionID] = []
 }

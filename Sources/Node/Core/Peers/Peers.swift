@@ -21,6 +21,7 @@ final class Peers {
     /// The leavers that no longer accept operations.
     private var finished: Set<NodeID> = []
     private var lostAt: [NodeID: UInt64] = [:]
+    private(set) var breaks = LinkBreaks()
     private var backoff = LeadershipBackoff()
     /// One entry for each peer that was sent to since it last disconnected. Peers are few, so a linear search is faster
     /// than hashing.
@@ -52,6 +53,7 @@ final class Peers {
     /// - Parameter isStopping: whether this node is shutting down. It does not wait for peers that stop with it.
     func disconnect(_ node: NodeID, isStopping: Bool, now: UInt64) {
         connected.remove(node)
+        breaks.note(node, now: now)
         outbox.removeAll { $0.node == node && $0.messages.isEmpty }
         backoff.disconnected(node, isClean: leavers.contains(node), now: now)
         // A node that loses all its peers is probably the faulty one.
