@@ -6,8 +6,8 @@ internal import KVHTTP
 internal import NIOCore
 
 /// Takes a request to the active controller, and holds it back during a takeover. A change is resent only if it
-/// certainly had no effect. A read that cannot reach the controller is tried through peers. If that fails too, the local
-/// endpoint responds from this node's own knowledge.
+/// certainly had no effect. A read that cannot reach the controller is tried through peers. If that fails too, the
+/// local endpoint responds from this node's own knowledge.
 struct ControllerForwarder: Sendable {
     typealias Endpoint = @Sendable (RequestContext) async throws -> Response
 

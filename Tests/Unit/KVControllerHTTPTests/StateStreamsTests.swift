@@ -25,9 +25,9 @@ import Testing
     /// Fifty pages cost the controller what one does.
     @Test func `readers at one moment share one state`() async throws {
         let shared = SharedState(service: ScriptedController())
-        let samples = await withTaskGroup { group in
+        let samples = try await withThrowingTaskGroup { group in
             for _ in 0..<50 { group.addTask { try await shared.current() } }
-            return await group.reduce(into: []) { $0.append($1) }
+            return try await group.reduce(into: []) { $0.append($1) }
         }
         #expect(samples.count == 50)
         #expect(Set(samples.map(ObjectIdentifier.init)).count < 50)

@@ -156,7 +156,7 @@ private final class FailingConnection: StoreConnection {
     func setTTL(_: String, _: Duration?, _: StoreClient.Condition) throws(StoreError) -> Expiry? { throw unused }
     func batch(_: [BatchOperation]) throws(StoreError) -> [BatchResult] { throw unused }
     func page(of: ListingRequest, after: String) throws(StoreError) -> ListingPage { throw unused }
-    func scan(prefix: String, deletes: Bool, total: inout Int) throws(StoreError) { throw unused }
+    func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) throws(StoreError) { throw unused }
     func watch(_: WatchTarget, after: String?, _: Attempts) throws(StoreError) -> any WatchSource { throw unused }
 
     func transaction(

@@ -14,13 +14,15 @@ struct SpaceEstimator {
         var isOutOfSpace: Bool = false
     }
 
-    /// A flush can return space, so a move may lack it for this many milliseconds.
+    /// The milliseconds that a node's report can lag, or that it may take a flush to return space.
     private static let patience: Int = 3_000
     /// Raised estimates expire, because the lack of space may have had another cause.
     private static let memoryMilliseconds: Int = 3_600_000
     private static let largestSize: Double = 0x1p50
 
     private var moves: [Int: Move] = [:]
+    /// The new replicas that their nodes' reports may not include yet, with the bytes available before each.
+    private var arrivals: [(partition: Int, node: NodeID, available: UInt64, at: Int)] = []
     /// By partition, relative to the average, so that an estimate shrinks when keys are deleted.
     private var factors: [Int: Double] = [:]
     private var raisedAt: Int = 0
@@ -31,6 +33,10 @@ struct SpaceEstimator {
     /// Call before each plan.
     mutating func observe(_ view: ClusterView) {
         let partitions: [Membership] = view.clusterMap?.partitions ?? []
+        arrivals.removeAll { view.now - $0.at >= Self.patience }
+        for (index, move) in moves where partitions[index].epoch != move.epoch {
+            arrivals += move.available.filter { partitions[index].contains($0.key) }.map { (index, $0, $1, view.now) }
+        }
         moves = moves.filter { partitions[$0.key].epoch == $0.value.epoch }
         for index in partitions.indices where partitions[index].isJoint && moves[index] == nil {
             var available: [NodeID: UInt64] = [:]
@@ -69,6 +75,11 @@ struct SpaceEstimator {
         // The tenth covers the rounding, and the usual differences between partitions.
         let sizes: [UInt64] = averages(view).enumerated().map { index, average in
             Self.rounded(UInt64(min(1.1 * average * (factors[index] ?? 1), Self.largestSize)))
+        }
+        for (node, new) in Dictionary(grouping: arrivals, by: \.node) {
+            let before: UInt64 = new.map(\.available).max() ?? 0
+            let expected: UInt64 = new.reduce(before) { $0 - min($0, sizes[$1.partition]) }
+            available[node] = available[node].map { min($0, expected) }
         }
         return SpaceBudget(available: available, sizes: sizes)
     }
