@@ -93,7 +93,9 @@ extension PartitionMachine {
             if let successor { replica.send(.handOver, to: successor, in: &turn) }
         case .ballot:
             stepDown(in: &turn)
-            prepare(polite: true, in: &turn)
+            // Members that follow another leader must be free to decline. Two leaders without a link between them
+            // would otherwise depose each other indefinitely.
+            prepare(polite: false, in: &turn)
         case .handOver where !leadership.isDrained && !leadership.awaitsOnlyEmptyRegister:
             // The successor must not lead so early that proposals in flight get an unknown outcome.
             self.leadership?.closing = nil

@@ -17,6 +17,20 @@ import Testing
         if case .accept = parcel.outgoing.message { true } else { false }
     }
 
+    /// Nodes 1 and 3 have no link. Both lead for a moment, and each needs node 2.
+    @Test func twoLeadersWithoutALinkDoNotKeepDeposingEachOther() throws {
+        let script = Script()
+        script.elect()
+        let first = try #require(script.machines[NodeID(1)]?.leadingBallot)
+        script.loses = { Set([$0.from, $0.outgoing.to]) == [NodeID(1), NodeID(3)] }
+        script.step(NodeID(3), .message(from: NodeID(1), Header(epoch: 1, ballot: first, purgeEpoch: 0), .handOver))
+        script.run(milliseconds: 2_000)
+        let ballots = script.nodes.compactMap { script.machines[$0]?.leadingBallot }
+        script.run(milliseconds: 5_000)
+        #expect(ballots.count == 1 && ballots != [first])
+        #expect(script.nodes.compactMap { script.machines[$0]?.leadingBallot } == ballots)
+    }
+
     /// The other members agree, and the leader is asked before its own disk has answered, so that its own record, which
     /// is newer than theirs and not chosen, is not among the answers.
     @Test func whatTheLeaderAloneHoldsIsNotShown() {
