@@ -53,10 +53,14 @@ extension PartitionMachine {
     /// those that have not responded to its latest confirmation round.
     package var awaited: [NodeID] {
         guard let leadership else { return [] }
-        let oldest: UInt64 = leadership.proposals.firstUnchosen
+        let proposals: Proposals = leadership.proposals
+        // No member has seen the writes of a transaction whose record is uncommitted.
+        let oldest: UInt64 =
+            (proposals.firstUnchosen..<proposals.next).first { !proposals.isChosen($0) && proposals[$0].part != .held }
+            ?? proposals.next
         return replica.electorate.nodes.enumerated().filter { index, _ in
-            oldest < leadership.proposals.next
-                ? leadership.proposals.acks(of: oldest) & Electorate.bit(at: index) == 0
+            oldest < proposals.next
+                ? proposals.acks(of: oldest) & Electorate.bit(at: index) == 0
                 : leadership.confirmation.lastRound(answeredBy: index) + 1 < leadership.confirmation.nextRound
         }.map(\.element)
     }

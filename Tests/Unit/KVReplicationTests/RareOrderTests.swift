@@ -17,6 +17,16 @@ import Testing
         if case .accept = parcel.outgoing.message { true } else { false }
     }
 
+    @Test func aTransactionAwaitsOnlyTheMembersThatHaveNotStoredIt() {
+        let script = Script()
+        script.elect()
+        script.stuckDisks = [NodeID(2), NodeID(3)]
+        let writes = Transaction(tests: [], then: [.put(x, "1"), .put(y, "2")], otherwise: [])
+        _ = script.ask(.transaction(writes), at: NodeID(1))
+        script.run(milliseconds: 100)
+        #expect(script.machines[NodeID(1)]?.awaited == [NodeID(2), NodeID(3)])
+    }
+
     /// Nodes 1 and 3 have no link. Both lead for a moment, and each needs node 2.
     @Test func twoLeadersWithoutALinkDoNotKeepDeposingEachOther() throws {
         let script = Script()

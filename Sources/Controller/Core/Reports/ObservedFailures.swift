@@ -110,7 +110,7 @@ struct ObservedFailures {
                 case .storage: "the storage of \(nodes) is slow, full or failing"
                 case .replica: "the votes of \(nodes) do not reach \(reporters) in time"
                 case .slowCommit: "the commits of a Redis database wait for \(nodes)"
-                case .leader: "requests at \(reporters) find no working leader among \(nodes)"
+                case .leader: "requests at \(reporters) find no working leader for partitions on \(nodes)"
                 default: "the responses of \(nodes) do not reach \(reporters) in time"
                 }
             return (group[0].requests.cause == .leader ? 0 : -Set(group.flatMap(\.requests.partitions)).count, text)

@@ -98,7 +98,7 @@ struct PolicyStatus {
         if pending.allSatisfy({ !$1.isJoint && $1.members.contains { map.node($0) == nil } }) {
             return "\(prefix) a node to take over their lost replicas. Bring one back, or add one"
         }
-        return "\(prefix) replicas to synchronize (kv moves)"
+        return "\(prefix) replicas to synchronize, or for disk space (kv moves)"
     }
 
     /// Remarks about copies that are wanted but impossible, and about configuration files with another policy.
