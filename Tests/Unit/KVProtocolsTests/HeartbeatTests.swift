@@ -26,6 +26,13 @@ import Testing
         heartbeat.clusterName = "demo"
         heartbeat.unreachable = [NodeID(2)]
         heartbeat.unnamed = [NodeID(3)]
+        heartbeat.unstable = [NodeID(5)]
+        heartbeat.following = [PartitionID(6)]
+        heartbeat.bytesForMoves = 7
+        heartbeat.failures = [
+            FailedRequests(
+                isWrite: true, cause: .link, node: NodeID(2), partitions: [PartitionID(1)], sinceFirst: 9, sinceLast: 8)
+        ]
         (heartbeat.isStopping, heartbeat.isFull) = (true, true)
         heartbeat.setAside = ["a"]
         heartbeat.certificateEnd = 11
@@ -74,6 +81,7 @@ import Testing
         var reply = HeartbeatReply(
             verdict: .welcome, reason: "because", cluster: 1, node: NodeID(2), map: map, nextMilliseconds: 3)
         (reply.controller, reply.mapEpoch, reply.fence, reply.missedBy) = (4, 5, 6, [NodeID(7)])
+        reply.silent = [NodeID(5)]
         reply.isYielding = true
         reply.compaction = 10
         reply.rollout = Rollout.Status(obstacle: "lagging")
