@@ -140,7 +140,22 @@ def ttls(ask, node, path):
     ask("PUT", path, 413, "body_too_large", body=b" " * 2000, headers=JSON)
 
 
+def ranges(ask, prefix):
+    for name in "abc":
+        ask("PUT", f"/kv/{prefix}{name}", 200, body={"value": name})
+    bounds = f"?start={prefix}b&end={prefix}c"
+    found = (
+        [entry["key"] for entry in ask("GET", "/keys" + bounds, 200).content["keys"]],
+        ask("GET", "/count" + bounds, 200).content["count"],
+        ask("GET", f"/kv/{prefix}b?raw=true", 200).content,
+    )
+    if found != ([f"{prefix}b"], 1, b"b"):
+        ask.note("the range from b to c", f"its keys, count and raw value are {found}")
+    ask("DELETE", f"/keys{bounds}&prefix={prefix}", 400, "unknown_parameter")
+
+
 def prefixes(ask, node, prefix):
+    ranges(ask, f"{prefix}range/")
     query = f"?prefix={prefix}&timeout=5000&node={node}&cursor=AA"
     ask("GET", "/count" + query, 200)
     ask("DELETE", "/keys?all=true&dry_run=true", 200)
