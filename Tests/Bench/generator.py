@@ -29,8 +29,8 @@ def compile_c(name, *arguments):
 @functools.cache
 def binary(grpc, tls):
     """Only the builds with gRPC need libnghttp2, and only those with TLS need OpenSSL."""
-    sources = ["generator.c", "http.c", "batch.c", "resp.c"]
-    sources += ["grpc.c", "-lnghttp2"] * grpc + ["tls.c", "-lssl", "-lcrypto"] * tls
+    sources = ["generator.c", "support.c", "http.c", "batch.c", "resp.c"]
+    sources += ["grpc.c", "protobuf.c", "-lnghttp2"] * grpc + ["tls.c", "-lssl", "-lcrypto"] * tls
     return compile_c("generator" + "-grpc" * grpc + "-tls" * tls, *sources)
 
 

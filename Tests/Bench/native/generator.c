@@ -5,7 +5,6 @@
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,23 +59,6 @@ static float samples[MAX_SAMPLES];
 static long sample_count, in_window;
 static double began, window_start, window_end, last_response;
 static double handshake_cpu, handshake_server_cpu;
-
-void fail(const char *format, ...) {
-    va_list arguments;
-    va_start(arguments, format);
-    vfprintf(stderr, format, arguments);
-    va_end(arguments);
-    fputc('\n', stderr);
-    exit(1);
-}
-
-static double read_clock(clockid_t clock) {
-    struct timespec time;
-    if (clock_gettime(clock, &time)) fail("cannot read a clock: %m");
-    return time.tv_sec + time.tv_nsec / 1e9;
-}
-
-static double now(void) { return read_clock(CLOCK_MONOTONIC); }
 
 static double server_cpu(void) {
     double total = 0;
@@ -240,13 +222,6 @@ static void report(void) {
     printf(",");
     print_percentile(99, never_sent);
     printf("}}\n");
-}
-
-static long number(const char *name, const char *text, long minimum, long maximum) {
-    char *end;
-    long value = strtol(text, &end, 10);
-    if (end == text || *end || value < minimum || value > maximum) fail("%s must be %ld to %ld", name, minimum, maximum);
-    return value;
 }
 
 static int choice(const char *text, const char *const names[3]) {

@@ -4,6 +4,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "support.h"
+
 enum { MAX_CLIENTS = 256, MAX_SERVERS = 12, MAX_VALUE = 16384, MAX_MESSAGE = 2 * MAX_VALUE + 1024 };
 typedef enum { GET, PUT, TXN } Operation;
 typedef struct Client Client;
@@ -57,7 +59,6 @@ extern const Tls tls __attribute__((weak));
 extern const char *authorization;
 extern char authorization_line[];
 
-_Noreturn void fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 // Gives the client a new random key and value, for the next command of a pipeline.
 void draw(Client *);
 void send_all(Connection *, const void *bytes, size_t length);

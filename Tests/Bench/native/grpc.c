@@ -4,27 +4,11 @@
 #include <string.h>
 
 #include "generator.h"
+#include "protobuf.h"
 
 // Field numbers from etcd's rpc.proto and kv.proto.
 enum { REQUEST_KEY = 1, PUT_VALUE = 2, TXN_SUCCESS = 2, OPERATION_PUT = 2 };
 enum { RESPONSE_HEADER = 1, HEADER_REVISION = 3, RANGE_KVS = 2, TXN_SUCCEEDED = 2, RECORD_KEY = 1, RECORD_VALUE = 5 };
-enum { VARINT = 0, DELIMITED = 2 };
-// A gRPC message starts with a compression flag and a 32-bit length.
-enum { PREFIX = 5 };
-
-typedef struct {
-    const char *start;
-    size_t length;
-} Bytes;
-
-static size_t write_field(char *target, int field, const char *bytes, size_t length) {
-    size_t used = 0, rest = length;
-    target[used++] = field << 3 | DELIMITED;
-    for (; rest > 127; rest >>= 7) target[used++] = rest | 128;
-    target[used++] = rest;
-    memcpy(target + used, bytes, length);
-    return used + length;
-}
 
 static size_t write_put(char *target, const char *key, const Client *client) {
     size_t used = write_field(target, REQUEST_KEY, key, strlen(key));
@@ -42,29 +26,6 @@ static size_t write_message(char *target, const Client *client) {
         used += write_field(target + used, TXN_SUCCESS, operation, length);
     }
     return used;
-}
-
-static uint64_t read_varint(Bytes *bytes) {
-    uint64_t value = 0;
-    for (int shift = 0; shift < 64 && bytes->length; shift += 7) {
-        uint8_t byte = *bytes->start++;
-        bytes->length--;
-        value |= (uint64_t)(byte & 127) << shift;
-        if (byte < 128) return value;
-    }
-    fail("a response has a malformed varint");
-}
-
-// The content of a field. `start` is NULL if it is absent or zero; other integers have a length of 0.
-static Bytes find_field(Bytes message, unsigned field) {
-    while (message.length) {
-        uint64_t tag = read_varint(&message), value = read_varint(&message);
-        size_t length = (tag & 7) == DELIMITED ? value : 0;
-        if (((tag & 7) != DELIMITED && (tag & 7) != VARINT) || length > message.length) fail("a response is malformed");
-        if (tag >> 3 == field && value) return (Bytes){message.start, length};
-        message = (Bytes){message.start + length, message.length - length};
-    }
-    return (Bytes){NULL, 0};
 }
 
 static bool is_valid(const Client *client) {
