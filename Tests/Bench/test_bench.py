@@ -272,6 +272,7 @@ COMMANDS = {
     "import": {"keys": 1_000_000, "value_bytes": 100},
     "join --rounds 3": {"rounds": 3, "partitions": 64},
     "compaction --backends lmdb sqlite rocksdb": {"backends": ["lmdb", "sqlite", "rocksdb"], "keys": 1_000_000},
+    "coordination --loads keys --systems kv": {"loads": ["keys"], "watchers": 10_000, "rounds": 3},
     "locks --seconds 0.5": {"seconds": 0.5, "contenders": 20},
     "redis-failover --setups redis kv-local --faults kill": {"setups": ["redis", "kv-local"], "faults": ["kill"]},
     "redis-protocol ratios --rounds 3 --rows get queue": {"rows": ["get", "queue"], "seconds": 1.5},
@@ -287,6 +288,7 @@ INVALID = ("run --only latency", "run --keys 5", "run compar", "compare a", "com
 INVALID += ("idle a --nodes 3", "controller", "redis-protocol", "redis-protocol jobs --jobs 0")
 INVALID += ("speed --systems baseline", "speed --valkey /missing", "speed --loads txn", "speed --seconds 0")
 INVALID += ("speed --systems baseline-client", "speed --baseline-driver /missing")
+INVALID += ("coordination --systems baseline", "coordination --etcd /missing")
 
 
 @mock.patch("os.geteuid", lambda: 0)

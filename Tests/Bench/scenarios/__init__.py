@@ -26,7 +26,7 @@ sys.path.extend([f"{ROOT}/Tests/System/Nemesis", f"{ROOT}/Sources/Clients/Python
 
 DEFAULT = "suite"
 NAMES = (DEFAULT, "compare", "availability", "backup", "controller", "idle", "import", "join")
-NAMES += ("compaction", "locks", "profile", "redis-failover", "redis-protocol", "slow-links", "speed")
+NAMES += ("compaction", "coordination", "locks", "profile", "redis-failover", "redis-protocol", "slow-links", "speed")
 
 
 def module(name):
