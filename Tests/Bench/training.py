@@ -2,9 +2,11 @@
 
 import contextlib
 import threading
+import time
 import urllib.request
 from collections.abc import Iterator
 
+import coordination_client
 from harness import resp
 from harness.http import Connection
 from harness.ports import LOOPBACK
@@ -14,6 +16,7 @@ from redis_load import VALUE, checked
 from servers import Store, key_name, kv_binary
 
 ROUNDS = 300
+WATCHERS = 300
 SCRIPT = "local n = redis.call('INCR', KEYS[1]) redis.call('PEXPIRE', KEYS[1], 1000) return n"
 
 
@@ -77,6 +80,17 @@ def watching(store: Store) -> Iterator[None]:
             raise BenchError("the watch has reported no put")
     finally:
         is_over.set()
+
+
+def coordinate(store: Store, seconds: float) -> None:
+    """Many watchers with events and heartbeats, short and long listings, and a contended lock."""
+    for load in ("prefix", "keys"):
+        with coordination_client.watching("http", load, f"{load}/", WATCHERS, store.ports) as watchers:
+            end = time.monotonic() + seconds
+            while time.monotonic() < end:
+                watchers(coordination_client.WAVE)
+    for load, key, count in (("list", key_name(0)[:-1], 10), ("list", key_name(0)[:-3], 1_000), ("lock", "lock", 20)):
+        coordination_client.rate("http", load, key, count, seconds / 4, store.ports)
 
 
 def back_up(store: Store) -> None:

@@ -73,6 +73,7 @@ def train(folder: str, seconds: float) -> None:
             redis_loads(store, keys, seconds * PARTS[backend])
             with training.watching(store):
                 generator.generate(store, "put", keys, seconds * PARTS[backend], 0, "http", rate=1_000)
+            training.coordinate(store, seconds * PARTS[backend])
             training.http_requests(store)
             training.back_up(store)
             training.repair(store, keys)
