@@ -77,7 +77,8 @@ final class StateStreams: Sendable {
                     age = 0
                 }
                 sent = sample
-                for event in try await events(after: last, limit: 1_000) ?? [] {
+                last = try await position(last)
+                for event in last == nil ? [] : try await events(after: last, limit: 1_000) ?? [] {
                     try await writer.write(
                         StateStreams.message(id: event.id, event: "event", data: try JSON.encode(event)))
                     last = event.id
@@ -116,10 +117,10 @@ final class StateStreams: Sendable {
         return number
     }
 
-    /// Without a start, the newest event: the stream begins now.
-    private func position(_ start: UInt64?) async throws -> UInt64 {
+    /// Without a start, the newest event: the stream begins now. `nil` while the controller is blocked.
+    private func position(_ start: UInt64?) async throws -> UInt64? {
         if let start { return start }
-        return try await events(after: nil, limit: 1)?.last?.id ?? 0
+        return try await events(after: nil, limit: 1).map { $0.last?.id ?? 0 }
     }
 
     /// `nil` while the controller is blocked, so that the console still gets the state.
@@ -136,7 +137,8 @@ final class StateStreams: Sendable {
             var silence = 0
             try await writer.write(ByteBuffer(string: ": events of the cluster\n\n"))
             while !streams.isOver {
-                let events = await service.events(after: last, limit: 1_000).events
+                last = try await position(last)
+                let events = last == nil ? [] : await service.events(after: last, limit: 1_000).events
                 for event in events {
                     try await writer.write(
                         StateStreams.message(
