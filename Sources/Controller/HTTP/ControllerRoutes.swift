@@ -21,7 +21,7 @@ extension Routes {
         let routes: [Route] = [
             passedOn("/kv/*", .single, inputs: RouteInputs.key), passedOn("/keys", .single, inputs: RouteInputs.keys),
             passedOn("/count", .scan), passedOn("/ttl/*", .single, inputs: RouteInputs.ttl),
-            passedOn("/replicas", .single),
+            passedOn("/replicas", .single), passedOn("/session", .single, inputs: [.post: .body]),
             passedOn("/backup", .single), passedOn("/backup/page", .single),
             passedOn("/backup/report", .single, access: .reading(orChanging: .read), inputs: [.post: []]),
             passedOn("/restore/floor", .single, inputs: [.post: []]),

@@ -41,6 +41,10 @@ public enum ClusterLevel {
     package static let certificateDates = 9
     /// The first level at which members store a transaction's writes from their transaction record.
     package static let applyMarkers = 9
+    /// The first level at which watchers do not see the renewals of sessions.
+    package static let silentRenewals = 10
+    /// The first level at which a leader can keep the expiry of the value that a put replaces.
+    package static let keptExpiry = 10
     /// The highest level that this program knows.
-    public static let newest = 9
+    public static let newest = 10
 }

@@ -31,6 +31,7 @@ struct KeyRequest {
     /// The expiry time that a put states instead of a TTL, in milliseconds since 1970.
     let expiresAt: UInt64?
     private let verb: Verb
+    private var keepsExpiry: Bool = false
     private let ttl: [UInt8]?
 
     /// - Throws: 400 for an invalid key or parameter, 405 for a method that this path doesn't support.
@@ -58,7 +59,7 @@ struct KeyRequest {
         let own =
             switch verb {
             case .get: ["consistency", "raw"]
-            case .put: ["ttl", "expires_at", "trace"]
+            case .put: ["ttl", "expires_at", "keep_ttl", "trace"]
             case .delete, .increment: [String]()
             }
         let query = try QueryParameters(head.query, known: own + ["node", "timeout"])
@@ -70,6 +71,11 @@ struct KeyRequest {
         expiresAt = try query.integer("expires_at", in: 1...Int.max).map { UInt64($0) }
         if expiresAt != nil, ttl != nil || ValueBody.isJSON(mediaType) {
             throw .badRequest("bad_parameter", "expires_at cannot be combined with ttl or with a JSON body")
+        }
+        keepsExpiry = try query.boolean("keep_ttl") ?? false
+        if keepsExpiry, ttl != nil || expiresAt != nil || ValueBody.isJSON(mediaType) {
+            throw .badRequest(
+                "bad_parameter", "the keep_ttl parameter cannot be combined with ttl, expires_at or a JSON body")
         }
     }
 
@@ -109,7 +115,7 @@ struct KeyRequest {
             let condition = try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)
             let body = try ValueBody(body, type: mediaType, queryTTL: ttl)
             let expiry: UInt64 = expiresAt ?? TimeToLive.expiry(body.ttl)
-            return (.put(key, value: body.value, expiresAt: expiry, condition), body.keepsExpiry)
+            return (.put(key, value: body.value, expiresAt: expiry, condition), keepsExpiry || body.keepsExpiry)
         case .increment: return (try parseIncrement(body), false)
         }
     }

@@ -28,15 +28,19 @@ struct NamedOperation: Sendable {
         var bytes: [UInt8]?
         var members = ValueMembers()
         var step: Int64?
+        var keepsExpiry: Bool = false
         try json.object { (member, json) throws(JSONError) in
             switch member {
             case "by": step = try json.integer()
             case "op": name = try json.text()
             case "key": bytes = try json.string()
             default:
-                guard try members.read(member, &json) else {
-                    throw json.error("unknown field \"\(member)\"; expected op, key, value, encoding, ttl or by")
+                if try members.read(member, &json) { return }
+                guard member == "keep_ttl" else {
+                    throw json.error(
+                        "unknown field \"\(member)\"; expected op, key, value, encoding, ttl, keep_ttl or by")
                 }
+                keepsExpiry = try json.boolean()
             }
         }
         guard let name, let bytes else { throw json.error("an operation needs \"op\" and \"key\"", at: start) }
@@ -48,6 +52,9 @@ struct NamedOperation: Sendable {
         if members.ttl != nil, name == "get" || name == "delete" {
             throw json.error("only a put or an increment accepts \"ttl\"", at: start)
         }
+        if keepsExpiry, name != "put" || members.ttl != nil {
+            throw json.error("only a put without \"ttl\" accepts \"keep_ttl\"", at: start)
+        }
         (self.name, self.key) = (name, key)
         switch (name, value) {
         case ("increment", nil): operation = .increment(key, by: step ?? 1, expiresAt: TimeToLive.expiry(members.ttl))
@@ -58,7 +65,8 @@ struct NamedOperation: Sendable {
                 throw json.error(
                     "the value is too large: it has \(value.count) bytes, and the limit is \(bounds.value)", at: start)
             }
-            operation = .put(key, value: value, expiresAt: TimeToLive.expiry(members.ttl), .none)
+            let expiry: UInt64 = keepsExpiry ? Operation.keptExpiry : TimeToLive.expiry(members.ttl)
+            operation = .put(key, value: value, expiresAt: expiry, .none)
         case ("put", nil): throw json.error("a put needs a value", at: start)
         case ("get", _), ("delete", _), ("increment", _):
             throw json.error("\"\(name)\" does not accept a value", at: start)

@@ -37,6 +37,9 @@ extension Routes {
                 "/txn", label: "txn", access: .reading(orChanging: .read), inputs: [.post: .body],
                 fastPath: usesFastPath ? transaction : nil,
                 respond: transaction.respond),
+            Route(
+                "/session", label: "batch", access: writing, inputs: [.post: .body],
+                respond: SessionEndpoint(service: service, bounds: bounds).respond),
             Route("/replicas", label: "replicas", access: writing, respond: replicas.respond),
             Route("/watch", label: "watch", access: writing, inputs: [.get: .lastEventID], respond: watch.respond),
             Route("/backup", label: "backup", access: writing, respond: backups.describe),

@@ -73,6 +73,12 @@ package enum StatusMapping {
         throw unexpected
     }
 
+    /// The problem for `SessionResult.failed`.
+    package static func problem(of answer: Answer, to operation: SessionOperation) -> Problem {
+        do { _ = try success(of: answer, to: operation.asWrite) } catch { return error }
+        return unexpected
+    }
+
     /// The problem for the failure of `KeyService.scan`.
     package static func problem(ofScan failure: Outcome) -> Problem {
         if case .refused(let refusal) = failure { return refused(refusal, isWrite: true) }

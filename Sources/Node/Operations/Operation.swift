@@ -3,7 +3,7 @@ public import KVProtocols
 /// A client's request about one key, or about a partition as a whole.
 public enum Operation: Hashable, Sendable {
     case get(Key)
-    /// Writes a value. `expiresAt` is in milliseconds since 1970; 0 means never.
+    /// Writes a value. `expiresAt` is in milliseconds since 1970; 0 means never. See also `keptExpiry`.
     case put(Key, value: [UInt8], expiresAt: UInt64, Condition)
     case delete(Key, Condition)
     /// Adds to a decimal number in the value; an absent key counts as 0. `expiresAt` applies only if the key is
@@ -17,6 +17,9 @@ public enum Operation: Hashable, Sendable {
 
     /// The speed that timeouts allow for: a large write crosses two links, which may be as slow as 10 Mbit/s.
     package static let slowestBytesPerMillisecond = 500
+
+    /// As the `expiresAt` of a put: the expiry of the value that it replaces, if any. Since level 10.
+    @inlinable public static var keptExpiry: UInt64 { .max }
 
     /// Whether the operation may change something: a lost answer then makes its outcome unknown.
     @inlinable public var isWrite: Bool {
@@ -60,6 +63,9 @@ public enum Condition: Hashable, Sendable {
     case absent
     /// The key has a value of one of these versions (`If-Match: "…"`).
     case version([Version])
+    /// The key has a value of this version. If the put leaves the value unchanged, watchers are not notified. Since
+    /// level 10.
+    case renewal(Version)
 }
 
 extension Condition {
@@ -70,6 +76,7 @@ extension Condition {
         case .present: version != nil
         case .absent: version == nil
         case .version(let wanted): version.map(wanted.contains) ?? false
+        case .renewal(let wanted): version == wanted
         }
     }
 }

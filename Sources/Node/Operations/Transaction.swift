@@ -48,7 +48,7 @@ public struct Transaction: Hashable, Sendable {
         (self.tests, self.then, self.otherwise) = (tests, then, otherwise)
         var (inputs, overwritten): (Set<Key>, [Key]) = (Set(tests.lazy.map(\.key)), [])
         func note(_ operation: Operation) {
-            if case .put(let key, _, _, .none) = operation {
+            if case .put(let key, _, let expiresAt, .none) = operation, expiresAt != Operation.keptExpiry {
                 if overwritten.isEmpty { overwritten.reserveCapacity(then.count + otherwise.count) }
                 overwritten.append(key)
             } else if let key = operation.key {

@@ -64,7 +64,7 @@ struct ChangeLog: Sendable {
     /// Forgets a doubted version once the answer is known: the answer holds for one question only.
     mutating func endDoubt(of version: Version) { doubted[version] = nil }
 
-    /// The proposal `next` is chosen. `change` is `nil` when its record was reported already or has been replaced.
+    /// The proposal `next` is chosen. `change` is `nil` for a renewal, or if its record is reported or replaced.
     mutating func tell(_ change: ChosenChange?) {
         next += 1
         // A probe's large value would displace the changes that watchers still need.

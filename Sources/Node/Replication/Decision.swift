@@ -14,6 +14,7 @@ enum Decision {
         case .get:
             self = .answer(live.map(Outcome.value) ?? .absent)
         case .put(_, let value, let expiresAt, let condition):
+            let expiresAt: UInt64 = expiresAt == Operation.keptExpiry ? live?.expiresAt ?? 0 : expiresAt
             self =
                 condition.holds(for: live?.version)
                 ? .write(value, expiresAt: expiresAt, number: nil) : .answer(.conditionFailed(current: live?.version))
@@ -47,7 +48,8 @@ extension Decision {
     /// The decision for a write that does not depend on the key's record; `nil` for any other operation.
     init?(unconditional operation: Operation) {
         switch operation {
-        case .put(_, let value, let expiresAt, .none): self = .write(value, expiresAt: expiresAt, number: nil)
+        case .put(_, let value, let expiresAt, .none) where expiresAt != Operation.keptExpiry:
+            self = .write(value, expiresAt: expiresAt, number: nil)
         case .delete(_, .none): self = .write(nil, expiresAt: 0, number: nil)
         default: return nil
         }

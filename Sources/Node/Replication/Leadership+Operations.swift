@@ -9,7 +9,7 @@ extension Leadership {
         if let refusal = refusal(of: operation, replica: &replica) { return turn.answer(id, .refused(refusal)) }
         switch operation {
         case .put(let key, let value, let expiresAt, .none)
-        where !mustYield(key) && !replica.claims.delaysWrites(of: key):
+        where expiresAt != Operation.keptExpiry && !mustYield(key) && !replica.claims.delaysWrites(of: key):
             propose(key, value: value, expiresAt: expiresAt, operation: id, of: &replica, in: &turn)
         case .delete(let key, .none) where !mustYield(key) && !replica.claims.delaysWrites(of: key):
             propose(key, value: nil, expiresAt: 0, operation: id, of: &replica, in: &turn)
@@ -86,6 +86,7 @@ extension Leadership {
             }
             propose(
                 key, value: value, expiresAt: expiresAt, operation: waiting.id, number: number, of: &replica, in: &turn)
+            if case .put(_, _, _, .renewal) = waiting.operation, value == current?.value { proposals.silenceLast() }
         case .answer(let outcome):
             if isConfirmed(waiting), expireIfDue(waiting, key, current, of: &replica, in: &turn) { return }
             // A failed condition reveals the value as a read does, so it needs the same confirmation.

@@ -194,8 +194,8 @@ extension Leadership {
             let transaction = proposals[start].part == .none ? nil : proposals[start].record?.version
             for sequence in start..<end {
                 let flight = proposals[sequence]
-                log?.tell(
-                    flight.record.map { ChosenChange(key: flight.key, record: $0, transaction: transaction) })
+                let record: Record? = flight.isSilent ? nil : flight.record
+                log?.tell(record.map { ChosenChange(key: flight.key, record: $0, transaction: transaction) })
                 proposals.dropRecord(sequence)
             }
             start = end

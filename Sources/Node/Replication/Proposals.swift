@@ -22,6 +22,8 @@ struct Proposals: Sendable {
         /// How many proposals, from this one on, watchers hear of together: those of one transaction.
         var together: UInt16 = 1
         var isChosen = false
+        /// A renewal, which is left out of the change log.
+        var isSilent: Bool = false
         var sentAt: UInt64
     }
 
@@ -55,6 +57,8 @@ struct Proposals: Sendable {
     private func position(_ sequence: UInt64) -> Int { Int(sequence - firstSequence) }
 
     func isChosen(_ sequence: UInt64) -> Bool { flights[position(sequence)].isChosen }
+
+    mutating func silenceLast() { flights[flights.count - 1].isSilent = true }
 
     func acks(of sequence: UInt64) -> Electorate.Set { flights[position(sequence)].acks }
 

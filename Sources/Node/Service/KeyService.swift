@@ -178,6 +178,20 @@ public final class KeyService: Sendable {
         }
     }
 
+    /// Puts, renews and deletes the keys of a session. The operations are independent and run concurrently.
+    /// - Parameters:
+    ///   - ttl: in seconds.
+    ///   - timeout: in milliseconds, for all operations together.
+    package func run(
+        session operations: [SessionOperation], ttl: Double, timeout: Int, as grant: Grant, lease: MemoryLease
+    ) async throws(ServiceError) -> [SessionResult] {
+        try rules.check(session: operations, ttl: ttl, timeout: timeout, grant)
+        guard lease.add(operations.reduce(0) { $0 + $1.key.bytes.count + 128 }) else { throw .responsesFull }
+        return await SessionRun(
+            node: node, expiresAt: now() + UInt64(ttl * 1_000), deadline: .now + .milliseconds(timeout), lease: lease
+        ).run(operations)
+    }
+
     /// Runs a transaction atomically. Unless this throws, `completion` is called once, on any thread.
     /// - Parameter expansion: the worst ratio of a value's encoded length to its own.
     package func transact(

@@ -7,6 +7,10 @@ internal import KVSecurity
 final class RequestRules: Sendable {
     /// The time that the clock may step back between computing an expiry and checking it, in milliseconds.
     private static let clockTolerance: UInt64 = 3_600_000
+    /// Backups leave out the keys of probes, so no lasting data may be stored among them. In milliseconds.
+    private static let longestProbeLife: UInt64 = 200_000
+    private static let reservedPrefix = ServiceError(
+        .badParameter, "the key's prefix is reserved for `kv status --probe`; use another key")
 
     let valueLimits: ValueLimits
     private let node: any NodeService
@@ -38,6 +42,23 @@ final class RequestRules: Sendable {
         try require(timeout, in: ServiceLimits.timeouts, "the timeout in milliseconds")
         try require(batch.count, in: 0...ServiceLimits.batchOperations, "the number of operations in a batch")
         for operation in batch { try checkLimits(operation) }
+    }
+
+    func check(session: [SessionOperation], ttl: Double, timeout: Int, _ grant: Grant) throws(ServiceError) {
+        try check(batch: session.map(\.asWrite), timeout: timeout, grant)
+        guard ServiceLimits.sessionTTLs.contains(ttl) else {
+            throw ServiceError(.badParameter, "the ttl of a session must be from 1 second to 100 years")
+        }
+        var keys: Set<Key> = []
+        for operation in session where !keys.insert(operation.key).inserted {
+            throw ServiceError(.duplicateKey, "the key \"\(operation.key)\" appears twice; use one operation per key")
+        }
+        for case .put(_, let value) in session where value.count > ServiceLimits.sessionValueBytes {
+            throw ServiceError(
+                .valueTooLarge,
+                "the value is too large: it has \(value.count) bytes, and the limit in a session is "
+                    + "\(ServiceLimits.sessionValueBytes)")
+        }
     }
 
     /// Checks both branches, whichever will run.
@@ -105,7 +126,13 @@ final class RequestRules: Sendable {
                     .valueTooLarge,
                     "the value is too large: it has \(value.count) bytes, and the limit is \(limit)")
             }
-            if expiresAt != 0 { try checkExpiry(expiresAt) }
+            if key.isProbe, expiresAt == 0 || expiresAt > now() + Self.longestProbeLife { throw Self.reservedPrefix }
+            if expiresAt == Operation.keptExpiry {
+                try require(level: ClusterLevel.keptExpiry, "keep_ttl is not available in batches and transactions")
+            } else if expiresAt != 0 {
+                try checkExpiry(expiresAt)
+            }
+        case .increment(let key, _, _) where key.isProbe: throw Self.reservedPrefix
         case .increment(_, _, let expiresAt) where expiresAt != 0:
             try checkExpiry(expiresAt)
             try require(level: ClusterLevel.expiringIncrements, "an increment cannot have a ttl")

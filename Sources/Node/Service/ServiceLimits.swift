@@ -7,6 +7,12 @@ package enum ServiceLimits {
     package static let maximumTTL = 3_153_600_000.0
 
     package static let batchOperations = 1_000
+    /// Each renewal writes the value again.
+    package static let sessionValueBytes: Int = 64 << 10
+    /// In seconds.
+    package static let sessionTTLs: ClosedRange<Double> = 1...maximumTTL
+    /// The interval of a watch's heartbeats, in seconds.
+    package static let heartbeats: ClosedRange<Int> = 1...60
     /// Applies to the comparisons and to each branch separately.
     package static let transactionOperations = 128
     /// All values that a transaction writes or compares.

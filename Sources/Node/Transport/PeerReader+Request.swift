@@ -175,6 +175,7 @@ extension PeerReader {
             versions.reserveCapacity(count)
             for _ in 0..<count { versions.append(try version()) }
             return .version(versions)
+        case .renewal: return .renewal(try version())
         }
     }
 

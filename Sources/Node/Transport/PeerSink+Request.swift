@@ -203,6 +203,9 @@ extension PeerSink {
             put(PeerConditionTag.version.rawValue)
             put(count: versions.count)
             for version in versions { put(version) }
+        case .renewal(let version):
+            put(PeerConditionTag.renewal.rawValue)
+            put(version)
         }
     }
 

@@ -106,6 +106,8 @@ enum PeerConditionTag: UInt8 {
     case present = 1
     case absent = 2
     case version = 3
+    // Level 10.
+    case renewal = 4
 }
 
 enum PeerOutcomeTag: UInt8 {

@@ -17,7 +17,7 @@ package final class AuditedRequest {
 
     /// Writes of single keys, reads that use POST, and the processes' own traffic.
     private static let exemptPrefixes = ["/kv/", "/ttl/", "/internal/"]
-    private static let exemptPaths: Set<Substring> = ["/batch", "/txn", "/redis/describe"]
+    private static let exemptPaths: Set<Substring> = ["/batch", "/txn", "/session", "/redis/describe"]
     private static let actions = [
         "POST /tokens": "token.add", "DELETE /tokens": "token.revoke", "POST /tokens/restore": "token.restore",
         "POST /join": "node.invite", "POST /alarm/acknowledge": "alarm.acknowledge", "PUT /policy": "policy.set",

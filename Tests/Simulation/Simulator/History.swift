@@ -186,6 +186,7 @@ public struct LinearizabilityChecker {
             case .none: true
             case .present: isPresent
             case .absent: !isPresent
+            case .renewal(let version): current == version
             case .version(let versions): current.map(versions.contains) ?? false
             }
         case .get, .increment, .barrier, .transaction: true

@@ -83,6 +83,7 @@ public struct Observation: Sendable {
         case .none: otherwise
         case .present: .replace
         case .absent: .create
+        case .renewal(let version): .compare([version])
         case .version(let versions): .compare(versions)
         }
     }

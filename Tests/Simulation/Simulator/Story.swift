@@ -97,6 +97,7 @@ enum Words {
         case .none: ""
         case .present: " if present"
         case .absent: " if absent"
+        case .renewal(let version): " renewing \(version)"
         case .version(let versions): " if version " + versions.map(\.description).joined(separator: " or ")
         }
     }

@@ -196,7 +196,9 @@ class Probe(Case):
 
         # The first key stands for one that a probe could not delete. The others follow it in every partition.
         keys = {f"key{number}" for number in range(20)}
-        self.assertEqual({self.put(address, key) for key in [f"{PROBE_PREFIX}left", *keys]}, {200})
+        self.assertEqual(self.put(address, f"{PROBE_PREFIX}lasting"), 400)
+        self.assertEqual(cluster.kv("put", f"{PROBE_PREFIX}left", "x", "--ttl", "180").returncode, 0)
+        self.assertEqual({self.put(address, key) for key in keys}, {200})
         events = (json.loads(line[5:])["key"] for line in lines if line.startswith(b"data:") and b'"key"' in line)
         self.assertEqual({next(events) for _ in keys}, keys)
         self.assertEqual({entry["key"] for entry in cluster.ask("/keys")["keys"]}, keys)

@@ -175,10 +175,11 @@ struct RandomMessages {
     }
 
     mutating func condition() -> Condition {
-        switch number(below: 4) {
+        switch number(below: 5) {
         case 0: .none
         case 1: .present
         case 2: .absent
+        case 3: .renewal(version())
         default: .version((0..<number(below: 4)).map { _ in version() })
         }
     }

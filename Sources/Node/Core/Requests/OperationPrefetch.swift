@@ -26,6 +26,7 @@ struct OperationPrefetch {
     ) -> Decision {
         let needsValues =
             switch operation {
+            case .put(_, _, Operation.keptExpiry, _): true
             case .put(_, _, _, .none), .delete(_, .none): isBackingUp
             default: true
             }

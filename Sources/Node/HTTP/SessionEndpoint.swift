@@ -1,0 +1,123 @@
+internal import HTTPTypes
+internal import HummingbirdCore
+internal import KVHTTP
+internal import KVProtocols
+internal import KVService
+internal import NIOCore
+
+/// `POST /session` puts, renews and deletes the keys of a session, and returns a status for each, like a batch.
+struct SessionEndpoint {
+    private static let outdated = Problem(
+        .conflict, "receipt_outdated",
+        "the key has a later expiry than the receipt; if a renewal had an unknown outcome, retry with the new receipt",
+        outcome: .notApplied)
+
+    let service: KeyService
+    let bounds: BodyBounds
+
+    func respond(_ request: RequestContext) async throws -> Response {
+        try request.allow(.post)
+        let query = try QueryParameters(request.query, known: ["timeout", "node"])
+        try query.checkNode(service)
+        let timeout: Int = try query.timeout()
+        let body: ByteBuffer = try await request.body.collect(upTo: bounds.json)
+        let (ttl, operations) = try await LargeWork.run(bytes: body.readableBytes) { try Self.parse(body) }
+        let results: [SessionResult] = try await service.run(
+            session: operations, ttl: ttl, timeout: timeout, as: request.grant, lease: request.lease)
+        var json = JSONWriter(capacity: 64 + 128 * results.count)
+        json.beginObject()
+        json.name("results")
+        json.beginArray()
+        for (operation, result) in zip(operations, results) { Self.write(result, of: operation, to: &json) }
+        json.endArray()
+        json.endObject()
+        return Document(.ok, contentType: .json, body: json.finishBytes()).response
+    }
+
+    private static func write(_ result: SessionResult, of operation: SessionOperation, to json: inout JSONWriter) {
+        json.beginObject()
+        json.name("op")
+        switch operation {
+        case .put: json.string("put")
+        case .renew: json.string("renew")
+        case .delete: json.string("delete")
+        }
+        json.name("key")
+        json.string(utf8: operation.key.bytes)
+        switch result {
+        case .held(let receipt):
+            json.name("status")
+            json.integer(200)
+            json.name("receipt")
+            json.string(receipt.description)
+        case .deleted:
+            json.name("status")
+            json.integer(204)
+        case .outdated(let receipt):
+            outdated.write(to: &json, requestID: nil)
+            json.name("receipt")
+            json.string(receipt.description)
+        case .failed(let answer): StatusMapping.problem(of: answer, to: operation).write(to: &json, requestID: nil)
+        }
+        json.endObject()
+    }
+
+    private static func parse(_ body: ByteBuffer) throws(Problem) -> (Double, [SessionOperation]) {
+        do {
+            return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
+                var ttl: Double?
+                var operations: [SessionOperation]?
+                try json.object { (name, json) throws(JSONError) in
+                    switch name {
+                    case "ttl": ttl = try json.double()
+                    case "operations": operations = try list(&json)
+                    default: throw json.error("unknown field \"\(name)\"; expected ttl or operations")
+                    }
+                }
+                guard let ttl, let operations else { throw json.error("the body needs \"ttl\" and \"operations\"") }
+                return (ttl, operations)
+            }
+        } catch {
+            throw .malformedJSON(error)
+        }
+    }
+
+    private static func list(_ json: inout JSONScanner) throws(JSONError) -> [SessionOperation] {
+        var operations: [SessionOperation] = []
+        try json.array { (json) throws(JSONError) in
+            guard operations.count < ServiceLimits.batchOperations else {
+                throw json.error("the list has more than \(ServiceLimits.batchOperations) operations")
+            }
+            operations.append(try operation(&json))
+        }
+        return operations
+    }
+
+    private static func operation(_ json: inout JSONScanner) throws(JSONError) -> SessionOperation {
+        let start: Int = json.offset
+        var name: String?
+        var bytes: [UInt8]?
+        var receipt: SessionReceipt?
+        var members = ValueMembers()
+        try json.object { (field, json) throws(JSONError) in
+            switch field {
+            case "op": name = try json.text()
+            case "key": bytes = try json.string()
+            case "value", "encoding": _ = try members.read(field, &json)
+            case "receipt":
+                receipt = SessionReceipt(try json.text())
+                if receipt == nil { throw json.error("the receipt is invalid; use the one from the last response") }
+            default: throw json.error("unknown field \"\(field)\"; expected op, key, value, encoding or receipt")
+            }
+        }
+        guard let name, let bytes else { throw json.error("an operation needs \"op\" and \"key\"", at: start) }
+        let key: Key = try json.key(bytes, at: start)
+        switch (name, try members.value(&json), receipt) {
+        case ("put", let value?, nil): return .put(key, value: value)
+        case ("renew", nil, let receipt?): return .renew(key, receipt)
+        case ("delete", nil, let receipt?): return .delete(key, receipt)
+        default:
+            throw json.error("op must be \"put\" with a value, or \"renew\" or \"delete\" with a receipt", at: start)
+        }
+    }
+}

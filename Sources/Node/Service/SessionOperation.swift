@@ -1,0 +1,32 @@
+package import KVNode
+package import KVOperations
+package import KVProtocols
+
+/// One operation of a session. A renewal or delete applies only to the record that its receipt identifies.
+package enum SessionOperation: Sendable {
+    case put(Key, value: [UInt8])
+    case renew(Key, SessionReceipt)
+    case delete(Key, SessionReceipt)
+
+    package var key: Key {
+        switch self {
+        case .put(let key, _), .renew(let key, _), .delete(let key, _): key
+        }
+    }
+
+    /// An ordinary write with the same permissions, limits and errors.
+    package var asWrite: Operation {
+        guard case .put(_, let value) = self else { return .put(key, value: [], expiresAt: 0, .none) }
+        return .put(key, value: value, expiresAt: 0, .none)
+    }
+}
+
+package enum SessionResult: Sendable {
+    /// The put or renewal is durable.
+    case held(SessionReceipt)
+    case deleted
+    /// Nothing was written. If the client has a renewal with an unknown outcome, this is that renewal's receipt.
+    case outdated(SessionReceipt)
+    /// The key is absent, another writer has replaced it, or the operation was rejected or has an unknown outcome.
+    case failed(Answer)
+}

@@ -1,0 +1,96 @@
+internal import KVLimits
+internal import KVNode
+internal import KVOperations
+internal import KVProtocols
+
+/// Runs the operations of one session request concurrently, each as a read and a compare-and-swap, under one deadline.
+struct SessionRun: Sendable {
+    /// The operations that start together.
+    private static let window: Int = 128
+    /// Another window starts at this interval, so that an unavailable partition cannot hold up the other keys.
+    private static let widening: Duration = .milliseconds(50)
+
+    let node: any NodeService
+    /// In milliseconds since 1970.
+    let expiresAt: UInt64
+    let deadline: ContinuousClock.Instant
+    let lease: MemoryLease
+
+    private var remainingMilliseconds: Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
+    private var timeout: SessionResult { .failed(Answer(outcome: .refused(.timeout), leader: nil)) }
+
+    func run(_ operations: [SessionOperation]) async -> [SessionResult] {
+        await withTaskGroup(of: (index: Int, result: SessionResult)?.self) { tasks in
+            var results = [SessionResult](repeating: timeout, count: operations.count)
+            var unstarted: Range<Int> = operations.indices
+            tasks.addTask { nil }
+            while let finished = await tasks.next() {
+                if let finished { results[finished.index] = finished.result }
+                for _ in 0..<(finished == nil ? Self.window : 1) {
+                    guard let index = unstarted.popFirst() else { break }
+                    tasks.addTask { (index, await run(operations[index])) }
+                }
+                guard finished == nil, !unstarted.isEmpty else { continue }
+                tasks.addTask {
+                    // Cancellation only ends the wait early.
+                    try? await Task.sleep(for: Self.widening)
+                    return nil
+                }
+            }
+            return results
+        }
+    }
+
+    private func run(_ operation: SessionOperation) async -> SessionResult {
+        while ContinuousClock.now < deadline {
+            if let result = await attempt(operation) { return result }
+        }
+        return timeout
+    }
+
+    /// `nil` if the key's version changed between the read and the write.
+    private func attempt(_ operation: SessionOperation) async -> SessionResult? {
+        switch operation {
+        case .put(let key, let value):
+            let receipt = SessionReceipt(value: value, expiresAt: expiresAt)
+            return await write(.put(key, value: value, expiresAt: expiresAt, .none), giving: .held(receipt))
+        case .renew(let key, let receipt):
+            return await ifHeld(key, by: receipt) { value, version in
+                let renewed: SessionReceipt = receipt.renewed(until: expiresAt)
+                guard renewed != receipt else { return .held(receipt) }
+                let condition: Condition =
+                    node.level >= ClusterLevel.silentRenewals ? .renewal(version) : .version([version])
+                return await write(
+                    .put(key, value: value, expiresAt: renewed.expiresAt, condition), giving: .held(renewed))
+            }
+        case .delete(let key, let receipt):
+            return await ifHeld(key, by: receipt) { await write(.delete(key, .version([$1])), giving: .deleted) }
+        }
+    }
+
+    private func ifHeld(
+        _ key: Key, by receipt: SessionReceipt, _ body: ([UInt8], Version) async -> SessionResult?
+    ) async -> SessionResult? {
+        let answer: Answer = await node.read(key, timeout: remainingMilliseconds) { answer in
+            guard case .value(let record) = answer.outcome, answer.outcome.valueBytes > ServiceLimits.sessionValueBytes
+            else { return lease.admit(answer) }
+            return Answer(outcome: .conditionFailed(current: record.version), leader: answer.leader)
+        }
+        // Nothing has been written yet.
+        if case .unknown = answer.outcome { return timeout }
+        guard case .value(let record) = answer.outcome, let value = record.value else { return .failed(answer) }
+        let found = SessionReceipt(value: value, expiresAt: record.expiresAt)
+        if found == receipt { return await body(value, record.version) }
+        if found.mayBeRenewal(of: receipt) { return .outdated(found) }
+        return .failed(Answer(outcome: .conditionFailed(current: record.version), leader: answer.leader))
+    }
+
+    private func write(_ operation: Operation, giving success: SessionResult) async -> SessionResult? {
+        let answer: Answer = await node.execute(operation, timeoutMilliseconds: remainingMilliseconds)
+        switch answer.outcome {
+        case .written: return success
+        case .conditionFailed: return nil
+        default: return .failed(answer)
+        }
+    }
+}
